@@ -11,7 +11,7 @@ use quorate_state::state::{Command, Entry, Key, LogTime, State};
 fn set(key: u64, value: &Bytes) -> Entry {
     let key = Key::from(format!("bench/{key:012}").as_str());
     let command = Command::KvSet { key, value: value.clone(), flags: 0, cas: None };
-    Entry { time: LogTime(1), request: None, command, rights: None }
+    Entry::new(LogTime(1), command)
 }
 
 /// It takes seconds, so a benchmark calls it only if the filter has selected that benchmark.

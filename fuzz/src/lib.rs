@@ -16,12 +16,13 @@ use quorate::state::{Command, Entry, LogTime, State};
 use quorate::store::ReadOptions;
 use quorate::world::World;
 use quorate_testkit::machine::Site;
-pub use quorate_testkit::memory::Bound;
 use quorate_testkit::memory::CountingAllocator;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Runtime;
+
+pub use quorate_testkit::memory::Bound;
 
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
@@ -147,7 +148,7 @@ pub fn request(line: &str, body: &[u8]) -> Vec<u8> {
 pub fn state(commands: impl IntoIterator<Item = Command>) -> State {
     let mut state = State::default();
     for command in commands {
-        state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+        state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
     }
     state
 }

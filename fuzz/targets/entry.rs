@@ -8,7 +8,7 @@ use bytes::Bytes;
 use libfuzzer_sys::fuzz_target;
 use quorate::codec::{self, Stored};
 use quorate::state::catalog::{Check, Node, Service};
-use quorate::state::{Command, Entry, GuardedEntry, Key, LogTime, Registration, State};
+use quorate::state::{Command, Entry, Key, LogTime, Registration, State};
 use quorate_fuzz::{edit, sealed, state};
 
 fn commands() -> Vec<Command> {
@@ -30,8 +30,7 @@ fn commands() -> Vec<Command> {
 
 /// The state, and valid entries to change.
 static KNOWN: LazyLock<(State, Vec<Vec<u8>>)> = LazyLock::new(|| {
-    let seal =
-        |command| codec::seal(&Entry { time: LogTime(2), request: None, command, rights: None }).expect("it is small");
+    let seal = |command| codec::seal(&Entry::new(LogTime(2), command)).expect("it is small");
     (state(commands().into_iter().take(3)), commands().into_iter().map(seal).collect())
 });
 
@@ -47,10 +46,11 @@ fuzz_target!(|data: &[u8]| {
             body
         }
     };
-    let open = |version| codec::open(&sealed(version, &body));
-    if let Ok(GuardedEntry { entry, guard }) = open(Entry::VERSION).or_else(|_| open(GuardedEntry::VERSION)) {
+    // An entry without a guard has version 4.
+    let open = |version| codec::open::<Entry>(&sealed(version, &body));
+    if let Ok(entry) = open(4).or_else(|_| open(Entry::VERSION)) {
         let mut state = state.clone();
-        state.apply_guarded(1, &entry, guard, &mut Vec::new());
+        state.apply(1, &entry, &mut Vec::new());
         // The resulting state must be fit for a checkpoint.
         state.pack(&mut drop);
     }

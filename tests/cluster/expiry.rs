@@ -27,11 +27,7 @@ fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
         let life = Some(Duration::from_millis(millis));
         let change = Change::SetToken { accessor: Uuid::from_u128(number), new: true, token, life };
         let command = Command::Acl(Box::new(change));
-        state.apply(
-            meta.term,
-            &Entry { time: state.log_time(), request: None, command, rights: None },
-            &mut Vec::new(),
-        );
+        state.apply(meta.term, &Entry::new(state.log_time(), command), &mut Vec::new());
         assert!(state.acl().borne(secret).is_some());
     }
     let origin = Origin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };

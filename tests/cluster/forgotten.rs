@@ -150,7 +150,7 @@ fn corrupt(data: &Path) {
         }
         let mut state = loader.finish().unwrap();
         let command = Write::KvSet { key: "k".into(), value: "wrong".into(), flags: 0, cas: None };
-        state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         let mut changed = Vec::new();
         state.rows(&mut |StoredRow { table, key, row }| changed.push(CheckpointRow { table, key, row }));
         store.install(meta, Box::new(changed)).await.unwrap();

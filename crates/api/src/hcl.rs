@@ -56,7 +56,7 @@ pub fn has_unclosed_comment(text: &str) -> Result<bool> {
     reader.document().map(|_| !reader.unclosed.is_empty())
 }
 
-/// Reads a text that an earlier release has accepted, in which comments may lack their end. Also returns an object with
+/// Reads the text of a stored policy, in which comments may lack their end. Also returns an object with
 /// all that looks like an entry in these comments.
 pub fn lenient(text: &str) -> Result<(Node, Node)> {
     let mut reader = Reader::new(text, true);
@@ -114,7 +114,7 @@ impl<'a> Reader<'a> {
                     self.swallow(swallowed, "a carriage return does not end a comment: end lines with LF or CRLF")?;
                 }
             } else if let Some(inside) = rest.strip_prefix("/*") {
-                // Earlier releases take `/*/` for a whole comment.
+                // In a stored policy, `/*/` is a whole comment.
                 let end = if self.lenient { rest } else { inside }.split_once("*/");
                 if end.is_none() {
                     self.swallow(inside, "the end of a comment, */, is missing")?;

@@ -241,7 +241,7 @@ async fn launch(
     let open_checkpoint =
         Box::pin(recovery::apply(&world, &config, &dir, member.clone(), &mut data, open_checkpoint)).await?;
     let (open_checkpoint, is_copy) =
-        Box::pin(recovery::fork_copy(&world, &config, &dir, member, &mut data, open_checkpoint)).await?;
+        Box::pin(recovery::fork_copy(&world, &dir, member, &mut data, open_checkpoint)).await?;
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
     let data::Data { id, wal, copied, lock } = data;
     let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);

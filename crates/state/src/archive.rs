@@ -149,7 +149,6 @@ impl Archive {
 
 /// Why a backup is read. That decides what stays in memory. All of it is checked in any case.
 #[derive(Debug, Clone)]
-#[non_exhaustive]
 pub enum Purpose {
     /// Keeps only the description.
     Verify,

@@ -67,7 +67,7 @@ pub const MAX_MESH: usize = 64 * KIB;
 pub const RESTORE_PART: usize = MIB;
 /// Most rows in one part of a restore, because a row's version and checksum alone take five bytes.
 pub(crate) const RESTORE_PART_ROWS: usize = RESTORE_PART / 5;
-/// Most bytes of the parts of a restore that are not decoded yet. Below cluster version 10, that is the whole backup.
+/// Most bytes of the parts of a restore that are not decoded yet.
 pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
 /// User-facing: A restore is cancelled after this time without progress, in log time.
 pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
@@ -85,14 +85,11 @@ pub const JUMP_PER_MILLISECOND: u64 = 256;
 pub(crate) const JUMP_TIMES: std::ops::RangeInclusive<u64> = 1_577_836_800_000..=7_889_184_000_000;
 /// User-facing: Largest backup before compression that a restore accepts.
 pub const MAX_ARCHIVE: u64 = 32 * 1024 * MIB as u64;
-/// How much of a server's memory the state may take during a restore: below cluster version 11, and on a server with less
-/// than [`MIN_SERVER_MEMORY`].
+/// How much of a server's memory the state may take during a restore at least, also on a server with less than
+/// [`MIN_SERVER_MEMORY`].
 pub(crate) fn state_memory(memory: u64) -> u64 {
     memory - (memory / 4).max(384 * MIB as u64).min(memory / 2)
 }
-/// Copies of a backup in a server's memory during a restore below cluster version 10: as parts, decoded, and with the
-/// new revision.
-pub(crate) const UNPLANNED_RESTORE_COPIES: u64 = 3;
 /// Largest metadata file in a backup. The description of `MAX_SERVERS` servers takes some tens of KiB.
 pub const MAX_ARCHIVE_META: u64 = MIB as u64;
 /// [`MAX_ARCHIVE`] as the storage quota measures it. The quota charges a small row up to three times its size.
@@ -135,8 +132,6 @@ pub(crate) const MAX_ROLE_PERMISSIONS: usize = 4_096;
 pub(crate) const MAX_ROLE_BYTES: usize = 512 * KIB;
 /// User-facing: Longest description of a token, policy, role, auth method or binding rule, in bytes. Consul has no
 /// limit.
-///
-/// Before cluster version 9 it is [`MAX_NAME`].
 pub(crate) const MAX_DESCRIPTION: usize = 16 * KIB;
 /// User-facing: Longest text of a policy's rules, in bytes.
 pub const MAX_POLICY: usize = 128 * KIB;
@@ -299,7 +294,7 @@ pub const MAX_ETCD_TTL: u64 = 9_000_000_000;
 pub(crate) const ETCD_LOCK_LIFE: Duration = Duration::from_secs(600);
 /// Longest etcd URL that a server advertises, in bytes.
 pub const MAX_ETCD_URL: usize = 512;
-/// Bytes of the history before cluster version 10, counted like [`HISTORY_BYTES`]. `etcd.history_bytes` changes it.
+/// Bytes of the history until a leader has stored its size, counted like [`HISTORY_BYTES`].
 pub const ETCD_HISTORY_BYTES: u64 = 256 * MIB as u64;
 /// The history uses free storage quota only up to the smallest server's memory divided by this number. A quota can
 /// exceed the memory.

@@ -216,8 +216,15 @@ impl History {
 impl Observer for History {
     fn published(&self, _view: &std::sync::Arc<View>, _touched: Option<&[Touched]>) {}
 
-    /// A recovery, a rebuild and a lone server with a copy of its data begin another log. The history ends there.
     fn applied(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
+        self.record_entry(term, entry, response, state);
+        self.count_obligations(entry, response.reply.as_ref().err());
+    }
+}
+
+impl History {
+    /// A recovery, a rebuild and a lone server with a copy of its data begin another log. The history ends there.
+    fn record_entry(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
         if state.entries().is_multiple_of(RELOAD_EVERY) {
             assert!(
                 reloaded(state) == *state,
@@ -255,7 +262,7 @@ impl Observer for History {
         }
     }
 
-    fn concluded(&self, entry: &state::Entry, refusal: Option<&Refusal>) {
+    fn count_obligations(&self, entry: &state::Entry, refusal: Option<&Refusal>) {
         let mut record = hold(&self.record);
         if std::mem::take(&mut record.is_replayed) || (record.is_serial && refusal.is_some()) {
             obligations::count_entry(

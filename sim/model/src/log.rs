@@ -10,10 +10,10 @@ use std::time::Duration;
 use quorate_node::state::acl::IdentityChange::CreateToken;
 use quorate_node::state::acl::{Change, Grants, TemplatedPolicy};
 use quorate_node::state::catalog::Status;
-use quorate_node::state::folder::{FolderChange, Outcome};
+use quorate_node::state::folder::FolderChange;
 use quorate_node::state::refusal::Refusal;
 use quorate_node::state::restore::{Stage, unpack};
-use quorate_node::state::{self, Command, QUOTA_EXCEEDED, Reply, Response, State, etcd, zookeeper};
+use quorate_node::state::{self, Command, Reply, Response, State, etcd, zookeeper};
 use serde_json::{Value, json};
 
 use crate::request::MARK;
@@ -148,10 +148,10 @@ impl Reader {
             (entry.command, author) =
                 (annotated.command().expect("a server made it"), annotated.stamp().author.clone());
         }
-        let is_conflict = matches!(response.reply, Reply::Folder(Outcome::Conflict(_)));
+        let is_conflict = response.reply.as_ref().is_err_and(Refusal::is_conflict);
         let history_floor = state.kv().history().floor();
         match (&entry.command, &response.reply) {
-            (Command::Restore { id, stage: Stage::Part { rows, .. } }, Reply::Done(true)) => {
+            (Command::Restore { id, stage: Stage::Part { rows, .. } }, Ok(Reply::Done(true))) => {
                 self.parts.push((id.to_string(), rows.clone()));
                 Event::Other
             }
@@ -160,19 +160,19 @@ impl Reader {
                 Event::Other
             }
             (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string()),
-            (_, Reply::Forgotten | Reply::RightsChanged) => Event::Other,
-            (_, Reply::Refused(why)) if why.starts_with(QUOTA_EXCEEDED) => Event::Other,
+            (_, Ok(Reply::Forgotten | Reply::RightsChanged)) => Event::Other,
+            (_, Err(Refusal::QuotaExceeded { .. })) => Event::Other,
             // The server proposes it again.
-            (_, Reply::Refused(why)) if *why == Refusal::EtcdClaimDelayed.to_string() => Event::Other,
-            (Command::SessionCreateWithin { .. }, Reply::Done(false)) => Event::Other,
-            (Command::SessionExpire { id, term }, Reply::Done(true)) => {
+            (_, Err(Refusal::EtcdClaimDelayed)) => Event::Other,
+            (Command::SessionCreateWithin { .. }, Ok(Reply::Done(false))) => Event::Other,
+            (Command::SessionExpire { id, term }, Ok(Reply::Done(true))) => {
                 Event::Expired { lease: Lease::Consul(id.to_string()), term: *term }
             }
             (Command::LockCallOff { lock, session, asked }, _) => {
                 Event::WaitCancelled { lock: lock.to_string(), session: session.to_string(), asked: *asked }
             }
             (Command::LockPass, _) => Event::TimePassed,
-            (Command::Etcd(change), Reply::Etcd(Ok(_))) if let etcd::Change::Expire { timer, term } = **change => {
+            (Command::Etcd(change), Ok(Reply::Etcd(Ok(_)))) if let etcd::Change::Expire { timer, term } = **change => {
                 Event::Expired { lease: Lease::Etcd(timer.as_u64_pair().1), term }
             }
             (Command::ZooKeeper(change), _) if let zookeeper::Change::Expire { timer, term } = **change => {
@@ -194,7 +194,7 @@ impl Reader {
     /// Leaves out the writes that only check, and those that a server has refused before the log.
     pub fn znode_writes(&mut self, entry: &state::Entry, response: &Response) -> Vec<ZnodeWrite> {
         use zookeeper::{Change, Op, Outcome, Request};
-        let (Command::ZooKeeper(change), Reply::ZooKeeper(Outcome::Written(results))) =
+        let (Command::ZooKeeper(change), Ok(Reply::ZooKeeper(Outcome::Written(results)))) =
             (&entry.command, &response.reply)
         else {
             return Vec::new();

@@ -10,8 +10,7 @@ use quorate_base::probe;
 
 use super::Inner;
 use super::local::{Credential, Item, Local, NODE_MAINTENANCE};
-use super::servers::Seen;
-use super::servers::{NodeView, SyncError};
+use super::servers::{NodeView, Seen, SyncError};
 use crate::backoff::Backoff;
 use crate::convert::to_api;
 use crate::error::Error;
@@ -478,7 +477,7 @@ mod tests {
             |id| Node { id: Some(Uuid::from_u128(id)), name: "n".into(), address: "::1".into(), ..Node::default() };
         let mut state = State::default();
         let command = Command::Register(Box::new(Registration { node: node(1), ..Registration::default() }));
-        state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         let (mut own, mut other) = (Cleaning::default(), Cleaning::default());
         let at = |seconds: u64| Instant(seconds * 1_000_000_000);
         let due = [(0, 0), (1, 0), (2, 7), (3, 7), (61, 7), (62, 7)]
@@ -499,7 +498,7 @@ mod tests {
         };
         let items = define(&mut local, "old");
         for (_, command) in commands(&local, &node, items) {
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         }
         let sent = define(&mut local, "new");
         for wanted in ["new", "old"] {
@@ -514,7 +513,7 @@ mod tests {
         let (node, now) = (Node { name: "n".into(), address: "::1".into(), ..Node::default() }, Instant(0));
         let (mut local, mut state) = (Local::new("n".into(), Default::default()), State::default());
         let mut apply = |command| {
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
             state.catalog().clone()
         };
         let service = serde_json::json!({"Name": "db", "EnableTagOverride": true, "Check": {"TTL": "1h"}});
@@ -555,7 +554,7 @@ mod tests {
         let registration = Registration { node: node.clone(), checks, ..Registration::default() };
         let command = Command::Register(Box::new(registration));
         let mut state = State::default();
-        state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         for server in [true, false] {
             let mut local = Local::new("n".into(), Default::default());
             compare(&mut local, &node, server, state.catalog(), Extent::OwnAndForeign, Instant(0));

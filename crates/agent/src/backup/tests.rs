@@ -32,7 +32,7 @@ fn backup(writes: u64) -> Box<Backup> {
     for number in 0..writes {
         let (key, value) = (Key::from(&b"k"[..]), Bytes::from(number.to_string()));
         let command = Command::KvSet { key, value, flags: 0, cas: None };
-        state.apply(1, &state::Entry { time: LogTime(number), request: None, command, rights: None }, &mut Vec::new());
+        state.apply(1, &state::Entry::new(LogTime(number), command), &mut Vec::new());
     }
     let origin = Origin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() };
     Box::new(Backup { state: state.backup(), origin })

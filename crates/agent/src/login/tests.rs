@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::keys::KeySet;
 use crate::import::Report;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Indexed};
-use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, State};
+use crate::state::{ClusterChange, Command, Entry, LogTime, State};
 
 /// The modulus of an RSA key, and a JWT that it has signed with RS256.
 const RSA_1024: (&str, &str) = (
@@ -127,9 +127,8 @@ fn an_import_names_the_methods_and_rules_that_do_not_work() {
     let (mut state, mut report) = (State::default(), Report::default());
     let upgrade = Command::Cluster(ClusterChange::Upgrade { version: 8, new: true });
     for command in [upgrade].into_iter().chain(changes.map(|change| Command::Acl(change.into()))) {
-        let response =
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
-        assert!(!matches!(response.reply, Reply::Refused(_)), "{:?}", response.reply);
+        let response = state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
+        assert!(response.reply.is_ok(), "{:?}", response.reply);
     }
     super::check_imported(state.acl(), &mut report);
     let notes =

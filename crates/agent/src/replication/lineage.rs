@@ -130,7 +130,7 @@ mod tests {
     }
 
     fn run(state: &mut State, command: Command) {
-        state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
     }
 
     #[test]

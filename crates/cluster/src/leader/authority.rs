@@ -235,7 +235,7 @@ mod tests {
     fn a_root_is_replaced_once_and_stays_until_its_certificates_have_expired() {
         let (mut state, first) = (State::default(), first_root(&world(1), &Authority::default(), None).unwrap());
         let apply = |state: &mut State, command| {
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new()).reply
+            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap()
         };
         let retired = |state: &State| Vec::from_iter(state.authority().row().retired.into_iter().map(|own| own.until));
         apply(&mut state, Command::InstallRoot { root: first.0.clone().into(), key: first.1 });

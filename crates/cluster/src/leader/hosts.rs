@@ -323,7 +323,7 @@ mod tests {
     impl Leader {
         fn apply(&mut self, command: Command) {
             let mut touched = Vec::new();
-            self.state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut touched);
+            self.state.apply(1, &Entry::new(LogTime(0), command), &mut touched);
             self.changed.published(Some(&touched));
         }
 

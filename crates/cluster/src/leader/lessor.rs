@@ -402,7 +402,7 @@ mod tests {
         let (mut view, count) = (View::default(), 4 * limits::LEASES_AT_ONCE + 1);
         for lease in 1..=count as i64 {
             let command = Command::Etcd(etcd::Change::Grant { lease, ttl: 60 }.into());
-            let entry = Entry { time: view.state.log_time(), request: None, command, rights: None };
+            let entry = Entry::new(view.state.log_time(), command);
             view.state.apply(1, &entry, &mut Vec::new());
         }
         let view = Arc::new(view);

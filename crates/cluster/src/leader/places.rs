@@ -77,7 +77,7 @@ mod tests {
     fn only_what_is_new_is_written_and_not_too_much_at_once() {
         let (places, mut state) = (Places::default(), State::default());
         let apply = |state: &mut State, command| {
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         };
         let names: Vec<String> = (0..limits::PLACES_AT_ONCE + 2).map(|n| format!("n{n:04}")).collect();
         for name in &names {

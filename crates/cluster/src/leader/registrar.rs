@@ -25,7 +25,7 @@ use crate::state::cursor::instances_after;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::ForkView;
 use crate::state::session::SERF_HEALTH;
-use crate::state::{Catalog, Command, Key, Registration, Reply, State, Subject};
+use crate::state::{Catalog, Command, Key, Registration, State, Subject};
 use crate::world::{Instant, World};
 
 /// The service of the servers.
@@ -336,7 +336,7 @@ async fn propose(raft: &Raft, term: u64, commands: Vec<Command>) -> Vec<Command>
     for command in commands {
         match raft.propose_in(term, command.clone()).await.map(|response| response.reply) {
             // For example because two servers have the same name.
-            Ok(Reply::Refused(why)) => {
+            Ok(Err(why)) => {
                 tracing::warn!(%why, "cannot register a node");
                 refused.push(command);
             }
@@ -375,8 +375,8 @@ mod tests {
         let now = Instant(now * 1_000_000_000);
         let commands = registrar.reconcile(&identity(), servers, (&alive, &[]), (state.catalog(), before), now);
         for command in &commands {
-            let entry = Entry { time: LogTime(0), request: None, command: command.clone(), rights: None };
-            if let Reply::Refused(_) = state.apply(1, &entry, &mut Vec::new()).reply {
+            let entry = Entry::new(LogTime(0), command.clone());
+            if state.apply(1, &entry, &mut Vec::new()).reply.is_err() {
                 registrar.learn(command.clone(), before);
             }
         }
@@ -406,7 +406,7 @@ mod tests {
             let node = Node { name: format!("n{number}"), address: "10.0.0.9".into(), ..Node::default() };
             let service = Some(Service { id: SERVICE.into(), name: SERVICE.into(), ..Service::default() });
             let command = Command::Register(Registration { node, service, ..Registration::default() }.into());
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         }
         assert_eq!([1, 2, 3, 4].map(|now| round(&mut registrar, &mut state, &servers[..1], &[1], now)), [0, 0, 1, 0]);
     }

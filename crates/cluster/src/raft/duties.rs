@@ -122,7 +122,7 @@ impl Raft {
         write.await.map_err(|fatal| stopped(&inner.wal, &fatal))?;
         inner.world.fault_point(FaultPoint::LeaderProposalResult).await?;
         match answer.await {
-            Ok(Ok(written)) => Ok(written.data.into()),
+            Ok(Ok(written)) => Ok(written.data),
             Ok(Err(_)) => Err(unknown("the leader has changed")),
             Err(_) => Err(Error::Unknown("this server has stopped".into())),
         }

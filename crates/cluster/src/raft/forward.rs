@@ -22,8 +22,7 @@ use super::{Raft, no_leader, unknown};
 use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::rpc::TypedCall;
-use crate::state::refusal::{EncodedResponse, TypedResponse};
-use crate::state::{Command, GuardedOrigin, Reply, RequestId};
+use crate::state::{Command, EncodedResponse, Origin, Reply, RequestId, Response};
 use crate::sync::MutexExt;
 use crate::world::{FaultPoint, Instant};
 use crate::{codec, limits};
@@ -189,9 +188,9 @@ impl Raft {
     pub(crate) async fn propose_repeatable(
         &self,
         host: Option<Host>,
-        origin: GuardedOrigin,
+        origin: Origin,
         command: &Command,
-    ) -> Result<TypedResponse> {
+    ) -> Result<Response> {
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(host, origin, command, true)
             .await
@@ -202,10 +201,10 @@ impl Raft {
     pub(super) async fn propose_anywhere(
         &self,
         host: Option<Host>,
-        origin: GuardedOrigin,
+        origin: Origin,
         command: &Command,
         needs_id: bool,
-    ) -> Result<TypedResponse> {
+    ) -> Result<Response> {
         let client = Proposer::of(origin.guard, host.map(Host::id), None);
         let mut carrying = Carrying {
             raft: self,
@@ -255,7 +254,7 @@ struct Carrying<'a> {
     raft: &'a Raft,
     client: Proposer,
     /// The id and the rights that came with the write.
-    origin: GuardedOrigin,
+    origin: Origin,
     /// Whether it gets an id even if this server leads.
     needs_id: bool,
     /// Its turn among the writes that this server forwards.
@@ -270,7 +269,7 @@ struct Carrying<'a> {
 }
 
 impl Carrying<'_> {
-    async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<TypedResponse, Failed> {
+    async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<Response, Failed> {
         let inner = &self.raft.inner;
         if *leader != Leader::Here && self.permit.is_none() {
             let cost = Cost::of(&self.raft.view().state, command, codec::size(command));
@@ -298,13 +297,13 @@ impl Carrying<'_> {
         world.fault_point(FaultPoint::Proposal).await?;
         let response = match leader {
             Leader::Here => {
-                let origin = GuardedOrigin { request: id, ..self.origin };
+                let origin = Origin { request: id, ..self.origin };
                 self.raft.propose_here(self.client, origin, command).await.map_err(Failed::answered)
             }
             Leader::There(node, member) => {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
-                let GuardedOrigin { rights, guard, .. } = self.origin;
+                let Origin { rights, guard, .. } = self.origin;
                 let write = Write { request: id, command: command.clone(), rights, guard, host: self.host() };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{Raft, View};
 use crate::error::Result;
-use crate::state::{GuardedEntry, LeaseEnds, State, Subject};
+use crate::state::{Entry, LeaseEnds, State, Subject};
 use crate::storage::wal::{EntryKind, LogEntry};
 use crate::{codec, limits};
 
@@ -106,7 +106,7 @@ impl Raft {
 fn scan(before: &LeaseEnds, state: &State, entries: &[LogEntry]) -> Option<LeaseEnds> {
     let mut ends = before.clone();
     for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Command) {
-        ends.add(state, &codec::open::<GuardedEntry>(&entry.bytes).ok()?.entry.command);
+        ends.add(state, &codec::open::<Entry>(&entry.bytes).ok()?.command);
     }
     Some(ends)
 }

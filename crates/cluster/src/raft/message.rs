@@ -46,7 +46,7 @@ pub(super) mod call {
         Vote: super::Ballot => super::Voted;
         PreVote: super::Ballot => super::Voted;
         Transfer: super::Transfer => super::Transferred;
-        Write: super::Write => crate::state::refusal::EncodedResponse;
+        Write: super::Write => crate::state::EncodedResponse;
         Read: super::Target => super::ReadIndex;
         Revisions: super::Nothing => super::Revisions;
         Greet: super::Greeting => super::Greeting;
@@ -434,7 +434,7 @@ pub(super) struct SnapshotTaken {
     pub vote: Ticket,
 }
 
-/// A write for the leader. The answer is a [`crate::state::refusal::EncodedResponse`].
+/// A write for the leader. The answer is a [`crate::state::EncodedResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Write {
     pub request: Option<RequestId>,

@@ -87,8 +87,7 @@ use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
 use crate::state::folder::Stamp;
-use crate::state::refusal::TypedResponse;
-use crate::state::{ClusterChange, Command, Entry, GuardedEntry, GuardedOrigin};
+use crate::state::{ClusterChange, Command, Entry, Origin, Response};
 use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use crate::{codec, limits};
@@ -343,21 +342,12 @@ impl Raft {
     /// [`Error::Retry`], [`Error::Busy`] or [`Error::Operator`] if the command was certainly not applied: there is no
     /// leader, too many commands are waiting, or the disk is full. [`Error::Unknown`] if it may have been applied (R3).
     /// [`Error::TooLarge`] if it does not fit into a log entry. [`Error::Request`] if not all servers support it.
-    pub(crate) async fn submit(
-        &self,
-        origin: impl Into<GuardedOrigin>,
-        command: impl Borrow<Command>,
-    ) -> Result<TypedResponse> {
+    pub(crate) async fn submit(&self, origin: impl Into<Origin>, command: impl Borrow<Command>) -> Result<Response> {
         self.submit_for(None, origin.into(), command.borrow()).await
     }
 
     /// [`Raft::submit`] for a client. Without a token, it takes the turns of its `host`.
-    pub(crate) async fn submit_for(
-        &self,
-        host: Option<Host>,
-        origin: GuardedOrigin,
-        command: &Command,
-    ) -> Result<TypedResponse> {
+    pub(crate) async fn submit_for(&self, host: Option<Host>, origin: Origin, command: &Command) -> Result<Response> {
         // A leader of the previous release could not read a newer command, and would not say why.
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(host, origin, command, false)
@@ -538,16 +528,16 @@ impl Inner {
     }
 
     /// Stamps and encodes an entry, once for the log and every follower.
-    fn seal(&self, clock: LogClock, origin: GuardedOrigin, command: Command) -> Result<Proposal> {
-        let GuardedOrigin { request, rights, guard } = origin;
+    fn seal(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
+        let Origin { request, rights, guard } = origin;
         let command = match self.published.view().state.needs_time(&command) {
             true => command.annotated(Stamp { time: self.world.clock.wall().0, ..Stamp::default() }, None)?,
             false => command,
         };
         let version = command.first_version();
         let most = max_entry(&command);
-        let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights };
-        let sealed = codec::seal(&GuardedEntry { entry, guard }).map_err(|e| Error::TooLarge(e.to_string()))?;
+        let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights, guard };
+        let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
         if sealed.len() > most - limits::KIB {
             return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", sealed.len())));

@@ -10,8 +10,7 @@ use super::admission::{Cost, Permit, Proposer};
 use super::types::{Proposal, TypeConfig};
 use super::{Inner, Raft, cause, no_leader, unknown};
 use crate::error::Result;
-use crate::state::refusal::TypedResponse;
-use crate::state::{Command, GuardedOrigin};
+use crate::state::{Command, Origin, Response};
 use crate::world::World;
 use crate::{codec, limits};
 
@@ -60,12 +59,7 @@ impl InFlight<'_> {
 
 impl Raft {
     /// [`Raft::submit`] on the leader.
-    pub(super) async fn propose_here(
-        &self,
-        client: Proposer,
-        origin: GuardedOrigin,
-        command: &Command,
-    ) -> Result<TypedResponse> {
+    pub(super) async fn propose_here(&self, client: Proposer, origin: Origin, command: &Command) -> Result<Response> {
         let inner = &*self.inner;
         let size = codec::size(command);
         inner.admit_growth(command, size)?;

@@ -26,7 +26,7 @@ use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, CallType, Peer, Receiver, Sender, StreamType, TypedCall, unknown_call};
-use crate::state::GuardedOrigin;
+use crate::state::Origin;
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Clone, Default)]
@@ -131,12 +131,10 @@ impl rpc::Service for Service {
                 let Write { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.leader_for(&peer)?;
-                let (client, origin) =
-                    (Proposer::of(guard, host, Some(peer.node)), GuardedOrigin { request, rights, guard });
+                let (client, origin) = (Proposer::of(guard, host, Some(peer.node)), Origin { request, rights, guard });
                 let response = raft.propose_here(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
-                let version = raft.view().state.cluster_version();
-                call::Write::encode_response(&response.encode(version)).map_err(done)
+                call::Write::encode_response(&response.encode()).map_err(done)
             }
             Some(CallType::Read) => {
                 call::Read::encode_response(&ReadIndex(self.leader_for(&peer)?.inner.reads.index().await?))

@@ -21,9 +21,9 @@ use super::integrity::unreadable::Unreadable;
 use super::offload::Offload;
 use super::types::{LogId, Membership, Proposal, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
 use super::view::{Published, View};
-use crate::state::refusal::{Refusal, TypedResponse};
+use crate::state::refusal::Refusal;
 use crate::state::relocation::Relocation;
-use crate::state::{GuardedEntry, Reply, State, Touched};
+use crate::state::{Entry, Reply, Response, State, Touched};
 use crate::{codec, limits};
 
 type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
@@ -31,7 +31,7 @@ type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 /// A decoded entry.
 #[expect(clippy::large_enum_variant, reason = "nearly every entry is a command, and a box would allocate for each")]
 enum Payload {
-    Command(GuardedEntry),
+    Command(Entry),
     Blank,
     Membership(Membership),
 }
@@ -39,7 +39,7 @@ enum Payload {
 /// The applied entries that are not published yet.
 #[derive(Default)]
 struct Batch {
-    answers: Vec<(ApplyResponder<TypeConfig>, TypedResponse)>,
+    answers: Vec<(ApplyResponder<TypeConfig>, Response)>,
     touched: Vec<Touched>,
 }
 
@@ -76,8 +76,8 @@ impl StateMachine {
     fn decode(&self, entry: RaftEntry) -> io::Result<(Payload, usize)> {
         Ok(match entry.payload {
             EntryPayload::Normal(Proposal(bytes)) => {
-                let command: GuardedEntry = codec::open(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
-                let work = self.view.state.work(&command.entry, self.max_work) + bytes.len() / limits::APPLY_ROW_BYTES;
+                let command: Entry = codec::open(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
+                let work = self.view.state.work(&command, self.max_work) + bytes.len() / limits::APPLY_ROW_BYTES;
                 (Payload::Command(command), work)
             }
             EntryPayload::Blank => (Payload::Blank, 0),
@@ -133,7 +133,7 @@ impl StateMachine {
     }
 
     /// Applies and publishes an entry on another thread. The entries before it must be published.
-    async fn apply_heavy(&mut self, payload: Payload, log_id: LogId) -> io::Result<TypedResponse> {
+    async fn apply_heavy(&mut self, payload: Payload, log_id: LogId) -> io::Result<Response> {
         self.assert_published();
         probe!("a heavy entry is applied on another thread");
         let mut machine = Box::new(self.clone());
@@ -149,24 +149,17 @@ impl StateMachine {
         Ok(response)
     }
 
-    fn apply_entry(
-        &mut self,
-        payload: Payload,
-        log_id: LogId,
-        touched: &mut Vec<Touched>,
-    ) -> io::Result<TypedResponse> {
+    fn apply_entry(&mut self, payload: Payload, log_id: LogId, touched: &mut Vec<Touched>) -> io::Result<Response> {
         let before = self.view.applied.replace(log_id);
         assert!(
             before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
             "entry {log_id} is applied after {before:?}"
         );
         let response = match payload {
-            Payload::Command(GuardedEntry { entry, guard }) => {
+            Payload::Command(entry) => {
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
-                let response = state.apply_entry(term, &entry, guard, touched).inspect_untyped(|response| {
-                    self.published.observers().iter().for_each(|own| own.applied(term, &entry, response, state));
-                });
-                self.published.observers().iter().for_each(|own| own.concluded(&entry, response.reply.as_ref().err()));
+                let response = state.apply(term, &entry, touched);
+                self.published.observers().iter().for_each(|own| own.applied(term, &entry, &response, state));
                 response
             }
             Payload::Blank => self.unchanged(),
@@ -191,8 +184,8 @@ impl StateMachine {
         Ok(response)
     }
 
-    fn unchanged(&self) -> TypedResponse {
-        TypedResponse { revision: self.view.state.revision(), reply: Ok(Reply::Done(true)) }
+    fn unchanged(&self) -> Response {
+        Response { revision: self.view.state.revision(), reply: Ok(Reply::Done(true)) }
     }
 }
 

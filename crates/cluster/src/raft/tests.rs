@@ -469,7 +469,7 @@ fn what_was_decided_in_another_term_is_not_proposed() {
         let raft = machine.start().await.unwrap();
         raft.submit(None, set("a", "1")).await.unwrap();
         let term = raft.leads_in().expect("it has written, so it is a ready leader");
-        assert_eq!(raft.propose_in(term, set("a", "2")).await.unwrap().reply, Reply::Done(true));
+        assert_eq!(raft.propose_in(term, set("a", "2")).await.unwrap().reply, Ok(Reply::Done(true)));
         for other in [term - 1, term + 1] {
             let refused = raft.propose_in(other, set("a", "3")).await.unwrap_err();
             assert_eq!(refused, no_leader(), "term {other}");

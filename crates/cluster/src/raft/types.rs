@@ -3,8 +3,7 @@
 //! The stored forms are our own, so that data on disk keeps its meaning when openraft's types change.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
-use std::io;
+use std::{fmt, io};
 
 use bytes::Bytes;
 use openraft::type_config::alias::{EntryOf, LogIdOf, VoteOf};
@@ -14,13 +13,13 @@ use uuid::Uuid;
 use super::runtime::WorldRuntime;
 use super::state_machine::StateMachine;
 use crate::codec::{self, CodecError, Stored, stored};
-use crate::state::refusal::TypedResponse;
+use crate::state::Response;
 use crate::storage::wal;
 
 openraft::declare_raft_types!(
     pub TypeConfig:
         D = Proposal,
-        R = TypedResponse,
+        R = Response,
         NodeId = Uuid,
         Node = Member,
         // Each term has only one leader, as in the raft paper. The expiry of a session depends on that (G1.3).

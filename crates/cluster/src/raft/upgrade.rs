@@ -52,7 +52,7 @@ pub(super) fn due_before_ready(state: &State, first_version: u8) -> Option<Clust
 
 /// Writes the change of [`due_before_ready`]. `None` if this server no longer leads in `term`, or has no majority.
 pub(super) async fn write_before_ready(raft: &OpenRaft, term: u64, state: &State, change: ClusterChange) -> Option<()> {
-    let entry = Entry { time: state.log_time(), request: None, command: Command::Cluster(change), rights: None };
+    let entry = Entry::new(state.log_time(), Command::Cluster(change));
     let proposal = Proposal(codec::seal(&entry).expect("a version can be encoded").into());
     let (responder, outcome) = ProgressResponder::complete_only();
     raft.write(proposal).with_leader(term).responder(responder).await.ok()?;

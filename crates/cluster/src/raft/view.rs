@@ -34,8 +34,8 @@ impl View {
                 flags: 0,
                 cas: None,
             };
-            let entry = crate::state::Entry { time: state.log_time(), request: None, command, rights: None };
-            state.apply_entry(1, &entry, None, &mut Vec::new());
+            let entry = crate::state::Entry::new(state.log_time(), command);
+            state.apply(1, &entry, &mut Vec::new());
         }
         View { state, ..View::default() }
     }
@@ -63,9 +63,6 @@ pub trait Observer: Send + Sync {
 
     /// A committed entry of this term was applied, and has given this response and this state. Nobody has seen them yet.
     fn applied(&self, _term: u64, _entry: &Entry, _response: &Response, _state: &State) {}
-
-    /// Follows [`Observer::applied`], with the refusal itself in place of its sentence.
-    fn concluded(&self, _entry: &Entry, _refusal: Option<&crate::state::refusal::Refusal>) {}
 }
 
 pub(super) struct Published {

@@ -15,7 +15,7 @@ use super::{Store, WriteError};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::refusal::Refusal;
-use crate::state::{Command, GuardedOrigin, Key, Reply, Subject};
+use crate::state::{Command, Key, Origin, Reply, Subject};
 use crate::world::FaultPoint;
 
 impl Store {
@@ -31,7 +31,7 @@ impl Store {
     /// As [`Store::submit`]. It is refused if the session does not exist.
     pub(crate) async fn acquire_lock(
         &self,
-        origin: impl Into<GuardedOrigin>,
+        origin: impl Into<Origin>,
         lock: Key,
         session: Uuid,
         wait: Option<Duration>,
@@ -74,13 +74,7 @@ impl Store {
         turn
     }
 
-    async fn join(
-        self,
-        origin: GuardedOrigin,
-        lock: Key,
-        session: Uuid,
-        wait: Duration,
-    ) -> Result<Asked, WriteError<Error>> {
+    async fn join(self, origin: Origin, lock: Key, session: Uuid, wait: Duration) -> Result<Asked, WriteError<Error>> {
         let asked = self.submit(origin, Command::LockQueue { lock: lock.clone(), session, wait }).await?;
         match asked.reply.map_err(WriteError::Refused)? {
             Reply::Granted { fence } => Ok(Asked::Held(fence)),

@@ -38,8 +38,7 @@ use crate::opaque::Opaque;
 use crate::raft::room::DiskNeeds;
 use crate::raft::{self, Raft};
 use crate::state::catalog::Counts;
-use crate::state::refusal::TypedResponse;
-use crate::state::{Command, GuardedOrigin, LogTime, State};
+use crate::state::{Command, LogTime, Origin, Response, State};
 use crate::world::World;
 
 pub use crate::leader::Condition;
@@ -294,9 +293,9 @@ impl Store {
     /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
     pub fn submit(
         &self,
-        origin: impl Into<GuardedOrigin>,
+        origin: impl Into<Origin>,
         command: impl Borrow<Command>,
-    ) -> impl Future<Output = Result<TypedResponse>> {
+    ) -> impl Future<Output = Result<Response>> {
         self.inner.raft.submit(origin, command)
     }
 }

@@ -18,10 +18,10 @@ use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
 use crate::state::acl::{ANONYMOUS, Acl};
 use crate::state::fork::{BackupPosition, ForkView};
-use crate::state::refusal::{Refusal, TypedResponse};
+use crate::state::refusal::Refusal;
 use crate::state::restore::{RestorePlan, Stage};
 use crate::state::users::Users;
-use crate::state::{ClusterChange, Command, Reply, State};
+use crate::state::{ClusterChange, Command, Reply, Response, State};
 use crate::world::retry::Retry;
 use crate::{busy, limits};
 
@@ -253,7 +253,7 @@ fn compare(
 }
 
 /// The revision after a successful step.
-fn settled(response: TypedResponse) -> Result<u64> {
+fn settled(response: Response) -> Result<u64> {
     if let Err(refusal @ Refusal::BackupExceedsMemory { .. }) = &response.reply {
         return Err(Error::TooLarge(refusal.to_string()));
     }

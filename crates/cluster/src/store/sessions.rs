@@ -12,7 +12,7 @@ use crate::error::{Error, Result};
 use crate::leader::{Left, Renewed, leases, requests};
 use crate::limits;
 use crate::state::session::Behavior;
-use crate::state::{Command, GuardedOrigin, Quota, Reply, Session, SessionRow};
+use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
 
 #[derive(Debug, Clone)]
 pub struct Alive {
@@ -38,7 +38,7 @@ impl Store {
     /// [`Error::Request`] if the session is invalid. [`Error::Unknown`] if it may have been created (R3).
     pub(crate) async fn open_session(
         &self,
-        origin: GuardedOrigin,
+        origin: Origin,
         new: NewSession,
         quota: Option<Quota>,
     ) -> Result<Option<Alive>, WriteError<Error>> {

@@ -5,17 +5,16 @@
 
 use super::Store;
 use crate::error::{Error, Result};
-use crate::state::refusal::TypedResponse;
-use crate::state::{Command, Entry, GuardedOrigin, State};
+use crate::state::{Command, Entry, Origin, Response, State};
 
 /// The response that a command would get as the next entry.
-pub(super) fn simulate(state: &State, origin: GuardedOrigin, command: Command) -> TypedResponse {
-    let GuardedOrigin { request, rights, guard } = origin;
-    state.clone().apply_entry(0, &Entry { time: state.log_time(), request, command, rights }, guard, &mut Vec::new())
+pub(super) fn simulate(state: &State, origin: Origin, command: Command) -> Response {
+    let Origin { request, rights, guard } = origin;
+    state.clone().apply(0, &Entry { time: state.log_time(), request, command, rights, guard }, &mut Vec::new())
 }
 
 /// The same for a command that must change nothing. `state` must come from a linearizable read.
-pub(super) fn respond(state: &State, origin: GuardedOrigin, command: Command) -> Result<TypedResponse> {
+pub(super) fn respond(state: &State, origin: Origin, command: Command) -> Result<Response> {
     let response = simulate(state, origin, command);
     if response.revision > state.revision() {
         return Err(Error::Request("Nothing was written: use a token that may write what this request changes".into()));
@@ -28,7 +27,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::write`].
-    pub async fn write_if_effective(&self, origin: GuardedOrigin, command: Command) -> Result<TypedResponse> {
+    pub async fn write_if_effective(&self, origin: Origin, command: Command) -> Result<Response> {
         let view = self.inner.raft.linearizable().await?;
         let predicted = simulate(&view.state, origin, command.clone());
         if predicted.revision > view.state.revision() { self.submit(origin, command).await } else { Ok(predicted) }

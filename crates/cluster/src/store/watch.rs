@@ -580,7 +580,7 @@ mod tests {
         use crate::state::etcd::{Change, Import};
         let (index, mut view) = (Arc::<WatchIndex>::default(), View::default());
         let command = crate::state::Command::Etcd(Change::Import(Import { revision: 8, ..Import::default() }).into());
-        let entry = crate::state::Entry { time: view.state.log_time(), request: None, command, rights: None };
+        let entry = crate::state::Entry::new(view.state.log_time(), command);
         view.state.apply(1, &entry, &mut Vec::new());
         index.starting_at(&view);
         let wait = index.wait(Scope::Key(Subject::Etcd, "a".into())).unwrap();

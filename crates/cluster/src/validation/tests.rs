@@ -126,14 +126,14 @@ fn a_schema_checks_every_format_and_quotes_no_value() {
 #[test]
 fn a_rule_of_an_earlier_release_checks_no_further_endings() {
     use crate::state::folder::{FolderChange, Format, Rule};
-    use crate::state::{ClusterChange, Command, Entry, FACTS_VERSION, STATE_FORMAT, State};
+    use crate::state::{ClusterChange, Command, Entry, STATE_FORMAT, State};
     let mut state = State::default();
-    for (version, prefix) in [(FACTS_VERSION, "old/"), (STATE_FORMAT, "new/")] {
+    for (version, prefix) in [(9, "old/"), (STATE_FORMAT, "new/")] {
         let rule = Some(Rule { format: Some(Format::Auto), ..Rule::default() });
         let upgrade = Command::Cluster(ClusterChange::Upgrade { version, new: false });
         for command in [upgrade, FolderChange::SetRule { prefix: prefix.into(), rule }.into()] {
-            let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-            assert!(state.apply_entry(1, &entry, None, &mut Vec::new()).reply.is_ok());
+            let entry = Entry::new(state.log_time(), command);
+            assert!(state.apply(1, &entry, &mut Vec::new()).reply.is_ok());
         }
     }
     let accepts = |key: &str| check(state.rules(), &[(key.into(), Bytes::from("{} // a"))]).is_ok();

@@ -36,7 +36,7 @@ use crate::config::{Config, Flags};
 use crate::coordinate::Coordinate;
 use crate::prepared_query;
 use crate::state::catalog::{Check, Node, Service, ServiceAddress, Status, Weights};
-use crate::state::{Command, Entry, LogTime, Registration, Reply, State};
+use crate::state::{Command, Entry, LogTime, Registration, State};
 use crate::world::real;
 
 type Output = Result<String, Box<dyn Error>>;
@@ -53,10 +53,10 @@ impl Runner {
     }
 
     fn apply(&mut self, command: Command) -> Output {
-        let entry = Entry { time: LogTime(0), request: None, command, rights: None };
+        let entry = Entry::new(LogTime(0), command);
         match self.state.apply(1, &entry, &mut Vec::new()).reply {
-            Reply::Refused(why) => Err(why.into()),
-            _ => Ok(String::new()),
+            Err(refusal) => Err(refusal.into()),
+            Ok(_) => Ok(String::new()),
         }
     }
 

@@ -118,7 +118,7 @@ pub(super) async fn apply(
             election.check_lost(&survivor).await?;
             probe!("a survivor is chosen, and has stored nothing yet");
             let cause = ForkCause::Recovery(peers.iter().map(|peer| peer.id).collect());
-            fork(&mut survivor, world, dir, plan(world, config, dir, cause, cluster, (data.id, member)).await?).await?;
+            fork(&mut survivor, world, dir, plan(world, dir, cause, cluster, (data.id, member)).await?).await?;
             debug_assert!(
                 survivor.members().map(|(id, _)| id).eq([data.id]),
                 "the other survivors join as new servers"
@@ -165,7 +165,6 @@ pub(super) async fn is_pending(world: &World, dir: &Path, data: &Data) -> bool {
 /// [`Error::Operator`] with the cure.
 pub(super) async fn fork_copy(
     world: &World,
-    config: &Config,
     dir: &Path,
     member: Member,
     data: &mut Data,
@@ -189,8 +188,7 @@ pub(super) async fn fork_copy(
     let original = known.unwrap_or_else(|| world.entropy.uuid());
     let noted = small::replace(world, &dir.join(COPIED), |_| format!("{original}\n").into_bytes()).await;
     noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(COPIED).display()), &error))?;
-    fork(&mut survivor, world, dir, plan(world, config, dir, ForkCause::Copy, original, (data.id, member)).await?)
-        .await?;
+    fork(&mut survivor, world, dir, plan(world, dir, ForkCause::Copy, original, (data.id, member)).await?).await?;
     probe!("the copy of an only server becomes a fork");
     begin_as_fork(world, dir, data).await?;
     tracing::warn!(
@@ -215,22 +213,9 @@ pub(super) async fn listen(world: &World, dir: &Path, raft: &Raft) -> Result<()>
     }
 }
 
-async fn plan(
-    world: &World,
-    config: &Config,
-    dir: &Path,
-    cause: ForkCause,
-    original: Uuid,
-    own: (Uuid, Member),
-) -> Result<ForkPlan> {
+async fn plan(world: &World, dir: &Path, cause: ForkCause, original: Uuid, own: (Uuid, Member)) -> Result<ForkPlan> {
     let (lan, wan) = (stored_members(world, dir, LAN_MEMBERS).await?, stored_members(world, dir, WAN_MEMBERS).await?);
-    Ok(ForkPlan {
-        cause,
-        original,
-        own,
-        supported_version: config.supported_version,
-        remembered: RememberedAddresses { lan, wan },
-    })
+    Ok(ForkPlan { cause, original, own, remembered: RememberedAddresses { lan, wan } })
 }
 
 async fn stored_members(world: &World, dir: &Path, name: &str) -> Result<Vec<String>> {

@@ -11,12 +11,13 @@ use crate::acl::{Denied, Resource, Rights};
 use crate::api::catalog::Mesh;
 use crate::api::config_entry;
 use crate::api::rollout::OPT_IN_FILTER;
-pub use crate::api::sidecar::PROXY;
 use crate::state::catalog::{Catalog, Check, Node, Service};
 use crate::state::folder::{Commit, Edit, FolderChange};
 use crate::state::session::SERF_HEALTH;
 use crate::state::txn::{CatalogVerb, Failure, KvVerb, Operation};
-use crate::state::{Command, ISOLATION_VERSION, Key, Registration, State};
+use crate::state::{Command, Key, Registration, State};
+
+pub use crate::api::sidecar::PROXY;
 
 /// The resource whose rules apply to config entries of a kind. Everybody may read those of the whole mesh.
 pub fn guarding(kind: &str) -> Resource {
@@ -111,7 +112,7 @@ pub fn refused_parts(state: &State, rights: &Rights, operations: &[Operation]) -
     (0..operations.len()).filter_map(refused).collect()
 }
 
-pub(super) fn on_txn(state: &State, rights: &Demands<'_>, operations: &[Operation]) -> Result<(), Denied> {
+fn on_txn(state: &State, rights: &Demands<'_>, operations: &[Operation]) -> Result<(), Denied> {
     (0..operations.len()).try_for_each(|at| permit_part(state, rights, operations, at))
 }
 
@@ -206,10 +207,8 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
                 rights.demand(Resource::Key, prefix.as_bytes(), Write)?;
             }
             edits.iter().try_for_each(on_edit)?;
-            // A filter can select every host, and so would replace the review. Older servers do not enforce an opt-in.
-            let is_limited = |filter: &str| {
-                filter.is_empty() || (filter.starts_with(OPT_IN_FILTER) && state.cluster_version() >= ISOLATION_VERSION)
-            };
+            // A filter can select every host, and so would replace the review.
+            let is_limited = |filter: &str| filter.is_empty() || filter.starts_with(OPT_IN_FILTER);
             let (rules, folder) = (state.rules(), prefix.as_bytes());
             let mut rules = rules.applying(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
             if draft.as_ref().is_some_and(|new| !is_limited(&new.canary)) && rules.any(|(_, rule)| rule.review) {
@@ -390,7 +389,7 @@ mod tests {
             Registration { node: node("b", 2), skip_node: false, service: None, checks: vec![check("disk", "")] },
         ] {
             let command = Command::Register(Box::new(registration));
-            let entry = Entry { time: LogTime(0), request: None, command, rights: None };
+            let entry = Entry::new(LogTime(0), command);
             state.apply(1, &entry, &mut Vec::new());
         }
         assert!(state.catalog().check("a", "alive").is_some() && state.catalog().check("b", "disk").is_some());

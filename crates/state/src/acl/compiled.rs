@@ -236,7 +236,7 @@ mod tests {
         let mut set = |number, new, rules: &str| {
             let policy = Policy { name: format!("p{number}"), rules: rules.into(), ..Policy::default() };
             let command = Command::Acl(Change::SetPolicy { id: Uuid::from_u128(number), new, policy }.into());
-            state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
             let grants = Grants { policies: vec![Uuid::from_u128(10)], ..Grants::default() };
             compiled.rules(state.acl(), Uuid::from_u128(number), &grants, "dc1")
         };
@@ -255,7 +255,7 @@ mod tests {
                 let rules = (0..rules).map(|rule| format!("key \"{id}/{rule}\" {{ policy = \"read\" }}\n")).collect();
                 let policy = Policy { name: id.to_string(), rules, ..Policy::default() };
                 let command = Command::Acl(Change::SetPolicy { id: *id, new: true, policy }.into());
-                state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+                state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
             }
             let [web, db] = ["web", "db"].map(|name| {
                 let services = vec![ServiceIdentity { name: name.into(), datacenters: Vec::new() }];

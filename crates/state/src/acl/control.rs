@@ -296,7 +296,7 @@ impl AccessControl {
             return;
         }
         for (id, row) in self.next_unchecked(state, index) {
-            if let Some(reason) = Rules::warning(&row.policy.rules) {
+            if let Err(reason) = Rules::check_storable(&row.policy.rules) {
                 tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
             }
         }
@@ -332,7 +332,7 @@ mod tests {
 
     fn apply(state: &mut State, time: u64, change: Change) -> Reply {
         let command = Command::Acl(Box::new(change));
-        state.apply(1, &Entry { time: LogTime(time), request: None, command, rights: None }, &mut Vec::new()).reply
+        state.apply(1, &Entry::new(LogTime(time), command), &mut Vec::new()).reply.unwrap()
     }
 
     fn token(secret: &str, grants: Grants) -> Change {
@@ -397,7 +397,7 @@ mod tests {
         assert_eq!(state.next_due(), Some(LogTime(15)));
         apply(&mut state, 15, founded(None, 0));
         assert_eq!(control.rights(&state, "s").unwrap_err(), UnknownToken);
-        let entry = Entry { time: LogTime(15), request: None, command: Command::LockPass, rights: None };
+        let entry = Entry::new(LogTime(15), Command::LockPass);
         state.apply(1, &entry, &mut Vec::new());
         assert!(state.acl().token(accessor).is_none() && state.next_due().is_none());
     }
@@ -408,8 +408,8 @@ mod tests {
         apply(&mut state, 0, founded(None, 0));
         let seen = state.index_of(Subject::Revoked);
         let write = |state: &mut State| {
-            let entry = Entry { time: LogTime(0), request: None, command: Command::LockPass, rights: Some(seen) };
-            state.apply(1, &entry, &mut Vec::new()).reply
+            let entry = Entry { rights: Some(seen), ..Entry::new(LogTime(0), Command::LockPass) };
+            state.apply(1, &entry, &mut Vec::new()).reply.unwrap()
         };
         let new = token("s", Grants::default());
         let Change::SetToken { accessor, .. } = new else { panic!() };

@@ -7,11 +7,10 @@ use std::cell::Cell;
 
 use super::{Access, Denied, Resource, Rights, authorize, restrict};
 use crate::state::txn::Operation;
-use crate::state::{Command, ISOLATION_VERSION, State};
+use crate::state::{Command, State};
 
 /// How to execute a command that its caller may send.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Permission {
     /// Whether the caller has exercised a write permission. If not, a read of the same state answers the command.
     pub may_propose: bool,
@@ -29,21 +28,17 @@ impl Permission {
         authorize::on_command(state, &demands, command)?;
         let may_propose = demands.is_exercised.get();
         let restricted = match command {
-            Command::Txn(operations) => Permission::restricted_reads(state, rights, operations)
-                .map(|operations| Command::Txn(operations).into()),
+            Command::Txn(operations) => {
+                Permission::restricted_reads(rights, operations).map(|operations| Command::Txn(operations).into())
+            }
             _ => None,
         };
         Ok(Permission { may_propose, restricted })
     }
 
     /// The operations to execute instead of these, if they read what the caller may not see.
-    pub fn restricted_reads(state: &State, rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
-        let is_proposed = || {
-            let demands = Demands::new(rights);
-            authorize::on_txn(state, &demands, operations).is_ok() && demands.is_exercised.get()
-        };
-        // Older servers cannot apply a restricted transaction.
-        restrict::reads(rights, operations).filter(|_| state.cluster_version() >= ISOLATION_VERSION || !is_proposed())
+    pub fn restricted_reads(rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
+        restrict::reads(rights, operations)
     }
 }
 

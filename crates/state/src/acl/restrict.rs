@@ -75,7 +75,7 @@ mod tests {
             let mut state = State::default();
             for key in keys {
                 let command = Command::KvSet { key: key.as_str().into(), value: "v".into(), flags: 0, cas: None };
-                state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+                state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
             }
             let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
             let mut expected = state.read_transaction(&tree).unwrap();

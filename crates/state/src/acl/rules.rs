@@ -96,7 +96,7 @@ impl Rules {
         self.0.get(&resource)
     }
 
-    /// The rules that all releases know, and the later ones.
+    /// The rules about [`Resource::ALL`], and the others.
     pub(super) fn split_mesh(self) -> (Rules, Rules) {
         let (old, mesh) = self.0.into_iter().partition(|(resource, _)| Resource::ALL.contains(resource));
         (Rules(old), Rules(mesh))

@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on should panic")]
 
 use proptest::prelude::*;
-
 use uuid::Uuid;
 
 use super::*;
+use crate::state::formats::policies::StoredText;
 
 fn rights(text: &str) -> Rights {
     Rights::new(Bearer::Anonymous, Rules::parse(text).unwrap(), Access::Deny)
@@ -81,7 +81,7 @@ fn the_right_to_intentions_follows_the_rule_of_the_service() {
 fn rules_for_a_service_mesh_are_accepted() {
     let text = r#"mesh = "write" peering = "read" identity_prefix "" { policy = "read" intentions = "" }
                   service "web" { policy = "write" intentions = "deny" }"#;
-    assert_eq!((Rules::check_storable(text), Rules::warning(text)), (Ok(()), None));
+    assert_eq!(Rules::check_storable(text), Ok(()));
     assert_eq!(Rules::of_stored(text).split_mesh().0, Rules::one(Resource::Service, "web", Access::Write));
     assert_eq!(Rules::of_stored(text).about(Resource::Intention, b"web"), Some(Access::Deny));
 }
@@ -107,7 +107,6 @@ fn a_stored_policy_gains_its_skipped_denials_and_no_grant() {
         assert_eq!(Ok(Rules::of_stored(&text)), Rules::parse(&format!("{READ} {DENY}")), "{text}");
         let refusal = Rules::check_storable(&text).unwrap_err();
         assert!(refusal.contains(why), "{text}: {refusal}");
-        assert_eq!(Rules::warning(&text), Some(refusal));
     }
 }
 
@@ -177,13 +176,14 @@ proptest! {
         prop_assert_eq!(&Rules::parse(&text).unwrap(), &written);
         prop_assert_eq!(Rules::check_storable(&text).is_ok(), stored == written);
         prop_assert_eq!(stored.clone().denials(), written.denials());
+        let found = policy::Policy::read(&StoredText::read(&text).unwrap().found.unwrap()).rules;
         // Whatever other policy the token has, it gains no right.
         for default in [Access::Deny, Access::Write] {
             let access = |mut rules: Rules| {
                 rules.join(&Rules::beginning(Resource::Key, &other.0, other.1));
                 Rights::new(Bearer::Anonymous, rules, default).access(Resource::Key, &name)
             };
-            prop_assert!(access(stored.clone()) <= access(stored::legacy_of(&text).unwrap()));
+            prop_assert!(access(stored.clone()) <= access(found.clone()));
         }
     }
 

@@ -1,12 +1,9 @@
 //! How much a backup may unpack to. A megabyte of gzip can contain a gigabyte.
 
 use crate::error::{Error, Result};
-use crate::limits::{
-    IMPORT_VERBOSITY, MAX_ARCHIVE, MAX_ARCHIVE_DATA, MAX_ARCHIVE_META, MAX_RESTORE, RESTORE_MARGIN,
-    UNPLANNED_RESTORE_COPIES,
-};
+use crate::limits::{IMPORT_VERBOSITY, MAX_ARCHIVE, MAX_ARCHIVE_DATA, MAX_ARCHIVE_META, RESTORE_MARGIN};
+use crate::state::State;
 use crate::state::refusal::Refusal;
-use crate::state::{FOOTPRINT_VERSION, State};
 
 /// The bounds of a restore. The default is what any cluster can restore, given enough quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -37,13 +34,7 @@ impl Capacity {
     pub fn with_memory(state: &State, memory: Option<u64>) -> Capacity {
         let quota = state.storage_quota().unwrap_or(u64::MAX).max(state.stored_bytes());
         let data = quota.saturating_mul(2).saturating_add(RESTORE_MARGIN).min(MAX_ARCHIVE_DATA);
-        let footprint = state.restore_capacity(memory);
-        match state.cluster_version() {
-            ..FOOTPRINT_VERSION => {
-                Capacity { data, parts: MAX_RESTORE, footprint: footprint / UNPLANNED_RESTORE_COPIES }
-            }
-            _ => Capacity { data, parts: MAX_ARCHIVE, footprint },
-        }
+        Capacity { data, parts: MAX_ARCHIVE, footprint: state.restore_capacity(memory) }
     }
 
     /// Checks the size of a file, or of what has arrived of it.

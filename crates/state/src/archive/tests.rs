@@ -10,8 +10,8 @@ use sha2::{Digest, Sha256};
 use super::encoder::{header, padding};
 use super::*;
 use crate::codec::hex;
-use crate::limits::{ARCHIVE_STEP, KIB, MIB, RESTORE_MARGIN};
-use crate::state::{ClusterChange, Command, Entry, Key, LogTime};
+use crate::limits::{ARCHIVE_STEP, KIB, MAX_ARCHIVE, MIB, RESTORE_MARGIN};
+use crate::state::{ClusterChange, Command, Entry, Key, LogTime, STATE_FORMAT};
 
 fn state(keys: usize, len: usize) -> State {
     let mut state = State::default();
@@ -22,7 +22,7 @@ fn state(keys: usize, len: usize) -> State {
             flags: number as u64,
             cas: None,
         };
-        let entry = Entry { time: LogTime(number as u64), request: None, command, rights: None };
+        let entry = Entry::new(LogTime(number as u64), command);
         state.apply(1, &entry, &mut Vec::new());
     }
     state.backup()
@@ -210,7 +210,7 @@ fn what_is_not_ours_is_called_by_its_name() {
     consul.as_object_mut().unwrap().remove("Quorate");
     let consul = serde_json::to_vec(&consul).unwrap();
     let mut newer: serde_json::Value = serde_json::from_slice(&meta).unwrap();
-    newer["Quorate"]["Format"] = (crate::state::STATE_FORMAT + 1).into();
+    newer["Quorate"]["Format"] = (STATE_FORMAT + 1).into();
     let newer = serde_json::to_vec(&newer).unwrap();
     let layout = [b"quorate state 2\n", &content[16..]].concat();
     let sums = unzip(&packed(&state(5, 10))).remove(2).1;
@@ -287,12 +287,12 @@ fn decode(file: &[u8], piece: usize, purpose: Purpose) -> Result<(Archive, Summa
 }
 
 fn apply(state: &mut State, command: Command) {
-    state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+    state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
 }
 
 fn with_quota(quota: u64) -> Capacity {
     let mut state = State::default();
-    apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 8, new: true }));
+    apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
     let change = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(quota) };
     apply(&mut state, Command::Cluster(change));
     Capacity::of(&state)
@@ -358,9 +358,9 @@ fn the_quota_bounds_a_restore_before_its_rows_are_read() {
     };
     assert!(announced(RESTORE_MARGIN + 2_000, 1_000).contains("it ends early"));
     assert!(announced(RESTORE_MARGIN + 2_001, 1_000).contains("Raise the quota"));
-    for quota in [0, 3 << 30] {
-        assert!(announced(4 << 30, quota).contains("it ends early"));
-        assert!(announced((4 << 30) + 1, quota).contains("whatever the quota is"));
+    for quota in [0, MAX_ARCHIVE] {
+        assert!(announced(MAX_ARCHIVE, quota).contains("it ends early"));
+        assert!(announced(MAX_ARCHIVE + 1, quota).contains("whatever the quota is"));
     }
 }
 

@@ -16,7 +16,7 @@ use crate::acl::{self, Rules};
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::login::{self, Extended};
-use crate::limits::{MAX_DESCRIPTION, MAX_NAME, MAX_POLICY};
+use crate::limits::{MAX_DESCRIPTION, MAX_POLICY};
 use crate::secret::Secret;
 use crate::state::acl::{
     ANONYMOUS, AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role,
@@ -68,9 +68,6 @@ impl Records {
             for record in records.iter() {
                 let mut record = record?;
                 let is_cut = record.cut("Description", MAX_DESCRIPTION);
-                if record.text("Description").len() > MAX_NAME {
-                    import.builder.allow_long_descriptions();
-                }
                 let outcome = step(&mut import, &record);
                 // It would come back empty, without its deny rules.
                 if let (Err(why), Ok(ANONYMOUS)) = (&outcome, parse_id(&record.text("AccessorID"))) {

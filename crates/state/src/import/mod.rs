@@ -61,7 +61,6 @@ pub struct Decoder {
 
 /// A file that was read and checked.
 #[derive(Debug)]
-#[non_exhaustive]
 pub struct Decoded {
     /// With as much of the content as the [`Purpose`] says.
     pub archive: Archive,

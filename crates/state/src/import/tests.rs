@@ -60,8 +60,8 @@ fn packed(content: &[u8]) -> Vec<u8> {
     tar.into_inner().unwrap().finish().unwrap()
 }
 
-fn apply(state: &mut State, time: u64, command: Command) -> Reply {
-    state.apply(1, &Entry { time: LogTime(time), request: None, command, rights: None }, &mut Vec::new()).reply
+fn apply(state: &mut State, time: u64, command: Command) -> std::result::Result<Reply, state::refusal::Refusal> {
+    state.apply(1, &Entry::new(LogTime(time), command), &mut Vec::new()).reply
 }
 
 /// The state of a new cluster after the restore.
@@ -70,7 +70,7 @@ fn restored(records: &[(u8, serde_json::Value)]) -> (State, Report) {
     let (mut state, seal) = (State::default(), Stage::Seal { parts: archive.chunks.len() as u32 });
     let parts = (0..).zip(archive.chunks).map(|(number, rows)| Stage::Part { number, rows });
     for stage in [Stage::Begin { foreign: true }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
-        assert_eq!(apply(&mut state, 0, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+        assert_eq!(apply(&mut state, 0, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
     }
     (state, report.unwrap())
 }
@@ -97,10 +97,11 @@ fn a_lock_stays_blocked_for_twice_the_ttl_of_its_session() {
         &mut state,
         0,
         Command::SessionCreate { id: session, session: Session { node: "n".into(), ..Session::default() } },
-    );
+    )
+    .unwrap();
     let acquire = || Command::KvAcquire { key: "lock".into(), value: Default::default(), flags: 0, session };
-    assert_eq!(apply(&mut state, 29_999, acquire()), Reply::Done(false));
-    assert!(matches!(apply(&mut state, 30_001, acquire()), Reply::Granted { fence } if fence > INDEX));
+    assert_eq!(apply(&mut state, 29_999, acquire()), Ok(Reply::Done(false)));
+    assert!(matches!(apply(&mut state, 30_001, acquire()), Ok(Reply::Granted { fence }) if fence > INDEX));
 }
 
 #[test]
@@ -273,10 +274,10 @@ fn a_long_description_costs_no_policy_and_no_token() {
 fn a_long_description_needs_cluster_version_9() {
     let mut state = State::default();
     for (version, is_refused) in [(8, true), (9, false)] {
-        apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version, new: true }));
+        apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version, new: true })).unwrap();
         let policy = state::acl::Policy { name: "p".into(), description: "x".repeat(513), ..Default::default() };
         let change = state::acl::Change::SetPolicy { id: Uuid::max(), new: true, policy };
-        assert_eq!(matches!(apply(&mut state, 0, Command::Acl(change.into())), Reply::Refused(_)), is_refused);
+        assert_eq!(apply(&mut state, 0, Command::Acl(change.into())).is_err(), is_refused);
     }
 }
 
@@ -303,11 +304,11 @@ fn entries_lose_what_quorate_lacks_and_none_stays_without_what_it_needs() {
     assert_eq!(noted(&report, "intentions deny"), ["web => plain"]);
     assert_eq!(Vec::from_iter(state.config().intentions().map(ToString::to_string)), ["web => plain (deny)"]);
 
-    apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true }));
+    apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true })).unwrap();
     let entry =
         state::config::StoredEntry { kind: "proxy-defaults".into(), name: "global".into(), fields: "{}".into() };
     let set = state::config::ConfigChange::Set { entry, cas: None };
-    assert_eq!(apply(&mut state, 0, Command::Config(set.into())), Reply::Done(true));
+    assert_eq!(apply(&mut state, 0, Command::Config(set.into())), Ok(Reply::Done(true)));
 }
 
 #[test]
@@ -388,9 +389,9 @@ fn a_record_is_refused_by_what_it_announces() {
 fn records_count_against_the_capacity_while_they_arrive() {
     let capacity = {
         let (mut state, quota) = (State::default(), Some(1));
-        apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true }));
+        apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true })).unwrap();
         let change = state::ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota };
-        apply(&mut state, 0, Command::Cluster(change));
+        apply(&mut state, 0, Command::Cluster(change)).unwrap();
         Capacity::of(&state)
     };
     // Keys go into the state at once, and tokens wait.

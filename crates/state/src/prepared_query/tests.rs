@@ -12,8 +12,7 @@ fn query(text: serde_json::Value) -> Query {
 }
 
 fn apply(state: &mut State, command: Command) {
-    let reply =
-        state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new()).reply;
+    let reply = state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap();
     assert!(matches!(reply, Reply::Done(true) | Reply::Query(_)), "{reply:?}");
 }
 

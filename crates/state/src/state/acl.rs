@@ -28,14 +28,14 @@ use super::refusal::{Entity, Field, Refusal, Result};
 use super::session::key_of;
 use super::table::{self, Row, Table};
 use super::tables::keeps_acl;
-use super::{BASE_VERSION, Key, LogTime, SETTINGS_VERSION, State, Step, Subject};
+use super::{Key, LogTime, State, Step, Subject};
 use crate::codec::stored;
-use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_DESCRIPTION, MAX_NAME, MAX_POLICY, MAX_SECRET};
+use crate::limits::{DUE_TOKENS, MAX_ACL_LINKS, MAX_NAME, MAX_POLICY, MAX_SECRET};
 use crate::secret::Secret;
 
 pub(super) use copy::hashed_secret;
 pub use extension::{Extension, Owner, TemplatedPolicy};
-pub use identity::{IDENTITY_VERSION, Identity, IdentityChange};
+pub use identity::{Identity, IdentityChange};
 pub use links::Link;
 pub use login::{AuthMethod, BindingRule, Indexed};
 
@@ -272,7 +272,7 @@ pub enum Change {
 }
 
 impl Change {
-    /// A change of a token or a role with an extension. Without one it stays as it is, so older servers apply it.
+    /// A change of a token or a role with an extension. Without one it stays as it is.
     pub fn extended(self, extension: Extension) -> Change {
         match self {
             _ if extension.is_empty() => self,
@@ -283,27 +283,6 @@ impl Change {
                 Change::SetExtendedRole { id, new, role, templates: extension.templates }
             }
             other => other,
-        }
-    }
-
-    /// See [`Command::first_version`](super::Command::first_version).
-    pub(super) fn first_version(&self) -> u8 {
-        match self {
-            Change::Found { .. }
-            | Change::Bootstrap { .. }
-            | Change::SetToken { .. }
-            | Change::SetPolicy { .. }
-            | Change::SetRole { .. }
-            | Change::DropToken(_)
-            | Change::DropPolicy(_)
-            | Change::DropRole(_) => BASE_VERSION,
-            Change::SetExtendedToken { .. }
-            | Change::SetExtendedRole { .. }
-            | Change::SetAuthMethod(_)
-            | Change::DropAuthMethod(_)
-            | Change::SetBindingRule { .. }
-            | Change::DropBindingRule(_) => SETTINGS_VERSION,
-            Change::Identity(_) => IDENTITY_VERSION,
         }
     }
 
@@ -507,11 +486,6 @@ impl State {
         self.indexes.of(Subject::Bootstrap)
     }
 
-    /// Older servers must give the same refusal.
-    fn max_description(&self) -> usize {
-        if self.cluster_version() >= super::FACTS_VERSION { MAX_DESCRIPTION } else { MAX_NAME }
-    }
-
     /// Executes a change.
     pub(super) fn change_acl(&mut self, change: &Change, step: &mut Step<'_>) -> Result<bool> {
         match change {
@@ -552,10 +526,10 @@ impl State {
             Change::SetPolicy { id, new, policy } => self.set_policy(*id, *new, policy, step),
             Change::SetRole { id, new, role } => self.set_role(*id, *new, (role, &[]), step),
             Change::SetExtendedRole { id, new, role, templates } => self.set_role(*id, *new, (role, templates), step),
-            Change::SetAuthMethod(method) => self.acl.set_auth_method(method, self.max_description(), step),
+            Change::SetAuthMethod(method) => self.acl.set_auth_method(method, self.semantics().max_description(), step),
             Change::DropAuthMethod(name) => Ok(self.drop_auth_method(name, step)),
             Change::SetBindingRule { id, new, rule } => {
-                self.acl.set_binding_rule((*id, *new), rule, self.max_description(), step)
+                self.acl.set_binding_rule((*id, *new), rule, self.semantics().max_description(), step)
             }
             Change::DropBindingRule(id) => Ok(self.acl.remove_binding_rule(*id) && touch(*id, step)),
             Change::DropToken(ANONYMOUS) => Err(Refusal::AnonymousTokenDeleted),
@@ -599,7 +573,7 @@ impl State {
     ) -> Result<bool> {
         let old = fresh_or_there(Entity::Token, accessor, new, self.acl.token(accessor))?;
         self.acl.check(&token.grants)?;
-        bounded(Field::Description, &token.description, self.max_description())?;
+        bounded(Field::Description, &token.description, self.semantics().max_description())?;
         let row = match old {
             None => {
                 let secret = &token.secret.0;
@@ -635,7 +609,7 @@ impl State {
             return Err(Refusal::BuiltInPolicyChanged);
         }
         named(Entity::Policy, &policy.name)?;
-        bounded(Field::Description, &policy.description, self.max_description())?;
+        bounded(Field::Description, &policy.description, self.semantics().max_description())?;
         bounded(Field::Rules, &policy.rules, MAX_POLICY)?;
         if policy.datacenters.len() > MAX_ACL_LINKS {
             return Err(Refusal::TooManyPolicyDatacenters);
@@ -656,7 +630,7 @@ impl State {
         let old = fresh_or_there(Entity::Role, id, new, self.acl.role(id))?;
         let create_index = old.map_or(step.revision, |old| old.create_index);
         named(Entity::Role, &role.name)?;
-        bounded(Field::Description, &role.description, self.max_description())?;
+        bounded(Field::Description, &role.description, self.semantics().max_description())?;
         if !role.grants.roles.is_empty() {
             return Err(Refusal::RoleWithRoles);
         }

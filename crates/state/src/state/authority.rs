@@ -1,7 +1,7 @@
 //! The certificate authority of the cluster: the root that signs, its key, and the roots before it.
 //!
-//! A cluster of version 7 has a root without a key, for clients that wait for one. The first leader of a later version
-//! replaces it. The state makes no keys and reads no certificates: both come with the command.
+//! Old data can have a root without a key, which the leader replaces. The state makes no keys and reads no certificates: both
+//! come with the command.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -58,7 +58,6 @@ impl Row for RootKey {
 
 /// What the authority has besides its root.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct AuthorityRow {
     /// The JSON of the operator's configuration, which can hold a key. Empty if there is none.
     pub configuration: Secret,
@@ -95,7 +94,6 @@ impl Row for AuthorityRow {
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum AuthorityChange {
     /// The reply is `false` if the authority has changed since the proposer read it.
     Set {

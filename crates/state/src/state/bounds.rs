@@ -1,4 +1,4 @@
-//! The bounds in bytes for what the quota does not refuse or does not count. They begin with [`ISOLATION_VERSION`].
+//! The bounds in bytes for what the quota does not refuse or does not count.
 //!
 //! A full cluster still takes locks, sessions, tokens and more (`capacity.rs`). So each table that the quota counts has a
 //! *ceiling*, at which no command may enlarge it. The ceilings are separate, so that a flood of locks stops no login.
@@ -12,7 +12,7 @@ use super::lifecycle::{AtQuota, Backup};
 use super::refusal::{Refusal, Result};
 use super::table::{Row, Table, id};
 use super::tables::TABLES;
-use super::{Command, ISOLATION_VERSION, Key, Reply, State, Step, zookeeper};
+use super::{Command, Key, Reply, State, Step, zookeeper};
 use crate::limits::{MAX_NAME, MIN_QUOTA_MARGIN, QUOTA_MARGIN_DIVISOR, TRANSIENT_TABLE_BYTES};
 
 /// `None` if the quota does not count the table.
@@ -41,7 +41,7 @@ impl State {
 
     /// Below the quota there are none.
     pub(super) fn tables_at_ceiling(&self) -> Vec<&'static dyn Declared> {
-        let quota = self.storage_quota().filter(|_| self.cluster_version() >= ISOLATION_VERSION);
+        let quota = if self.semantics().bounds_table_bytes() { self.storage_quota() } else { None };
         let Some(quota) = quota.filter(|quota| self.stored_bytes() >= *quota) else { return Vec::new() };
         TABLES
             .iter()
@@ -95,7 +95,7 @@ impl State {
 
     /// For a table whose rows are bounded in number. Short rows always fit, so long ones cannot crowd them out.
     pub(super) fn takes_only_short_rows<R: Row>(&self, table: &Table<R>) -> bool {
-        table.bytes() > TRANSIENT_TABLE_BYTES && self.cluster_version() >= ISOLATION_VERSION
+        table.bytes() > TRANSIENT_TABLE_BYTES && self.semantics().bounds_table_bytes()
     }
 
     pub(super) fn check_name_fits<R: Row>(&self, table: &Table<R>, name: &Key) -> Result<()> {
@@ -106,7 +106,7 @@ impl State {
     }
 
     pub(super) fn bound_tombstones(&mut self) {
-        while self.kv.tombstones.rows.bytes() > TRANSIENT_TABLE_BYTES && self.cluster_version() >= ISOLATION_VERSION {
+        while self.kv.tombstones.rows.bytes() > TRANSIENT_TABLE_BYTES && self.semantics().bounds_table_bytes() {
             self.kv.tombstones.reap_oldest();
         }
     }

@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
+use super::formats::IMPORTED_FORMAT;
 use super::kv::check_key;
 use super::lifecycle::Import;
 use super::session::key_of;
 use super::tables::TABLES;
-use super::{Command, FACTS_VERSION, Holder, Key, KvRow, SETTINGS_VERSION, Session, SessionRow, State, Subject};
+use super::{Command, Holder, Key, KvRow, Session, SessionRow, State, Subject};
 use crate::limits::MAX_VALUE_CEILING;
 
 pub(crate) struct Builder(State);
@@ -15,8 +16,7 @@ pub(crate) struct Builder(State);
 impl Default for Builder {
     fn default() -> Self {
         let mut state = State::default();
-        // The first version that has all imported tables.
-        state.upgrade(SETTINGS_VERSION, true);
+        state.upgrade(IMPORTED_FORMAT, true);
         state.cluster.iter_mut().for_each(|cluster| cluster.quota = 0);
         Builder(state)
     }
@@ -57,11 +57,6 @@ impl Builder {
     /// Removes a config entry, whatever others need of it.
     pub fn remove_config_entry(&mut self, kind: &str, name: &str) {
         self.0.config.remove(kind, name, &mut super::Step::new(1, 0, super::LogTime(0), &mut Vec::new()));
-    }
-
-    /// Only a cluster of version 9 can restore the backup then.
-    pub fn allow_long_descriptions(&mut self) {
-        self.0.upgrade(FACTS_VERSION, true);
     }
 
     /// Nobody may create a first token any more.

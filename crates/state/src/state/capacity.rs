@@ -10,7 +10,7 @@ use super::refusal::{Refusal, Result};
 use super::session::SERF_HEALTH;
 use super::tables::TABLES;
 use super::txn::{KvVerb, Operation};
-use super::{Command, FACTS_VERSION, Reply, State, Step};
+use super::{Command, Reply, State, Step};
 use crate::limits::LOCK_VALUE_ABOVE_QUOTA;
 
 /// The beginning of the refusal.
@@ -30,8 +30,8 @@ impl State {
             return self.dispatch_below_ceiling(command, step);
         };
         let (refused, reserved) = (self.bytes_of(AtQuota::Refused), self.bytes_of(AtQuota::Reserved));
-        let fits = |state: &State| match state.cluster_version() {
-            ..FACTS_VERSION => state.stored_bytes() <= bytes,
+        let fits = |state: &State| match state.semantics() {
+            semantics if !semantics.quota_decides_by_table() => state.stored_bytes() <= bytes,
             _ if reserved < quota => state.bytes_of(AtQuota::Refused) <= refused,
             _ => state.bytes_of(AtQuota::Refused) + state.bytes_of(AtQuota::Reserved) <= refused + reserved,
         };
@@ -50,7 +50,7 @@ impl State {
         let is_maintenance = |id: &str| id == "_node_maintenance" || id.starts_with("_service_maintenance:");
         match command {
             Command::KvSet { key, value, cas: Some(_), .. } => self.is_list_of_holders(key, value),
-            Command::Register(all) if self.cluster_version() >= FACTS_VERSION => {
+            Command::Register(all) if self.semantics().quota_spares_maintenance() => {
                 let is_known = |id: &str| self.catalog.check(&all.node.name, id).is_some();
                 all.service.as_ref().is_none_or(|service| self.catalog.service(&all.node.name, &service.id).is_some())
                     && all.checks.iter().all(|check| is_maintenance(&check.id) || is_known(&check.id))
@@ -67,7 +67,7 @@ impl State {
                 value.len() > LOCK_VALUE_ABOVE_QUOTA
             }
             _ if operation.only_reads() => false,
-            _ if self.cluster_version() < FACTS_VERSION => true,
+            _ if !self.semantics().quota_spares_deletions() => true,
             _ if operation.deletes() => false,
             Operation::Kv { .. } => true,
             Operation::Service { node, service, .. } => self.catalog.service(node, &service.id).is_none(),
@@ -81,11 +81,11 @@ impl State {
             Command::KvSet { .. } | Command::QuerySet { .. } => true,
             // The holder of a queued lock writes its value afterwards.
             Command::KvFenced { lock, key, verb: KvVerb::Set { value, .. } | KvVerb::Cas { value, .. }, .. }
-                if key == lock && self.cluster_version() >= FACTS_VERSION =>
+                if key == lock && self.semantics().quota_spares_lock_values() =>
             {
                 value.len() > LOCK_VALUE_ABOVE_QUOTA
             }
-            Command::KvFenced { verb, .. } => !verb.deletes() || self.cluster_version() < FACTS_VERSION,
+            Command::KvFenced { verb, .. } => !verb.deletes() || !self.semantics().quota_spares_deletions(),
             // A full cluster can still deny a connection.
             Command::Config(change) => change.target().0 != crate::api::config_entry::SERVICE_INTENTIONS,
             Command::Etcd(change) => change.may_add(),

@@ -1,5 +1,4 @@
-//! One ceiling for the sum of all tables, so that two states fit into a server (`memory_plan.rs`). It begins with
-//! [`SHARES_VERSION`].
+//! One ceiling for the sum of all tables, so that two states fit into a server (`memory_plan.rs`).
 //!
 //! The ceiling is the quota plus a *reserve*, or the state's part of the memory if that is more. Three quarters of the
 //! reserve are for what a full cluster still accepts, and no kind of row can take all of that. The histories and other
@@ -11,7 +10,6 @@ use std::sync::LazyLock;
 
 use super::bounds::has_grown;
 use super::catalog::Check;
-use super::cluster::SHARES_VERSION;
 use super::declared::Declared;
 use super::growth::stages_or_reports;
 use super::lifecycle::AtQuota;
@@ -94,7 +92,7 @@ impl State {
     }
 
     fn occupancy_with(&self, memory: Option<u64>) -> Option<Occupancy> {
-        if self.cluster_version() < SHARES_VERSION {
+        if !self.semantics().has_shared_ceiling() {
             return None;
         }
         let quota = self.storage_quota().or(memory.map(default_quota))?;
@@ -116,7 +114,7 @@ impl State {
     /// [`State::dispatch_within_ceilings`], unless the command takes a table beyond its share of the reserve. Without a
     /// quota, no write is refused for its growth.
     pub(super) fn dispatch_below_ceiling(&mut self, command: &Command, step: &mut Step<'_>) -> Result<Reply> {
-        if self.cluster_version() < SHARES_VERSION {
+        if !self.semantics().has_shared_ceiling() {
             return self.dispatch_within_ceilings(command, step);
         }
         self.check_copies(command)?;
@@ -249,7 +247,7 @@ impl State {
 
     /// What this state and a staged one may take together, on servers with this much memory.
     pub(super) fn two_states(&self, memory: u64) -> u64 {
-        if self.cluster_version() < SHARES_VERSION {
+        if !self.semantics().has_shared_ceiling() {
             return state_memory(memory);
         }
         // The other parts do not shrink with a server that is smaller than the manual asks for.

@@ -11,42 +11,15 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::facts::{Facts, RestoreOrigin};
+use super::formats::UNSTORED_FORMAT;
 use super::refusal::{Refusal, Result};
 use super::restore::RestorePlan;
 use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
 use crate::error::Error;
 use crate::limits::MAX_RECOVERY_DELAY;
 
-/// The version of a cluster that has not stored one.
-pub const BASE_VERSION: u8 = 7;
-/// The first version that a cluster stores.
-pub const SETTINGS_VERSION: u8 = 8;
-/// The first version that stores its access control and the lineages of copies, and that knows semaphores.
-pub const FACTS_VERSION: u8 = 9;
-/// The first version that stores the code of a refusal instead of its sentence.
-pub(super) const CODES_VERSION: u8 = 10;
-/// The first version that ties each write to its caller, and that has one policy for the leases of all protocols.
-pub const ISOLATION_VERSION: u8 = 10;
-/// The first version whose quota counts memory, and that decodes a backup part by part.
-pub const FOOTPRINT_VERSION: u8 = 10;
-/// The first version in which drafts merge, and rules are inherited and logged.
-pub const MERGE_VERSION: u8 = 10;
-/// The first version in which all tables share one ceiling, and a token's request ids evict only its own.
-pub const SHARES_VERSION: u8 = 11;
-/// The first version in which hosts know each other by their keys, and secrets can be rotated.
-pub const ROLL_VERSION: u8 = 11;
-/// The first version in which a restore can keep the token of its caller.
-pub const KEPT_TOKEN_VERSION: u8 = 11;
-/// The first version in which reports tell hosts with one name apart.
-pub const INSTANCE_VERSION: u8 = 11;
-/// The first version in which `auth disable` ends the logins of etcd's users, and a user can be barred from passwords.
-pub const LOGINS_VERSION: u8 = 11;
-/// The first version in which a fork knows that it is one.
-pub const FORK_VERSION: u8 = 12;
-
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ClusterChange {
     /// Raises the cluster version. The leader proposes this when all servers support the version.
     Upgrade {
@@ -82,22 +55,6 @@ pub enum ClusterChange {
     KeepToken { restore: Uuid, accessor: Uuid },
 }
 
-impl ClusterChange {
-    /// See [`Command::first_version`](super::Command::first_version).
-    pub(super) fn first_version(self) -> u8 {
-        match self {
-            // The leader has asked all servers.
-            ClusterChange::Upgrade { .. } => BASE_VERSION,
-            ClusterChange::ServerMemory(_) | ClusterChange::PlanRestore(_) => FOOTPRINT_VERSION,
-            ClusterChange::KeepToken { .. } => KEPT_TOKEN_VERSION,
-            ClusterChange::Configure { .. } => SETTINGS_VERSION,
-            ClusterChange::RaiseAcl(_) | ClusterChange::LowerAcl(_) | ClusterChange::PrepareRestore { .. } => {
-                FACTS_VERSION
-            }
-        }
-    }
-}
-
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterSettings {
     pub version: u8,
@@ -123,7 +80,7 @@ impl State {
 
     /// The format of this state, which all servers of the cluster support.
     pub fn cluster_version(&self) -> u8 {
-        self.cluster.map_or(BASE_VERSION, |cluster| cluster.version)
+        self.cluster.map_or(UNSTORED_FORMAT, |cluster| cluster.version)
     }
 
     /// Refuses a state whose cluster is newer than this program, which would apply entries by outdated rules.

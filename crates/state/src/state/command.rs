@@ -9,24 +9,22 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Key;
 use super::acl::Change;
 use super::authority::{AuthorityChange, Root};
 use super::autopilot::AutopilotConfig;
 use super::catalog::{Check, Node, Service};
-use super::cluster::{BASE_VERSION, ClusterChange, FACTS_VERSION, SETTINGS_VERSION};
+use super::cluster::ClusterChange;
 use super::config::ConfigChange;
-use super::etcd;
 use super::folder::{self, Annotated, FolderChange};
 use super::history::Bounds;
 use super::query::Query;
 use super::quota::Quota;
+use super::refusal::Refusal;
 use super::replica::{Dataset, ReplicaChange};
 use super::restore::Stage;
 use super::session::Session;
-use super::txn::{Failure, Given, KvVerb, Operation};
-use super::zookeeper;
-use crate::codec::{Grown, Stored};
+use super::txn::{Given, KvVerb, Operation};
+use super::{Guard, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
 
@@ -41,23 +39,17 @@ pub struct Entry {
     /// changed since then, the command is not executed. So nobody can use a right after it was removed.
     #[serde(default)]
     pub rights: Option<u64>,
+    /// The client that has sent the write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub guard: Option<Guard>,
 }
 
-impl Stored for Entry {
-    const NAME: &'static str = "log entry";
-    const VERSION: u8 = 4;
-    const GROWN: &'static [Grown] = GROWN;
+impl Entry {
+    /// An entry of the servers themselves, which has no request id and needs no right.
+    pub fn new(time: LogTime, command: Command) -> Entry {
+        Entry { time, request: None, command, rights: None, guard: None }
+    }
 }
-
-/// Structs that gained fields after the first version of a stored type that contains them.
-pub const GROWN: &[Grown] = &[
-    Grown { name: "Session", until: 1, fields: 7 },
-    Grown { name: "Service", until: 1, fields: 9 },
-    Grown { name: "Check", until: 2, fields: 10 },
-    Grown { name: "Entry", until: 3, fields: 3 },
-    Grown { name: "EncodedResponse", until: 9, fields: 2 },
-    Grown { name: "GuardedEntry", until: 9, fields: 1 },
-];
 
 /// Where a write comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -66,11 +58,20 @@ pub struct Origin {
     pub request: Option<RequestId>,
     /// See [`Entry::rights`]. `None` for a command that needs no right.
     pub rights: Option<u64>,
+    pub guard: Option<Guard>,
+}
+
+impl Origin {
+    /// The origin of a client's write, which this token allowed at the index `rights`.
+    pub fn new(key: Option<IdempotencyKey>, token: Option<Uuid>, rights: Option<u64>) -> Self {
+        let guard = Guard { token, fingerprint: key.map(|key| key.fingerprint) };
+        Origin { request: key.map(|key| key.id), rights, guard: Some(guard) }
+    }
 }
 
 impl From<Option<RequestId>> for Origin {
     fn from(request: Option<RequestId>) -> Self {
-        Origin { request, rights: None }
+        Origin { request, ..Origin::default() }
     }
 }
 
@@ -263,47 +264,10 @@ impl Command {
     }
 
     /// The cluster version from which on the command may be proposed. The encoding names the version of its fields.
+    ///
+    /// Every command is as old as [`OLDEST_RUNNING_FORMAT`]. For a newer one, match on [`Command::without_annotation`] here.
     pub fn first_version(&self) -> u8 {
-        match self {
-            Command::Txn(operations) if operations.iter().any(|it| matches!(it, Operation::GetRanges(_))) => {
-                super::ISOLATION_VERSION
-            }
-            Command::KvSet { .. }
-            | Command::KvDelete { .. }
-            | Command::KvDeleteTree { .. }
-            | Command::KvAcquire { .. }
-            | Command::KvRelease { .. }
-            | Command::SessionCreate { .. }
-            | Command::SessionDestroy { .. }
-            | Command::SessionExpire { .. }
-            | Command::Txn { .. }
-            | Command::Register { .. }
-            | Command::Deregister { .. }
-            | Command::KeepRoot { .. }
-            | Command::KvFenced { .. }
-            | Command::LockQueue { .. }
-            | Command::LockCallOff { .. }
-            | Command::LockRelease { .. }
-            | Command::LockPass
-            | Command::KeepHistory { .. }
-            | Command::Restore { .. }
-            | Command::QuerySet { .. }
-            | Command::QueryDelete { .. }
-            | Command::AutopilotSet { .. }
-            | Command::Places { .. }
-            | Command::SessionCreateWithin { .. } => BASE_VERSION,
-            Command::Enrollment(change) => change.first_version(),
-            Command::Users(change) => change.first_version(),
-            Command::Acl(change) => change.first_version(),
-            Command::Cluster(change) => change.first_version(),
-            Command::Replica { change, .. } => change.first_version(),
-            Command::Etcd(change) => change.first_version(),
-            Command::InstallRoot { .. } | Command::Authority(_) | Command::Config(_) => SETTINGS_VERSION,
-            Command::Migration(_) => super::ISOLATION_VERSION,
-            Command::ZooKeeper(change) => change.first_version(),
-            Command::Folder(change) => change.first_version(),
-            Command::Annotated(_) => FACTS_VERSION,
-        }
+        OLDEST_RUNNING_FORMAT
     }
 }
 
@@ -319,32 +283,28 @@ pub struct Registration {
     pub checks: Vec<Check>,
 }
 
-/// The result of a command, with the sentence of a refusal. [`TypedResponse`](super::refusal::TypedResponse) has its type.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The result of a command. [`Response::encode`] gives the form that is stored and sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Response {
     /// The state's revision after the command.
     pub revision: u64,
-    pub reply: Reply,
+    pub reply: Result<Reply, Refusal>,
 }
 
-/// Add new answers at the end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The answer to a command that was not refused.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     /// `false`: the command's condition did not hold, and nothing was changed.
     Done(bool),
     /// The state no longer knows this request id. An earlier copy of the write may have been applied, this one was not.
     /// A writer that sent only one copy can send the command again with a new incarnation.
     Forgotten,
-    /// The request is invalid. Nothing was changed.
-    Refused(String),
     /// The session holds the lock.
     Granted { fence: u64 },
     /// The session was created.
     Session(Uuid),
     /// A transaction was applied. These are the results of its operations.
     Committed(Vec<Given>),
-    /// These operations of a transaction failed. Nothing was changed.
-    RolledBack(Vec<Failure>),
     /// The lock is not held with the given fence. Nothing was changed.
     FencedOff {
         /// The current fence, if the lock is held.

@@ -24,7 +24,6 @@ pub enum Mismatch {
 
 /// A row that differs. It has no value, because values can be secrets.
 #[derive(Debug, Clone, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Difference {
     pub mismatch: Mismatch,
     /// As in [`StoredRow::kind`](super::StoredRow::kind).

@@ -58,7 +58,6 @@ impl Row for ConfigRow {
 
 /// Add new changes at the end. The reply is `false` if `cas` does not hold, or if the intention with the id is gone.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ConfigChange {
     Set {
         entry: StoredEntry,

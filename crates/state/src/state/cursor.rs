@@ -145,7 +145,7 @@ mod tests {
         let mut state = State::default();
         let apply = |state: &mut State, change: Change| {
             let command = Command::Etcd(change.into());
-            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
         };
         let count = 2 * CURSOR_PAGE as i64;
         for number in 1..=count {

@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::lifecycle::Restoring;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row};
-use super::{FACTS_VERSION, Key, State, Step, Subject};
+use super::{Key, State, Step, Subject};
 use crate::codec::stored;
 
 /// Whether there is access control, and its default policy. The strictest is the greatest.
@@ -67,7 +67,7 @@ pub(super) struct RestoreOrigin {
     pub cluster: Option<Uuid>,
 }
 
-stored!(Facts, "facts of the cluster", version FACTS_VERSION);
+stored!(Facts, "facts of the cluster", version 9);
 
 impl Row for Facts {
     const TABLE: u8 = table::id::FACTS;
@@ -89,7 +89,7 @@ impl State {
     }
 
     pub(super) fn set_facts(&mut self, facts: Facts) -> Result<()> {
-        if self.cluster_version() < FACTS_VERSION {
+        if !self.semantics().stores_facts() {
             return Err(Refusal::FactsNeedUpgrade);
         }
         self.facts.insert(Key::from(""), facts);
@@ -112,7 +112,7 @@ impl State {
         let (own, backup) = (at.own.facts(), at.backup.facts());
         let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
         let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);
-        // An earlier version stores none.
+        // Only a format without facts refuses them.
         let _ = self.set_facts(Facts { acl: own.acl.max(backup.acl), first_cluster, jumped_at, restore: None });
     }
 }

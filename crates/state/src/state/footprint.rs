@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 
 use super::acl::Grants;
 use super::catalog::{Check, Node, Service};
-use super::cluster::{FOOTPRINT_VERSION, SHARES_VERSION};
 use super::config::StoredEntry;
 use super::declared::Declared;
 use super::table::id;
@@ -129,7 +128,7 @@ impl Collections for zookeeper::Acl {
 impl State {
     /// What the indexes of a table take beyond the overheads of its rows, because rows share their entries.
     pub(super) fn index_footprint(&self, table: u8) -> u64 {
-        if table == id::SERVICES && self.cluster_version() >= SHARES_VERSION { self.catalog.offered_bytes } else { 0 }
+        if table == id::SERVICES && self.semantics().counts_service_index() { self.catalog.offered_bytes } else { 0 }
     }
 
     /// The footprint of all tables, also of those that the quota does not count.
@@ -144,6 +143,6 @@ impl State {
 
     /// The size of a table as the quota counts it.
     pub(super) fn counted_bytes(&self, table: &dyn Declared) -> u64 {
-        if self.cluster_version() < FOOTPRINT_VERSION { table.bytes(self) } else { table.footprint(self) }
+        if self.semantics().quota_counts_memory() { table.footprint(self) } else { table.bytes(self) }
     }
 }

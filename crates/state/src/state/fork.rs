@@ -10,15 +10,14 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::cluster::FORK_VERSION;
 use super::declared::Rows;
+use super::enrollment::BookkeepingChange;
 use super::enrollment::datacenters::{Datacenter, Report};
 use super::enrollment::roll::Roll;
-use super::internal_command::InternalCommand;
 use super::lifecycle::{Lifecycle, Restore};
 use super::refusal::Result;
 use super::table::{self, Row, Table};
-use super::{Command, Key, State};
+use super::{Command, Key, OLDEST_RUNNING_FORMAT, State};
 use crate::codec::stored;
 
 /// How many of its originals the copy of a copy remembers.
@@ -82,7 +81,7 @@ pub enum ForkChange {
 
 impl From<ForkChange> for Command {
     fn from(change: ForkChange) -> Command {
-        InternalCommand::Fork(change).into()
+        BookkeepingChange::Fork(change).into()
     }
 }
 
@@ -140,11 +139,8 @@ impl<'a> ForkView<'a> {
 
 /// Makes the state of a stopped server that of a fork. Its first leader would raise the cluster version anyway, because it
 /// is alone. It is safe to do this again.
-pub fn begin_fork(state: &mut State, supported_version: u8, remembered: RememberedAddresses, copy_of: Option<Uuid>) {
-    if supported_version < FORK_VERSION {
-        return;
-    }
-    state.upgrade(FORK_VERSION, false);
+pub fn begin_fork(state: &mut State, remembered: RememberedAddresses, copy_of: Option<Uuid>) {
+    state.upgrade(OLDEST_RUNNING_FORMAT, false);
     let earlier = ForkView::of(state).row().cloned().unwrap_or_default();
     // The fork of a fork that has met nobody still knows where the hosts of the first cluster were.
     let newest = |now: Vec<String>, before| if now.is_empty() { before } else { now };
@@ -234,8 +230,8 @@ impl State {
     }
 }
 
-stored!(ForkRow, "fork row", version FORK_VERSION);
-stored!(FollowedRow, "followed datacenter", version FORK_VERSION);
+stored!(ForkRow, "fork row", version 12);
+stored!(FollowedRow, "followed datacenter", version 12);
 
 impl Row for ForkRow {
     const TABLE: u8 = table::id::FORK;

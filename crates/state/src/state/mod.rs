@@ -1,6 +1,6 @@
 //! The replicated state machine.
 //!
-//! `State::apply_entry` takes one log entry and changes the state. It gives the same result on every node: it never reads a
+//! `State::apply` takes one log entry and changes the state. It gives the same result on every node: it never reads a
 //! clock, draws a random number, iterates over a hash map, does I/O, or knows its node. Time, ids and secrets come with
 //! the entry. Cloning a [`State`] copies a pointer, so a consistent snapshot costs nothing.
 //!
@@ -30,11 +30,11 @@ mod facts;
 pub mod folder;
 mod footprint;
 pub mod fork;
+pub(crate) mod formats;
 mod growth;
 mod guard;
 pub mod history;
 pub mod index;
-pub mod internal_command;
 mod invariants;
 mod key;
 mod kv;
@@ -63,7 +63,6 @@ mod tables;
 mod tombstones;
 mod tree;
 pub mod txn;
-mod untyped;
 pub mod users;
 mod work;
 pub mod zookeeper;
@@ -81,7 +80,7 @@ use uuid::Uuid;
 use crate::limits::MAX_REVISION;
 
 use delays::Delays;
-use refusal::{Refusal, Result, TypedResponse};
+use refusal::{Refusal, Result};
 use requests::{Admission, Place, Requests};
 use subject::Indexes;
 
@@ -91,14 +90,13 @@ pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
 pub(crate) use builder::Builder;
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
-pub use cluster::{
-    BASE_VERSION, ClusterChange, FACTS_VERSION, FOOTPRINT_VERSION, ISOLATION_VERSION, MERGE_VERSION, SETTINGS_VERSION,
-};
-pub use command::{Command, Entry, GROWN, LogTime, Origin, Registration, Reply, RequestId, Response};
+pub use cluster::ClusterChange;
+pub use command::{Command, Entry, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use comparison::{Difference, Mismatch};
 pub use digest::Digest;
 pub use facts::AclMode;
-pub use guard::{Guard, GuardedEntry, GuardedOrigin, IdempotencyKey};
+pub use formats::{EncodedResponse, GROWN, OLDEST_RUNNING_FORMAT, STATE_FORMAT};
+pub use guard::{Guard, IdempotencyKey};
 pub use history::{Change, History};
 pub use key::Key;
 pub use kv::{Holder, KvRow, KvTable};
@@ -107,7 +105,7 @@ pub use query::{Query, QueryRow, QueryTable};
 pub use queue::{Queues, Waiter};
 pub use quota::Quota;
 pub use session::{Session, SessionRow, SessionTable, Standing};
-pub use stored::{Loader, OLDEST_RUNNING_FORMAT, STATE_FORMAT, StoredRow};
+pub use stored::{Loader, StoredRow};
 pub use subject::Subject;
 
 /// The replicated state. Cloning is O(1).
@@ -139,7 +137,7 @@ pub struct State {
     /// The revision at which a backup was last restored.
     epoch: u64,
     staging: restore::Staging,
-    /// `None` in a cluster of [`BASE_VERSION`].
+    /// `None` until a leader has stored the cluster version.
     cluster: Option<cluster::ClusterSettings>,
     /// At most one row, with the empty key.
     facts: table::Table<facts::Facts>,
@@ -244,13 +242,7 @@ impl State {
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
     /// these are large, which [`State::work`](super::State::work) estimates.
-    pub fn apply_entry(
-        &mut self,
-        term: u64,
-        entry: &Entry,
-        guard: Option<Guard>,
-        touched: &mut Vec<Touched>,
-    ) -> TypedResponse {
+    pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
         expensive_check(|| self.assert_all_rows());
         self.entries += 1;
         self.log_time = self.log_time.max(entry.time);
@@ -260,14 +252,14 @@ impl State {
         self.staging.drop_due(self.log_time);
 
         let place = Place { entry: self.entries, time: self.log_time };
-        let caller = guard.unwrap_or_default();
+        let caller = entry.guard.unwrap_or_default();
         let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, place)));
         let first = matches!(admission, None | Some((_, Admission::First)));
-        if first && self.is_outdated(entry, guard) {
+        if first && self.is_outdated(entry) {
             probe!("a change of permissions overtakes a write");
             // Does not store this answer, because a client that still has the right repeats the write with the same
             // request id.
-            return TypedResponse { revision: self.revision, reply: Ok(Reply::RightsChanged) };
+            return Response { revision: self.revision, reply: Ok(Reply::RightsChanged) };
         }
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
         probe!(matches!(admission, Admission::Repeat(_)), "a repeated write gets its first response");
@@ -276,15 +268,14 @@ impl State {
         let reply = match admission {
             Admission::First => {
                 let response = self.execute(term, &entry.command, touched);
-                let version = self.cluster_version();
-                self.requests.remember(id, caller, &response, version);
+                self.requests.remember(id, caller, &response, self.semantics());
                 return response;
             }
             Admission::Repeat(response) => return response,
             Admission::Forgotten => Ok(Reply::Forgotten),
             Admission::Refused(refusal) => Err(refusal),
         };
-        TypedResponse { revision: self.revision, reply }
+        Response { revision: self.revision, reply }
     }
 
     /// The memory of all rows and their indexes, with the histories.
@@ -293,7 +284,7 @@ impl State {
     }
 
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
-    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> TypedResponse {
+    fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> Response {
         // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,
         // and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
@@ -316,7 +307,7 @@ impl State {
         if cfg!(debug_assertions) {
             self.assert_invariants(previous, &touched[before..]);
         }
-        TypedResponse { revision: self.revision, reply }
+        Response { revision: self.revision, reply }
     }
 
     /// Does what follows every command. Nothing here can fail, because only a clone from before could undo the command,

@@ -205,7 +205,7 @@ impl State {
     pub(super) fn granted(&mut self, lock: &Key, holder: Uuid, step: &mut Step<'_>) {
         self.unpark(lock);
         // Otherwise the delay would stay for as long as the lock has any waiter.
-        if self.cluster_version() >= super::FACTS_VERSION {
+        if self.semantics().grant_ends_lock_delay() {
             self.delays.end(lock, step.time);
         }
         if let Some(place) = self.queues.place_of(lock, holder) {

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::cluster::{ISOLATION_VERSION, SETTINGS_VERSION};
 use super::facts::RestoreOrigin;
+use super::formats::RECOVERED_FORMAT;
 use super::{Key, LogTime, State, Step, Subject};
 use crate::error::Result;
 use crate::limits::MIN_RECOVERY_DELAY;
@@ -20,9 +20,9 @@ impl State {
         let sessions = self.sessions.iter().map(|(_, row)| row.session.life() + row.session.lock_delay);
         let delays = self.delays.iter().filter(|(key, _)| !self.is_claim_delay(key));
         let delays = delays.map(|(_, until)| remaining(until, self.log_time));
-        let version = self.cluster_version();
-        let etcd = (version >= ISOLATION_VERSION).then(|| self.etcd.reliance());
-        let zookeeper = self.zookeeper.reliance(self.log_time, version);
+        let semantics = self.semantics();
+        let etcd = semantics.protects_etcd_holders().then(|| self.etcd.reliance());
+        let zookeeper = self.zookeeper.reliance(self.log_time, semantics);
         sessions.chain(delays).chain(etcd).chain([zookeeper]).fold(MIN_RECOVERY_DELAY, Duration::max)
     }
 
@@ -46,8 +46,7 @@ impl State {
         self.revision = step.revision;
         // The delay of all locks covers the others.
         self.delays = self.delays.filtered(|key| self.is_claim_delay(key));
-        // An older server would not know the delay.
-        self.upgrade(SETTINGS_VERSION, false);
+        self.upgrade(RECOVERED_FORMAT, false);
         self.delay_all_locks(delay, &mut step);
         Ok(())
     }

@@ -91,7 +91,7 @@ mod tests {
         for number in 0..20 {
             let (key, value) = (format!("k/{number:02}").as_str().into(), vec![number; 1_000].into());
             let command = Command::KvSet { key, value, flags: 0, cas: None };
-            state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
         }
         let (before, mut relocation, mut steps) = (state.clone(), Relocation::default(), 0);
         while !relocation.is_done() {
@@ -114,7 +114,7 @@ mod tests {
             let service =
                 Some(Service { id: id.into(), name: "web".into(), tags: vec![id.into()], ..Service::default() });
             let command = Command::Register(Box::new(Registration { node, service, ..Registration::default() }));
-            state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
         }
         let (old, mut relocation) = (Arc::downgrade(state.catalog.service("n", "a").unwrap()), Relocation::default());
         let before = (state.digest(), state.footprint());

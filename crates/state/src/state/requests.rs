@@ -27,7 +27,7 @@
 //! a newer `born`. The state counts entries and not time, because two entries can have the same log time.
 //!
 //! # Who is evicted?
-//! From [`SHARES_VERSION`] on, the token that has the most (`shares.rs`), so that a flood of ids evicts only its own. An id that
+//! The token that has the most (`shares.rs`), so that a flood of ids evicts only its own. An id that
 //! came without `born` always looks new, so the state keeps a hash of each evicted id (`evicted.rs`).
 
 mod evicted;
@@ -41,16 +41,15 @@ use serde::{Deserialize, Serialize};
 use self::evicted::Evicted;
 use self::responses::Responses;
 use self::shares::{Share, Shares};
-use super::cluster::SHARES_VERSION;
 use super::digest::RowHash;
+use super::formats::Semantics;
 use super::index::OrdMap;
-use super::refusal::{EncodedResponse, Refusal, TypedResponse};
+use super::refusal::Refusal;
 use super::table::{self, Row, Table};
-use super::{GROWN, Guard, ISOLATION_VERSION, Key, LogTime, Reply, RequestId, Response, State};
-use crate::codec::{self, Grown, Stored, stored};
+use super::{EncodedResponse, Guard, Key, LogTime, Reply, RequestId, Response, State};
+use crate::codec::{self, stored};
 use crate::limits::{
-    KIB, MAX_ANSWERS, MAX_INCARNATIONS, MAX_PORTABLE_ENCODING, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_ANSWERS,
-    UNSHED_INCARNATIONS,
+    MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_ANSWERS, UNSHED_INCARNATIONS,
 };
 
 pub(super) use self::evicted::EVICTED_IDS;
@@ -81,12 +80,6 @@ impl Row for Incarnation {
     }
 }
 
-impl Stored for Response {
-    const NAME: &'static str = "remembered answer";
-    const VERSION: u8 = 3;
-    const GROWN: &'static [Grown] = GROWN;
-}
-
 impl Row for EncodedResponse {
     const TABLE: u8 = table::id::ANSWERS;
 }
@@ -96,7 +89,7 @@ pub(super) enum Admission {
     /// The first copy: execute the write and [remember](Requests::remember) the result.
     First,
     /// A repeat of a write with this result.
-    Repeat(TypedResponse),
+    Repeat(Response),
     /// This may be the first copy or a repeat. Nobody knows.
     Forgotten,
     Refused(Refusal),
@@ -179,24 +172,22 @@ impl Requests {
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
-    pub fn remember(&mut self, id: &RequestId, guard: Guard, response: &TypedResponse, version: u8) {
+    pub fn remember(&mut self, id: &RequestId, guard: Guard, response: &Response, semantics: Semantics) {
         expensive_check(|| {
             debug_assert!(self.answers.get(id).is_none(), "R3: a request was executed twice");
         });
-        // An answer can be larger than a row, which must also fit into a part of a snapshot. Servers of format 8 leave
-        // no room for that, and must have the same digest.
-        let margin = if version < super::cluster::FACTS_VERSION { 0 } else { KIB };
-        let row = response.clone().encode(version);
-        let fits = codec::seal(&row).is_ok_and(|row| row.len() <= MAX_PORTABLE_ENCODING - margin);
-        let forgotten = TypedResponse { revision: response.revision, reply: Ok(Reply::Forgotten) };
-        self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode(version) });
+        // An answer can be larger than a row, which must also fit into a part of a snapshot.
+        let row = response.clone().encode_under(semantics);
+        let fits = codec::seal(&row).is_ok_and(|row| row.len() <= semantics.max_response());
+        let forgotten = Response { revision: response.revision, reply: Ok(Reply::Forgotten) };
+        self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode_under(semantics) });
         self.update_share(id.incarnation.as_bytes());
-        if version >= ISOLATION_VERSION {
-            self.answers.shrink(response.revision, version);
+        if semantics.bounds_response_bytes() {
+            self.answers.shrink(response.revision, semantics);
         }
         // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
         // incarnation makes room for both.
-        if version >= SHARES_VERSION {
+        if semantics.evicts_requests_by_token() {
             if let Some(used) = self.next_to_evict(MAX_INCARNATIONS, MAX_ANSWERS) {
                 self.evict(used);
             }
@@ -206,7 +197,7 @@ impl Requests {
     }
 
     /// Evicts a large response, or else an incarnation, of the token that has the most. Returns `false` if so little is left that
-    /// it is not worth it. Only from [`SHARES_VERSION`] on.
+    /// it is not worth it.
     pub(super) fn shed(&mut self) -> bool {
         if self.answers.shed() {
             return true;
@@ -314,7 +305,7 @@ impl Requests {
     }
 }
 
-/// Whether both are known, and not equal. A retry can follow an upgrade, or the start of access control.
+/// Whether both are known, and not equal. A retry can follow the start of access control.
 fn differ<T: PartialEq>(first: Option<T>, second: Option<T>) -> bool {
     first.is_some() && second.is_some() && first != second
 }
@@ -344,9 +335,9 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::state::Reply;
+    use crate::limits::{KIB, MAX_PORTABLE_ENCODING};
 
-    const DONE: TypedResponse = TypedResponse { revision: 1, reply: Ok(Reply::Done(true)) };
+    const DONE: Response = Response { revision: 1, reply: Ok(Reply::Done(true)) };
 
     fn id(incarnation: u64, born: u64, sequence: u64) -> RequestId {
         RequestId { incarnation: Uuid::from_u128(incarnation.into()), born, sequence, acknowledged_below: 1 }
@@ -362,7 +353,7 @@ mod tests {
 
     fn first(requests: &mut Requests, id: RequestId, entry: u64) {
         assert_eq!(admit(requests, id, entry), Admission::First);
-        requests.remember(&id, Guard::default(), &DONE, 9);
+        requests.remember(&id, Guard::default(), &DONE, Semantics::of(9));
     }
 
     /// Writes as clients do whose ids have no `born`.
@@ -379,7 +370,7 @@ mod tests {
             Clients { version, ..Clients::default() }
         }
 
-        fn write(&mut self, token: u128, (incarnation, sequence): (u64, u64), response: &TypedResponse) -> Admission {
+        fn write(&mut self, token: u128, (incarnation, sequence): (u64, u64), response: &Response) -> Admission {
             let id = id(incarnation, self.entries, sequence);
             let guard = Guard { token: Some(Uuid::from_u128(token)), fingerprint: Some(1) };
             self.entries += 1;
@@ -388,7 +379,7 @@ mod tests {
             let admission = self.requests.judge(&id, guard, place);
             self.requests.admit(&id, place, &admission);
             if admission == Admission::First {
-                self.requests.remember(&id, guard, response, self.version);
+                self.requests.remember(&id, guard, response, Semantics::of(self.version));
             }
             admission
         }
@@ -407,16 +398,15 @@ mod tests {
         }
     }
 
-    fn sized(bytes: usize) -> TypedResponse {
-        TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) }
+    fn sized(bytes: usize) -> Response {
+        Response { revision: 1, reply: Err(Refusal::Legacy("x".repeat(bytes))) }
     }
 
     #[test]
     fn a_flood_of_incarnations_evicts_only_its_own_and_none_of_them_is_applied_again() {
-        for (version, bystander, evicted) in [
-            (ISOLATION_VERSION, Admission::First, Admission::First),
-            (SHARES_VERSION, Admission::Repeat(DONE), Admission::Forgotten),
-        ] {
+        for (version, bystander, evicted) in
+            [(10, Admission::First, Admission::First), (11, Admission::Repeat(DONE), Admission::Forgotten)]
+        {
             let mut clients = Clients::at(version);
             clients.write(1, (0, 1), &DONE);
             for n in 1..MAX_INCARNATIONS as u64 + 10 {
@@ -432,7 +422,7 @@ mod tests {
 
     #[test]
     fn large_responses_evict_only_those_of_their_own_token() {
-        let mut clients = Clients::at(SHARES_VERSION);
+        let mut clients = Clients::at(11);
         clients.write(1, (0, 1), &sized(6_000_000));
         (1..=16).for_each(|n| drop(clients.write(2, (n, 1), &sized(4_000_000))));
         assert!(clients.requests.answers.rows.bytes() <= crate::limits::MAX_ANSWER_BYTES);
@@ -442,14 +432,14 @@ mod tests {
 
     #[test]
     fn shedding_takes_large_responses_and_then_from_the_token_with_most_responses() {
-        let mut clients = Clients::at(SHARES_VERSION);
+        let mut clients = Clients::at(11);
         clients.write(1, (0, 1), &sized(1_000));
         (1..10).for_each(|n| drop(clients.write(1, (n, 1), &DONE)));
         for n in 0..UNSHED_ANSWERS as u64 {
             clients.write(2, (100 + n / 4_000, 1 + n % 4_000), &DONE);
         }
         assert_eq!([(); 3].map(|()| clients.requests.shed()), [true, true, false]);
-        let forgotten = TypedResponse { revision: 1, reply: Ok(Reply::Forgotten) };
+        let forgotten = Response { revision: 1, reply: Ok(Reply::Forgotten) };
         assert_eq!(clients.write(1, (0, 1), &DONE), Admission::Repeat(forgotten));
         assert_eq!(clients.write(1, (1, 1), &DONE), Admission::Repeat(DONE));
         clients.time = clients.time + REQUEST_MEMORY;
@@ -462,7 +452,7 @@ mod tests {
 
     #[test]
     fn a_token_whose_evicted_ids_have_no_room_fails_only_its_own_writes() {
-        let mut clients = Clients::at(SHARES_VERSION);
+        let mut clients = Clients::at(11);
         let last = crate::limits::EVICTED_ID_ROW_BYTES as u64 / 4 + 1;
         let ids = (1..=last).map(|sequence| (sequence, Some(Uuid::from_u128(2))));
         clients.requests.evicted.add(Uuid::from_u128(7).as_bytes(), LogTime(0), ids);
@@ -472,13 +462,12 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_nearly_fills_a_row_is_remembered_only_beside_servers_of_format_8() {
-        let large =
-            TypedResponse { revision: 1, reply: Err(Refusal::Legacy("x".repeat(MAX_PORTABLE_ENCODING - KIB / 2))) };
+    fn an_answer_that_nearly_fills_a_row_is_remembered_only_in_format_8() {
+        let large = Response { revision: 1, reply: Err(Refusal::Legacy("x".repeat(MAX_PORTABLE_ENCODING - KIB / 2))) };
         for (version, remembered) in [(8, true), (9, false)] {
             let mut requests = Requests::default();
             admit(&mut requests, id(1, 0, 1), 1);
-            requests.remember(&id(1, 0, 1), Guard::default(), &large, version);
+            requests.remember(&id(1, 0, 1), Guard::default(), &large, Semantics::of(version));
             assert_eq!(admit(&mut requests, id(1, 0, 1), 2) == Admission::Repeat(large.clone()), remembered);
         }
     }
@@ -488,10 +477,10 @@ mod tests {
         let mut requests = Requests::default();
         for (n, bytes) in (1..).zip([10, 1_000].into_iter().chain([6_000_000; 12])) {
             assert_eq!(admit(&mut requests, id(n, 0, 1), n), Admission::First);
-            requests.remember(&id(n, 0, 1), Guard::default(), &sized(bytes), ISOLATION_VERSION);
+            requests.remember(&id(n, 0, 1), Guard::default(), &sized(bytes), Semantics::of(10));
         }
         assert!(requests.answers.rows.bytes() <= crate::limits::MAX_ANSWER_BYTES);
-        let forgotten = TypedResponse { revision: 1, reply: Ok(Reply::Forgotten) };
+        let forgotten = Response { revision: 1, reply: Ok(Reply::Forgotten) };
         for (n, answer) in [(1, sized(10)), (2, sized(1_000)), (14, forgotten)] {
             assert!(admit(&mut requests, id(n, 0, 1), 20 + n) == Admission::Repeat(answer), "{n}");
         }

@@ -41,8 +41,8 @@ use crate::limits::{
     RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_PATIENCE,
 };
 
-pub(super) use self::plan::PLAN;
 pub use self::plan::RestorePlan;
+pub(super) use self::plan::{PLAN, Plan};
 pub(super) use self::staged::StagedRows;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -299,7 +299,7 @@ impl State {
     fn switch(&mut self, Head { id, foreign, .. }: Head, step: &mut Step<'_>) -> Result<()> {
         let staging = std::mem::take(&mut self.staging);
         // Every server must accept the same backups, also one that already runs a newer program.
-        let mut loader = State::loader_of_format(self.cluster_version().max(super::FACTS_VERSION));
+        let mut loader = State::loader_of_format(self.semantics().newest_backup());
         let plan = staging.plan.get(b"");
         if let Some((plan, rows)) = plan.zip(staging.rows) {
             loader.state = Arc::unwrap_or_clone(rows);
@@ -361,16 +361,8 @@ impl State {
         restored.protect_etcd_holders(&at, foreign);
         restored.record_unrestored(backup, step);
         restored.restore_settings(backup);
-        // Servers of an earlier release do not know these subjects, and must get the same digest.
-        if self.cluster_version() < super::SETTINGS_VERSION {
-            for subject in [Subject::Config, Subject::Etcd, Subject::EtcdLease] {
-                restored.indexes.raise(subject, 0);
-            }
-        }
-        if self.cluster_version() < super::FACTS_VERSION {
-            for subject in [Subject::Folder, Subject::Report, Subject::Znode, Subject::ZooKeeperSession] {
-                restored.indexes.raise(subject, 0);
-            }
+        for subject in self.semantics().unknown_subjects() {
+            restored.indexes.raise(subject, 0);
         }
         if self.bootstrapped() == 0 && backup.bootstrapped() == 0 {
             restored.indexes.raise(Subject::Bootstrap, 0);
@@ -393,7 +385,7 @@ impl State {
     /// Carries over the delays of both states. Adds one for every lock and semaphore that is held there, for as long as
     /// its holder may rely on it (G1.8).
     pub(super) fn delay_held_locks(&mut self, at: &Restoring<'_>) {
-        let knows_semaphores = self.cluster_version() >= super::FACTS_VERSION;
+        let knows_semaphores = self.semantics().knows_semaphores();
         for from in [at.own, at.backup] {
             for (key, until) in from.delays.iter() {
                 let left = Duration::from_millis(until.0.saturating_sub(from.log_time.0));

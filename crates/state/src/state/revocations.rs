@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::table::{self, Row};
-use super::{Entry, Guard, ISOLATION_VERSION, Key, State, Subject, Touched};
+use super::{Entry, Key, State, Subject, Touched};
 use crate::codec::stored;
 use crate::limits::{MAX_REVOCATIONS, MAX_REVOKED_PREFIX};
 
@@ -29,7 +29,7 @@ pub(super) struct Revocation {
     scope: Key,
 }
 
-stored!(Revocation, "revocation", version ISOLATION_VERSION);
+stored!(Revocation, "revocation", version 10);
 
 impl Row for Revocation {
     const TABLE: u8 = table::id::REVOCATIONS;
@@ -43,7 +43,7 @@ pub(super) fn rule_key(prefix: &[u8]) -> Key {
 impl State {
     /// Records the revocations among the changes of one command. `previous` is their index before the command.
     pub(super) fn record_revocations(&mut self, mut previous: u64, changes: &[Touched]) {
-        if self.indexes.of(Subject::Revoked) == previous || self.cluster_version() < ISOLATION_VERSION {
+        if self.indexes.of(Subject::Revoked) == previous || !self.semantics().records_revocations() {
             return;
         }
         for (number, change) in (0_u64..).zip(changes.iter().filter(|change| change.subject == Subject::Revoked)) {
@@ -59,10 +59,10 @@ impl State {
 
     /// Whether an entry was checked against permissions or rules that have changed since. Every revocation concerns an
     /// entry without a guard.
-    pub(super) fn is_outdated(&self, entry: &Entry, guard: Option<Guard>) -> bool {
+    pub(super) fn is_outdated(&self, entry: &Entry) -> bool {
         let Some(seen) = entry.rights.filter(|seen| *seen < self.indexes.of(Subject::Revoked)) else { return false };
         let command = LazyCell::new(|| entry.command.without_annotation());
-        guard.is_none_or(|guard| self.is_revoked_since(seen, guard.token, &|rule| command.depends_on_rule(rule)))
+        entry.guard.is_none_or(|guard| self.is_revoked_since(seen, guard.token, &|rule| command.depends_on_rule(rule)))
     }
 
     /// Whether the permissions of a token can have changed after a revision, or a rule whose prefix matters. The cost

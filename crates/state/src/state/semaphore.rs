@@ -14,7 +14,7 @@ use uuid::fmt::Hyphenated;
 
 use super::refusal::Result;
 use super::txn::KvVerb;
-use super::{FACTS_VERSION, Key, LogTime, State, Step};
+use super::{Key, LogTime, State, Step};
 use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, SEMAPHORE_SLOT_BYTES};
 
 /// The last segment of the key with the holders.
@@ -55,7 +55,7 @@ impl State {
     fn semaphore_prefix<'a>(&self, key: &'a Key) -> Option<&'a [u8]> {
         let prefix =
             key.as_bytes().strip_suffix(HOLDERS).filter(|prefix| prefix.last().is_none_or(|last| *last == b'/'));
-        prefix.filter(|_| self.cluster_version() >= FACTS_VERSION)
+        if self.semantics().knows_semaphores() { prefix } else { None }
     }
 
     /// Whether a check-and-set would give a session a slot during the delay. Holders can still leave.
@@ -80,7 +80,7 @@ impl State {
     /// do not get it, and wait if they get no slot.
     pub(super) fn is_contender(&self, key: &Key, flags: u64, session: Uuid) -> bool {
         flags == FLAGS
-            && self.cluster_version() >= FACTS_VERSION
+            && self.semantics().knows_semaphores()
             && prefix_of(key, session).is_some()
             && !self.queues.waited_for(key)
     }

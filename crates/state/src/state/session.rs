@@ -21,8 +21,7 @@ use super::index::OrdSet;
 use super::quota::Owners;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Table};
-use super::{GROWN, Key, Reply, State, Step, Subject};
-use crate::codec::{Grown, Stored};
+use super::{Key, Reply, State, Step, Subject};
 use crate::limits::{MAX_LOCK_DELAY, MAX_NAME, MAX_SESSION_CHECKS, MAX_SESSION_TTL};
 
 /// The check that shows whether a node is alive. Sessions use it by default.
@@ -81,12 +80,6 @@ pub struct SessionRow {
     pub session: Session,
     /// The revision that created the session.
     pub create_index: u64,
-}
-
-impl Stored for SessionRow {
-    const NAME: &'static str = "session row";
-    const VERSION: u8 = 2;
-    const GROWN: &'static [Grown] = GROWN;
 }
 
 impl Row for SessionRow {

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster::FOOTPRINT_VERSION;
 use super::declared::Rows;
 use super::lifecycle::{Lifecycle, Restore};
 use super::memory_plan::default_quota;
@@ -21,7 +20,7 @@ pub(super) struct Sizing {
     has_default_quota: bool,
 }
 
-stored!(Sizing, "memory of the servers", version FOOTPRINT_VERSION);
+stored!(Sizing, "memory of the servers", version 10);
 
 impl Row for Sizing {
     const TABLE: u8 = table::id::SIZING;
@@ -82,7 +81,7 @@ impl State {
     fn store_quota(&mut self, quota: u64, sizing: Sizing) {
         let Some(cluster) = &mut self.cluster else { return };
         cluster.quota = quota;
-        if cluster.version >= FOOTPRINT_VERSION {
+        if self.semantics().stores_sizing() {
             Arc::make_mut(&mut self.sizing).insert(Key::from(""), sizing);
         }
     }

@@ -8,7 +8,7 @@ use std::sync::LazyLock;
 
 use serde::{Deserialize, Serialize};
 
-use super::cluster::{BASE_VERSION, ClusterSettings, FACTS_VERSION};
+use super::cluster::ClusterSettings;
 use super::declared::Declared;
 use super::digest::{Digest, RowHash};
 use super::history::{self, History, Replaced};
@@ -16,14 +16,9 @@ use super::lifecycle::Backup;
 use super::subject::Indexes;
 use super::table::{id, seal};
 use super::tables::TABLES;
-use super::{Key, LogTime, State, etcd, restore};
-use crate::codec::{self, CodecError, Grown, Stored};
+use super::{Key, LogTime, STATE_FORMAT, State, etcd, restore};
+use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
-
-/// The newest format of the state, and so the newest cluster version that this program supports.
-pub const STATE_FORMAT: u8 = 12;
-/// The format of the previous release. No node works beside an older one, or serves at a lower cluster version.
-pub const OLDEST_RUNNING_FORMAT: u8 = 12;
 
 /// A row in a checkpoint or a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -67,57 +62,6 @@ pub(super) struct Header {
     pub cluster: Option<ClusterSettings>,
 }
 
-impl Stored for Header {
-    const NAME: &'static str = "state header";
-    const VERSION: u8 = FACTS_VERSION;
-    const OLDEST: u8 = BASE_VERSION;
-    const GROWN: &'static [Grown] = &[Grown { name: "Header", until: 7, fields: 10 }];
-
-    fn upgrade(version: u8, body: &[u8]) -> Result<Self, CodecError> {
-        match version {
-            6 => codec::decode_body(Self::NAME, body).map(SixthHeader::into),
-            7.. => codec::decode_grown(version, body),
-            _ => Err(CodecError::Version { name: Self::NAME, found: version, known: Self::VERSION }),
-        }
-    }
-}
-
-/// [`Header`] in format 6, which had the indexes as an array.
-#[derive(Deserialize)]
-struct SixthHeader {
-    revision: u64,
-    entries: u64,
-    log_time: LogTime,
-    kv_floor: u64,
-    forgotten_before: u64,
-    indexes: [u64; 8],
-    history: history::Frame,
-    epoch: u64,
-    restore: Option<restore::Head>,
-    digest: u128,
-}
-
-impl From<SixthHeader> for Header {
-    fn from(header: SixthHeader) -> Self {
-        let SixthHeader { revision, entries, log_time, kv_floor, forgotten_before, indexes, .. } = header;
-        let SixthHeader { history, epoch, restore, digest, .. } = header;
-        let indexes = indexes.into();
-        Header {
-            revision,
-            entries,
-            log_time,
-            kv_floor,
-            forgotten_before,
-            indexes,
-            history,
-            epoch,
-            restore,
-            digest,
-            cluster: None,
-        }
-    }
-}
-
 impl State {
     /// The digest of the whole state (R6). The cost does not depend on the size of the state.
     pub fn digest(&self) -> Digest {
@@ -149,8 +93,8 @@ impl State {
         after.is_none().then(|| self.header_row()).into_iter().chain(rows)
     }
 
-    /// The size of the data that a backup contains. It is the same on every server, and counts against the quota.
-    /// From cluster version 10 on it is the memory of the rows and their indexes.
+    /// The memory of the data that a backup contains, with its indexes. It is the same on every server, and counts against
+    /// the quota.
     pub fn stored_bytes(&self) -> u64 {
         // Every write asks for this.
         static SAVED: LazyLock<Vec<&dyn Declared>> = LazyLock::new(|| {

@@ -147,13 +147,6 @@ impl Indexes {
     }
 }
 
-/// The first format had an array of eight numbers.
-impl From<[u64; FIRST]> for Indexes {
-    fn from(first: [u64; FIRST]) -> Self {
-        (0..).zip(first).collect::<BTreeMap<u8, u64>>().into()
-    }
-}
-
 impl From<BTreeMap<u8, u64>> for Indexes {
     fn from(stored: BTreeMap<u8, u64>) -> Self {
         let mut indexes = Indexes::default();

@@ -14,7 +14,7 @@ use super::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow};
 use super::etcd::KeyRange;
 use super::kv::KvRow;
 use super::refusal::{Entity, FailedOperation, Refusal, Result};
-use super::{FACTS_VERSION, Key, Reply, State, Step};
+use super::{Key, Reply, State, Step};
 use crate::codec;
 use crate::limits::{MAX_TXN_OPERATIONS, MAX_TXN_RESULTS};
 
@@ -296,7 +296,8 @@ impl State {
         // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
         // could take a lock from its next holder before that one has heard of it (G6).
         let last_deletion = operations.iter().rposition(Operation::deletes);
-        let first_hand_over = last_deletion.filter(|_| self.cluster_version() >= FACTS_VERSION).unwrap_or(0);
+        let first_hand_over =
+            if self.semantics().hands_over_after_deletions() { last_deletion.unwrap_or(0) } else { 0 };
         for (number, operation) in operations.iter().enumerate() {
             let mut done = self.operate(operation, &mut given, step);
             if number >= first_hand_over {

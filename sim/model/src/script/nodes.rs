@@ -14,8 +14,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, TryFutureExt};
 use quorate_node::config::Flags;
 use quorate_node::raft::{Observer, View};
-use quorate_node::state::refusal::Refusal;
-use quorate_node::state::{Entry, Touched};
+use quorate_node::state::{Entry, Response, State, Touched};
 use quorate_node::world::{BoxStream, World};
 use quorate_testkit::machine::{Link, Site};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -122,8 +121,8 @@ struct Log;
 impl Observer for Log {
     fn published(&self, _: &Arc<View>, _: Option<&[Touched]>) {}
 
-    fn concluded(&self, entry: &Entry, refusal: Option<&Refusal>) {
-        obligations::count_entry(obligations::Origin::Fixed, &entry.command, refusal);
+    fn applied(&self, _: u64, entry: &Entry, response: &Response, _: &State) {
+        obligations::count_entry(obligations::Origin::Fixed, &entry.command, response.reply.as_ref().err());
     }
 }
 

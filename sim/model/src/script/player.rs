@@ -11,6 +11,8 @@ use goldenscript::{Command, Context, Runner};
 use quorate_node::codec;
 use quorate_node::config::Config;
 use quorate_node::state::folder::Stamp;
+use quorate_node::state::refusal::Refusal;
+use quorate_node::state::txn::Failure;
 use quorate_node::state::{self, Origin, migration};
 use quorate_testkit::machine::Link;
 use quorate_testkit::script::{Arguments, split};
@@ -215,10 +217,14 @@ impl Player {
         }
         let request = named.take("request").map(|json| serde_json::from_str(&json)).transpose()?;
         let store = host.store().ok_or("no server runs here")?;
-        let submitted = host.world.enter(Box::pin(store.submit(Origin { request, rights: None }, &command)));
+        let submitted = host.world.enter(Box::pin(store.submit(Origin { request, ..Origin::default() }, &command)));
         Ok(match self.nodes.wait(submitted)?.map(|response| response.reply) {
             Ok(Ok(reply)) => format!("{reply:?}"),
-            Ok(Err(refusal)) => format!("{:?}", state::Reply::from(&refusal)),
+            Ok(Err(Refusal::RolledBack(failed))) => {
+                format!("RolledBack({:?})", Vec::from_iter(failed.iter().map(Failure::from)))
+            }
+            Ok(Err(refusal)) if refusal.is_conflict() => format!("Folder(Conflict({:?}))", refusal.to_string()),
+            Ok(Err(refusal)) => format!("Refused({:?})", refusal.to_string()),
             Err(error) => format!("error: {error}"),
         })
     }

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex};
 
 use quorate_cluster::budget::charged::charged_bytes;
 use quorate_node::raft::{Observer, View};
-use quorate_node::state::{Command, Entry, Reply, Response, State, Touched};
+use quorate_node::state::{Command, Entry, Response, State, Touched};
 use quorate_node::visits;
 use quorate_node::world::{Abort, BoxTask, Pool, Spawn};
 use quorate_testkit::hold;
@@ -130,7 +130,7 @@ impl Observer for Entries {
             if visits > estimate as u64 * VISITS_PER_ROW + VISITS_PER_ENTRY {
                 cost.underestimated = cost.underestimated.take().max(Some((visits, estimate, inner.clone())));
             }
-            if !matches!(response.reply, Reply::Refused(_) | Reply::RolledBack(_)) {
+            if response.reply.is_ok() {
                 cost.commands.extend([name(&entry.command), inner]);
             }
         });

@@ -22,7 +22,6 @@ pub struct ForkPlan {
     pub cause: ForkCause,
     pub original: Uuid,
     pub own: (Uuid, Member),
-    pub supported_version: u8,
     pub remembered: RememberedAddresses,
 }
 
@@ -37,6 +36,6 @@ pub async fn fork(survivor: &mut Survivor, world: &World, dir: &Path, plan: Fork
         ForkCause::Copy => (copy_of(plan.original, &*world.entropy), vec![plan.own.0]),
     };
     recover_roll(&mut survivor.view.state, &kept, world.clock.wall().0)?;
-    begin_fork(&mut survivor.view.state, plan.supported_version, plan.remembered, copied);
+    begin_fork(&mut survivor.view.state, plan.remembered, copied);
     survivor.continue_as(world, dir, cluster, plan.own).await
 }

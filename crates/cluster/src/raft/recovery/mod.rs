@@ -25,7 +25,7 @@ use super::membership::cluster;
 use super::types::{Member, Membership, StoredMembership, to_log_id, to_position, to_raft_entry};
 use super::view::View;
 use crate::error::{Error, Result};
-use crate::state::{GuardedEntry, State};
+use crate::state::{Entry, State};
 use crate::storage::wal::{Done, Position, Vote};
 use crate::storage::{CheckpointStore, Wal};
 use crate::world::World;
@@ -65,9 +65,8 @@ impl Survivor {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(members) => view.membership = StoredMembership::new(view.applied, members),
                 EntryPayload::Normal(proposal) => {
-                    let GuardedEntry { entry, guard } =
-                        codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
-                    view.state.apply_entry(term, &entry, guard, &mut Vec::new());
+                    let entry: Entry = codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
+                    view.state.apply(term, &entry, &mut Vec::new());
                     view.state.check_version()?;
                 }
             }

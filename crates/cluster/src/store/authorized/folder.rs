@@ -82,8 +82,8 @@ impl Writer<'_> {
         self.store.validate_only(self.caller, &command).await?;
         let simulate = move || {
             let revision = state.folder_revision(prefix.as_bytes());
-            let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-            match state.apply_entry(0, &entry, None, &mut Vec::new()).reply {
+            let entry = Entry::new(state.log_time(), command);
+            match state.apply(0, &entry, &mut Vec::new()).reply {
                 Ok(Reply::Folder(Outcome::Written(_))) => Ok(Reply::Folder(Outcome::Written(revision))),
                 refused => refused,
             }

@@ -147,8 +147,8 @@ mod tests {
             crate::acl::founded(Some((manager, Secret("manager".into()))), 0),
             Change::SetToken { accessor: reader, new: true, token, life: None },
         ] {
-            let entry = Entry { time: LogTime(0), request: None, command: Command::Acl(change.into()), rights: None };
-            state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap();
+            let entry = Entry::new(LogTime(0), Command::Acl(change.into()));
+            state.apply(1, &entry, &mut Vec::new()).reply.unwrap();
         }
         for (changed, woken) in [
             (&other.as_bytes()[..], [false, false, true]),

@@ -14,7 +14,7 @@ use crate::leader::guarded::{self, Guard};
 use crate::leader::requests;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
-use crate::state::{Command, GuardedOrigin, IdempotencyKey, Key, Quota, Reply, Session, State, Subject, etcd};
+use crate::state::{Command, IdempotencyKey, Key, Origin, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
 use crate::{busy, limits};
@@ -41,7 +41,7 @@ impl Permitted {
 
 /// One attempt of a write, authorized and validated.
 struct Attempt {
-    origin: GuardedOrigin,
+    origin: Origin,
     /// The restricted or annotated form that takes the place of the command.
     rewritten: Option<Command>,
     /// See [`Permitted::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
@@ -159,7 +159,7 @@ impl<'a> Writer<'a> {
             };
             let rewritten = annotated.or(restricted.map(|command| *command));
             let rights = rights.into_iter().chain(index).min();
-            let origin = GuardedOrigin::new(self.request, token, rights);
+            let origin = Origin::new(self.request, token, rights);
             store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
             let revision = match submit(Attempt { origin, rewritten, unlogged }).await {
                 Err(WriteError::RightsChanged(revision)) => revision,

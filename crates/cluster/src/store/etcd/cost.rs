@@ -58,8 +58,10 @@ mod tests {
         let mut state = State::default();
         let mut apply = |operation| {
             let command = Command::Etcd(Change::Txn(Txn::of(operation)).into());
-            let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-            let Reply::Etcd(Ok(executed)) = state.apply(1, &entry, &mut Vec::new()).reply else { panic!("refused") };
+            let entry = Entry::new(state.log_time(), command);
+            let Ok(Reply::Etcd(Ok(executed))) = state.apply(1, &entry, &mut Vec::new()).reply else {
+                panic!("refused")
+            };
             (state.etcd().clone(), executed)
         };
         let put =

@@ -222,7 +222,7 @@ mod tests {
             let put = Put { key: key.into(), value: Some("v".into()), lease: Some(0), returns_old: false };
             let command = Command::Etcd(Change::Txn(Txn::of(Op::Put(put))).into());
             let mut touched = Vec::new();
-            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut touched);
+            state.apply(1, &Entry::new(state.log_time(), command), &mut touched);
             if is_published {
                 let mut view = View::default();
                 view.state.clone_from(&state);
@@ -244,7 +244,7 @@ mod tests {
         let puts = (0..200).map(|number| put(format!("{}{number}", ["a", "b"][number % 2])));
         for operation in puts.chain([deletion, put("a".into())]) {
             let command = Command::Etcd(Change::Txn(Txn::of(operation)).into());
-            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
         }
         let range = KeyRange::prefix(b"a");
         let wait = Arc::new(Arc::<WatchIndex>::default().wait_for_range(&range).unwrap());

@@ -11,15 +11,14 @@ use uuid::Uuid;
 use super::ZooKeeperStore;
 use crate::acl::{Access, Resource};
 use crate::budget::Host;
-use crate::busy;
 use crate::error::{Error, Result};
-use crate::limits;
 use crate::lru::Lru;
 use crate::state::zookeeper::{Batch, Change, Credentials, Op, Outcome, Request, Session};
-use crate::state::{Command, GuardedOrigin, Reply, State};
+use crate::state::{Command, Origin, Reply, State};
 use crate::store::{Caller, unlogged};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind};
+use crate::{busy, limits};
 
 /// The handshakes of each address that no token has paid for.
 pub(super) struct Debts(Mutex<Lru<Option<IpAddr>, Vec<Debt>>>);
@@ -65,7 +64,7 @@ impl ZooKeeperStore {
         let command = Command::ZooKeeper(change.into());
         if !self.has_permission(caller) {
             let simulate =
-                |state: &State| outcome(unlogged::simulate(state, GuardedOrigin::default(), command.clone()).reply?);
+                |state: &State| outcome(unlogged::simulate(state, Origin::default(), command.clone()).reply?);
             let predicted = match self.store().here(simulate)? {
                 connected @ Outcome::Connected(_) => connected,
                 _ => simulate(&self.store().inner.raft.linearizable().await?.state)?,
@@ -114,12 +113,7 @@ impl ZooKeeperStore {
 
     /// Proposes a batch whose operations are authorized. If none of them writes, a read answers them, and only the end of
     /// the session can get an entry.
-    pub(super) async fn propose_batch(
-        &self,
-        host: Host,
-        origin: GuardedOrigin,
-        mut batch: Batch,
-    ) -> Result<Option<Outcome>> {
+    pub(super) async fn propose_batch(&self, host: Host, origin: Origin, mut batch: Batch) -> Result<Option<Outcome>> {
         let command = |batch| Command::ZooKeeper(Change::Write(batch).into());
         if batch.requests.iter().any(writes) {
             return self.propose_for(Some(host), origin, &command(batch)).await;

@@ -24,7 +24,7 @@ use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
 use crate::budget::{Account, Host};
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
-use crate::state::{Command, GuardedOrigin, Key, Quota, Reply, State, Subject};
+use crate::state::{Command, Key, Origin, Quota, Reply, State, Subject};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 use crate::{busy, limits};
@@ -124,17 +124,12 @@ impl ZooKeeperStore {
 
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the rights
     /// of its origin have changed.
-    async fn propose(&self, origin: impl Into<GuardedOrigin>, command: &Command) -> Result<Option<Outcome>> {
+    async fn propose(&self, origin: impl Into<Origin>, command: &Command) -> Result<Option<Outcome>> {
         self.propose_for(None, origin.into(), command).await
     }
 
     /// The same for a client. Without a token, it takes the turns of its `host`.
-    async fn propose_for(
-        &self,
-        host: Option<Host>,
-        origin: GuardedOrigin,
-        command: &Command,
-    ) -> Result<Option<Outcome>> {
+    async fn propose_for(&self, host: Option<Host>, origin: Origin, command: &Command) -> Result<Option<Outcome>> {
         let raft = &self.store().inner.raft;
         let response = raft.propose_repeatable(host, origin, command).await?;
         raft.reach(response.revision).await?;
@@ -157,7 +152,7 @@ pub async fn reap(store: Store, interval: Duration) {
             && raft.log_time(term).is_some_and(|now| raft.view().state.zookeeper().is_reapable(now))
         {
             match raft.propose_in(term, Command::ZooKeeper(Change::Reap.into())).await.map(|response| response.reply) {
-                Ok(Reply::ZooKeeper(Outcome::Done { has_more: true, .. })) => {}
+                Ok(Ok(Reply::ZooKeeper(Outcome::Done { has_more: true, .. }))) => {}
                 Ok(_) => break,
                 Err(error) => retry.fail(error).await,
             }

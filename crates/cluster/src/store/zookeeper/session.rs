@@ -16,7 +16,7 @@ use crate::budget::{Permit, Resource};
 use crate::error::{Error, Result};
 use crate::state::cursor::{Cursor, ephemerals};
 use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
-use crate::state::{GuardedOrigin, State, Subject};
+use crate::state::{Origin, State, Subject};
 use crate::store::{Caller, ReadOptions};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
@@ -118,7 +118,7 @@ impl Session {
             let credentials = Credentials { is_superuser, ..credentials.clone() };
             let batch =
                 Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
-            let origin = GuardedOrigin::new(None, rights.accessor, access.may_be_on().then_some(index));
+            let origin = Origin::new(None, rights.accessor, access.may_be_on().then_some(index));
             match self.store.propose_batch(self.client.caller.host(), origin, batch).await? {
                 Some(Outcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),

@@ -30,7 +30,7 @@ pub(super) async fn run(store: Store, ttl: Duration) {
             let Some(term) = store.raft().leads_in().filter(|_| now.since(since) >= ttl) else { continue };
             let command = Command::Enrollment(Change::ExpireHost { name: name.clone(), accessor }.into());
             match store.raft().propose_in(term, command).await.map(|response| response.reply) {
-                Ok(Reply::Done(true)) => tracing::info!(node = %name, "revoked a host after absent_host_ttl"),
+                Ok(Ok(Reply::Done(true))) => tracing::info!(node = %name, "revoked a host after absent_host_ttl"),
                 Ok(_) => {}
                 Err(error) => tracing::warn!(node = %name, %error, "cannot revoke an absent host; trying again"),
             }

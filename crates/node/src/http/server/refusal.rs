@@ -60,34 +60,30 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::state::refusal::TypedResponse;
-    use crate::state::{Key, STATE_FORMAT};
+    use crate::state::{Key, Response};
 
-    /// The failure at a follower, in a cluster of this version. The endpoint answers an invalid request with 418.
-    fn forwarded(refusal: &Refusal, version: u8) -> String {
-        let response = TypedResponse { revision: 1, reply: Err(refusal.clone()) }.encode(version).decode();
+    /// The failure at a follower. The endpoint answers an invalid request with 418.
+    fn forwarded(refusal: &Refusal) -> String {
+        let response = Response { revision: 1, reply: Err(refusal.clone()) }.encode().decode();
         Failure::refused(&response.reply.unwrap_err(), |text| Failure::new(StatusCode::IM_A_TEAPOT, text)).to_string()
     }
 
     #[test]
     fn the_type_of_a_refusal_decides_its_status_and_the_words_of_a_client_do_not() {
-        // A response that was remembered in format 9 has a sentence instead of a code.
-        for version in [9, STATE_FORMAT] {
-            for (refusal, status) in [
-                (Refusal::QuotaExceeded { bytes: 2, quota: 1 }, 500),
-                (Refusal::ReviewRequired { prefix: "p".into(), key: "pk".into() }, 400),
-                (Refusal::LockWithoutValue { key: "pk".into(), prefix: "p".into() }, 400),
-                (Refusal::ReadOnlyCopy { dataset: Dataset::Prefix("p".into()), source: "dc2".into() }, 400),
-                (Refusal::ReadOnlyCopy { dataset: Dataset::Acl, source: "dc2".into() }, 418),
-                (Refusal::TxnReadsTooMuch { size: 1 }, 413),
-                (Refusal::UploadLost, 409),
-            ] {
-                assert_eq!(forwarded(&refusal, version), format!("{status} {refusal}"));
-                let quoting = Refusal::LockedTwice { key: Key::from(&*refusal.to_string()) };
-                assert_eq!(forwarded(&quoting, version), format!("418 {quoting}"));
-            }
-            let taken = Refusal::AclNameTaken { name: "r".into(), what: Entity::Role, owner: Uuid::max() };
-            assert_eq!(forwarded(&taken, version), "500 Invalid Role: A Role with Name \"r\" already exists");
+        for (refusal, status) in [
+            (Refusal::QuotaExceeded { bytes: 2, quota: 1 }, 500),
+            (Refusal::ReviewRequired { prefix: "p".into(), key: "pk".into() }, 400),
+            (Refusal::LockWithoutValue { key: "pk".into(), prefix: "p".into() }, 400),
+            (Refusal::ReadOnlyCopy { dataset: Dataset::Prefix("p".into()), source: "dc2".into() }, 400),
+            (Refusal::ReadOnlyCopy { dataset: Dataset::Acl, source: "dc2".into() }, 418),
+            (Refusal::TxnReadsTooMuch { size: 1 }, 413),
+            (Refusal::UploadLost, 409),
+        ] {
+            assert_eq!(forwarded(&refusal), format!("{status} {refusal}"));
+            let quoting = Refusal::LockedTwice { key: Key::from(&*refusal.to_string()) };
+            assert_eq!(forwarded(&quoting), format!("418 {quoting}"));
         }
+        let taken = Refusal::AclNameTaken { name: "r".into(), what: Entity::Role, owner: Uuid::max() };
+        assert_eq!(forwarded(&taken), "500 Invalid Role: A Role with Name \"r\" already exists");
     }
 }

@@ -36,8 +36,7 @@ use crate::state::acl::{
     ANONYMOUS, Change, Extension, Grants, Identity, IdentityChange, Link, NodeIdentity, Owner, Policy, Role,
     ServiceIdentity, Token, TokenRow,
 };
-use crate::state::refusal::TypedResponse;
-use crate::state::{Acl, Command, GuardedOrigin, Reply, State, Subject};
+use crate::state::{Acl, Command, Origin, Reply, Response, State, Subject};
 use crate::store::{Found, Scope};
 use crate::world::WallTime;
 use crate::{acl, limits, tokens};
@@ -241,8 +240,8 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     let reset = tokens::reset(world, dir).await;
     let change = Change::Bootstrap { accessor, token: token.clone(), reset };
     // Nobody has a token yet, so no right is checked.
-    let origin = GuardedOrigin::new(request, None, None);
-    let TypedResponse { revision, reply } =
+    let origin = Origin::new(request, None, None);
+    let Response { revision, reply } =
         call.store.unchecked().write_if_effective(origin, Command::Acl(Box::new(change))).await?;
     match reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(true) => {

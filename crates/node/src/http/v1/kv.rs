@@ -420,8 +420,6 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Session(_)
         | Reply::Query(_)
         | Reply::Committed(_)
-        | Reply::Refused(_)
-        | Reply::RolledBack(_)
         | Reply::Etcd(_)
         | Reply::Folder(_)
         | Reply::ZooKeeper(_)

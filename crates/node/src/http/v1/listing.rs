@@ -232,7 +232,7 @@ mod tests {
         for key in keys {
             let (key, value) = (Key::from(*key), Bytes::copy_from_slice(value));
             let command = Command::KvSet { key, value, flags: 0, cas: None };
-            state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         }
         state.kv().clone()
     }
@@ -251,7 +251,7 @@ mod tests {
                     true => Command::KvDelete { key: Key::from(&*key), cas: None },
                     false => Command::KvSet { key: Key::from(&*key), value: Bytes::new(), flags: number, cas: None },
                 };
-                state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new());
+                state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
             }
             let selection = names("", &separator, Some(after.as_bytes()));
             let page = |table: KvTable| {

@@ -159,8 +159,8 @@ async fn check(call: ServerCall, protocol: Protocol, body: Body) -> Outcome {
     }
     let command = Command::Migration(change.into());
     let apply = |state: &State| {
-        let entry = Entry { time: state.log_time(), request: None, command, rights: None };
-        state.clone().apply_entry(0, &entry, None, &mut Vec::new())
+        let entry = Entry::new(state.log_time(), command);
+        state.clone().apply(0, &entry, &mut Vec::new())
     };
     let response = read(&call, protocol, apply).await?;
     super::kv::done(response.reply.map_err(Error::from)?)

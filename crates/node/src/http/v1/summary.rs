@@ -21,13 +21,12 @@ use crate::api::summary::{self as api, Health, List};
 use crate::budget::Account;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
-use crate::http::extract;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
 use crate::http::routes::{Right, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
-use crate::http::{Call, Outcome, ServerCall};
+use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
 use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
 use crate::state::folder::Content;
@@ -592,7 +591,7 @@ mod tests {
                 skip_node: false,
             };
             let command = Command::Register(registration.into());
-            state.apply(1, &Entry { time: state.log_time(), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
         }
         let before = visits::total();
         let found = offers(state.catalog(), &Authorizer::open(), |_| true);

@@ -107,18 +107,17 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
     let _reserved = call.account.acquire(Resource::Answers, memory).await?;
     let command = Command::Txn(operations.clone());
-    let reply = match call.writer()?.with_options(&call.write_options()?).write(command).await {
+    match call.writer()?.with_options(&call.write_options()?).write(command).await {
         // The write has seen a newer state, in which a right is gone.
         Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
             let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
-            if refused.is_empty() { Err(denied)? } else { Reply::RolledBack(refused) }
+            if refused.is_empty() { Err(denied.into()) } else { Ok(answer(&call, Err(refused))) }
         }
-        Err(WriteError::Refused(Refusal::RolledBack(failed))) => Reply::RolledBack(failed.iter().map(worded).collect()),
-        reply => reply?,
-    };
-    match reply {
+        Err(WriteError::Refused(Refusal::RolledBack(failed))) => {
+            Ok(answer(&call, Err(failed.iter().map(worded).collect())))
+        }
         // The transaction is done. An error because other clients read slowly would be wrong.
-        Reply::Committed(mut given) => {
+        Ok(Reply::Committed(mut given)) => {
             match call.store.authorizer_here(&call.caller) {
                 Ok(sight) => given.retain(|given| sight.given(given)),
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
@@ -126,8 +125,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             }
             Ok(answer(&call, Ok(given)))
         }
-        Reply::RolledBack(failures) => Ok(answer(&call, Err(failures))),
-        reply => super::kv::done(reply),
+        reply => super::kv::done(reply?),
     }
 }
 
@@ -154,7 +152,7 @@ impl Plan {
 }
 
 fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Plan {
-    let restricted = Permission::restricted_reads(state, authorizer.rights(), operations);
+    let restricted = Permission::restricted_reads(authorizer.rights(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
     Plan { size: authorizer.returned_bytes(state, &operations, limits::LIST_CHUNK), operations }

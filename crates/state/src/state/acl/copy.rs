@@ -11,8 +11,9 @@ use uuid::Uuid;
 use super::{Acl, Extension, Owner, Policy, PolicyRow, Role, RoleRow, Token, TokenRow, key_of, revoke, touch};
 use crate::codec::hex;
 use crate::secret::Secret;
+use crate::state::formats::Semantics;
 use crate::state::replica::Item;
-use crate::state::{FACTS_VERSION, Key, Step};
+use crate::state::{Key, Step};
 
 /// The beginning of a digest in the place of a secret.
 const HASHED: &str = "\0sha256:";
@@ -46,20 +47,20 @@ impl Acl {
 
     // Secrets and names are unique. A row that has one of them first is either changed later in the same batch, or
     // unknown to the primary datacenter. So it makes room. Its extension is another item, which a batch has only if it
-    // differs. `version` is that of the cluster, whose older servers must come to the same rows.
+    // differs.
 
     pub(in crate::state) fn copy_token(
         &mut self,
         id: Uuid,
         token: &Token,
         life: Option<Duration>,
-        version: u8,
+        semantics: Semantics,
         step: &mut Step<'_>,
     ) {
         let other = self.by_secret.get(token.secret.0.as_bytes()).copied().filter(|other| *other != id);
         // No batch has the extension of a local token.
         for replaced in other.into_iter().chain([id]).map(Owner::Token) {
-            if version >= FACTS_VERSION && !self.is_global(replaced) {
+            if semantics.copy_drops_local_extensions() && !self.is_global(replaced) {
                 self.extend(replaced, Extension::default());
                 self.identities.remove(replaced.id().as_bytes());
             }
@@ -83,9 +84,10 @@ impl Acl {
         self.load_policy(key_of(id), PolicyRow { policy: policy.clone(), create_index, modify_index });
     }
 
-    pub(in crate::state) fn copy_role(&mut self, id: Uuid, role: &Role, version: u8, step: &mut Step<'_>) {
+    pub(in crate::state) fn copy_role(&mut self, id: Uuid, role: &Role, semantics: Semantics, step: &mut Step<'_>) {
         if let Some(other) = self.role_named(&role.name).filter(|other| *other != id) {
-            let _ = if version >= FACTS_VERSION { self.remove_role(other) } else { self.drop_role(other) };
+            let _ =
+                if semantics.copy_keeps_role_extensions() { self.remove_role(other) } else { self.drop_role(other) };
             revoke(other, step);
         }
         let (create_index, modify_index) = note_copy(id, self.role(id).map(|old| old.create_index), step);
@@ -101,13 +103,13 @@ impl Acl {
         &mut self,
         owner: Owner,
         extension: &Extension,
-        version: u8,
+        semantics: Semantics,
         step: &mut Step<'_>,
     ) {
         if self.is_global(owner) && self.extension(owner).map_or(!extension.is_empty(), |old| **old != *extension) {
             self.extend(owner, extension.clone());
             revoke(owner.id(), step);
-            if version >= FACTS_VERSION {
+            if semantics.copied_extension_modifies_owner() {
                 self.mark_modified(owner, step.revision);
             }
         }
@@ -126,14 +128,14 @@ impl Acl {
         }
     }
 
-    pub(in crate::state) fn delete_copy(&mut self, item: &Item, version: u8, step: &mut Step<'_>) {
+    pub(in crate::state) fn delete_copy(&mut self, item: &Item, semantics: Semantics, step: &mut Step<'_>) {
         let removed = match *item {
             Item::Token(id) => {
                 (self.token(id).is_some_and(|row| !row.token.local) && self.drop_token(id)).then_some(id)
             }
             Item::Policy(id) => self.remove_policy(id).then_some(id),
             Item::Role(id) => self.drop_role(id).then_some(id),
-            Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), version, step),
+            Item::Extension(owner) => return self.copy_extension(owner, &Extension::default(), semantics, step),
             Item::Identity(id) => return self.copy_identity(id, None, step),
             Item::Key(_) | Item::Config(..) | Item::Protection(_) => None,
         };

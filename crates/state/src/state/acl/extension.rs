@@ -1,6 +1,6 @@
 //! What a token or a role has besides its row: the auth method of its login, and its templated policies.
 //!
-//! These are rows of their own, so tokens and roles keep the format and the Rust types of earlier releases.
+//! These are rows of their own, and most tokens and roles have none.
 
 use std::sync::Arc;
 

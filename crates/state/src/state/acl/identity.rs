@@ -14,11 +14,7 @@ use crate::state::refusal::{Field, Result};
 use crate::state::table::{self, Row};
 use crate::state::{State, Step};
 
-/// The cluster version from which tokens have identities.
-pub const IDENTITY_VERSION: u8 = 10;
-
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Identity {
     /// A digest of the issuer and the subject of a login, or the accessor of the first token in a line of clones.
     pub principal: Uuid,
@@ -41,7 +37,6 @@ impl Row for Identity {
 
 /// Add new variants at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum IdentityChange {
     CreateToken { accessor: Uuid, token: Token, life: Option<Duration>, extension: Extension, identity: Identity },
 }

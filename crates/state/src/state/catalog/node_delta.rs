@@ -4,8 +4,8 @@
 //! recent deletions. A deletion that it lacks leaves a row too many in the copy, which the counts of the delta reveal.
 //!
 //! An agent reads all rows of its node instead if it has no copy yet, the node was deleted since the copy, the changes
-//! exceed 256 KiB, a backup was restored, the server no longer remembers a deletion that the agent has missed, the
-//! server runs an older release, or the agent's token may read only some services.
+//! exceed 256 KiB, a backup was restored, the server no longer remembers a deletion that the agent has missed, or
+//! the agent's token may read only some services.
 
 use serde::{Deserialize, Serialize};
 

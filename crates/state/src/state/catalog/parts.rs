@@ -35,7 +35,7 @@ mod tests {
             let node = Node { name: node.into(), address: "10.0.0.1".into(), ..Node::default() };
             let service = Some(Service { id: id.into(), name: id.into(), ..Service::default() });
             let command = Command::Register(Box::new(Registration { node, service, ..Registration::default() }));
-            state.apply(1, &Entry { time: LogTime(1), request: None, command, rights: None }, &mut Vec::new());
+            state.apply(1, &Entry::new(LogTime(1), command), &mut Vec::new());
             state.catalog().clone()
         };
         let [older, _, newer] = [("n", "web"), ("n2", "other"), ("n", "db")].map(|(node, id)| register(node, id));

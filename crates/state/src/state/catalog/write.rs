@@ -10,7 +10,6 @@ use crate::error::Error;
 use crate::limits::{
     MAX_CHECK_OUTPUT, MAX_MESH, MAX_META_KEY, MAX_META_VALUE, MAX_NAME, MAX_PAIRS, MAX_TAG_BYTES, MAX_TAGS,
 };
-use crate::state::cluster::{FACTS_VERSION, SETTINGS_VERSION};
 use crate::state::refusal::{Entity, Field, Refusal, Result};
 use crate::state::session::SERF_HEALTH;
 
@@ -20,7 +19,7 @@ impl State {
         match all.skip_node {
             true => drop(self.registered(&all.node.name)?),
             // `SkipNodeUpdate` creates an unknown node, and needs no address for it.
-            false if self.cluster_version() >= SETTINGS_VERSION => self.store_node(&all.node, step)?,
+            false if self.semantics().registers_nodes_without_address() => self.store_node(&all.node, step)?,
             false => self.put_node(&all.node, step)?,
         }
         if let Some(service) = &all.service {
@@ -33,7 +32,7 @@ impl State {
     }
 
     /// Refuses a registration that would delay every server: each check copies the tags of its service, and can concern all
-    /// instances of its node. Below cluster version 11 the state does not refuse it, so ask before the log.
+    /// instances of its node. The state would refuse it too, but only after every server has stored it.
     ///
     /// # Errors
     /// [`Error::TooLarge`].
@@ -82,7 +81,7 @@ impl State {
         }
         let create_index = old.map_or(step.revision, |old| old.create_index);
         let node_name = node.name.clone();
-        if old.is_some_and(|old| old.node.name != node_name) && self.cluster_version() >= FACTS_VERSION {
+        if old.is_some_and(|old| old.node.name != node_name) && self.semantics().respells_nodes() {
             self.respell_node(&node_name, step);
         }
         self.catalog.load_node(key.clone(), NodeRow { node, node_name, create_index, modify_index: step.revision });
@@ -124,8 +123,7 @@ impl State {
     /// Registers an instance on an existing node.
     pub(in crate::state) fn put_service(&mut self, node: &str, service: &Service, step: &mut Step<'_>) -> Result<()> {
         let is_large = service.tags.len() > MAX_PAIRS || service.tags.iter().any(|tag| tag.len() > MAX_NAME);
-        // Older servers must give the same refusal, because digests cover the answers to requests with an id.
-        if is_large && self.cluster_version() < SETTINGS_VERSION {
+        if is_large && !self.semantics().takes_many_tags() {
             check_name(Entity::Service, &service.name).and_then(|()| check_name(Entity::ServiceId, &service.id))?;
             return Err(Refusal::TagsNeedUpgrade);
         }

@@ -15,7 +15,6 @@ use super::roll::{Roll, RollChange};
 use super::{HostRow, JoinTokenRow, SecretHash, is_rebuilt, saved, tables};
 use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_DATACENTERS, MAX_REVOKED_HOSTS, MAX_TICKETS};
-use crate::state::cluster::ROLL_VERSION;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::{Refusal, Result};
@@ -289,7 +288,7 @@ impl State {
     }
 }
 
-stored!(DatacenterRow, "other datacenter", version ROLL_VERSION);
+stored!(DatacenterRow, "other datacenter", version 11);
 
 impl Row for DatacenterRow {
     const TABLE: u8 = table::id::DATACENTERS;

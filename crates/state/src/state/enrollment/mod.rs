@@ -3,6 +3,7 @@
 //! The state has only hashes of the secrets of join tokens and hosts. One entry uses a join token, records the host and
 //! creates its ACL token, so no crash leaves half a host. [`Change`] writes these tables, and `view.rs` reads them.
 
+mod bookkeeping;
 pub mod datacenters;
 pub(crate) mod in_place;
 pub mod recovery;
@@ -32,8 +33,7 @@ use crate::codec::{self, stored};
 use crate::limits::MAX_JOIN_TOKENS;
 use crate::secret::Secret;
 
-/// The first cluster version with these tables.
-pub(super) const VERSION: u8 = 10;
+pub use self::bookkeeping::BookkeepingChange;
 
 /// The SHA-256 of a random secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,7 +91,6 @@ pub struct NewHost {
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Change {
     /// Records the CA and the first server. The reply is `false` if there is a CA.
     Init(CaRow, NewHost),
@@ -116,19 +115,11 @@ pub enum Change {
         name: String,
         accessor: Uuid,
     },
-    Roll(roll::Sealed),
-    Rotate(rotation::RotationChange),
-    Internal(super::internal_command::SealedCommand),
-}
-
-impl Change {
-    pub(super) fn first_version(&self) -> u8 {
-        match self {
-            Change::Internal(command) => command.first_version(),
-            Change::Roll(_) | Change::Rotate(_) => super::cluster::ROLL_VERSION,
-            _ => VERSION,
-        }
-    }
+    /// Changes the keys of the hosts, or the other datacenters.
+    Roll(roll::RollChange),
+    /// Takes a step of a rotation of secrets.
+    Rotate(Box<rotation::RotationAction>),
+    Bookkeeping(Box<BookkeepingChange>),
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -217,9 +208,9 @@ impl State {
                 is_due && self.catalog().node(name).is_none() && self.remove_host(name, false, step)?
             }
             Change::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
-            Change::Roll(change) => self.change_roll(&change.0, step)?,
+            Change::Roll(change) => self.change_roll(change, step)?,
             Change::Rotate(change) => self.rotate(change, step)?,
-            Change::Internal(command) => command.apply(self)?,
+            Change::Bookkeeping(change) => self.keep_books(change)?,
         };
         // No read waits for these tables.
         step.changed |= has_changed;
@@ -348,11 +339,10 @@ impl State {
     }
 }
 
-/// Also if this cluster has no CA. A backup without one has only the hosts that another backup has brought, but servers of
-/// version 10 take them.
+/// Also if this cluster has no CA. A backup without one has only the hosts that another backup has brought.
 fn is_rebuilt(at: &Restoring<'_>) -> bool {
     let cas = at.own.cluster_ca().zip(at.backup.cluster_ca());
-    let takes_any = at.own.cluster_ca().is_none() || at.own.cluster_version() < super::cluster::ROLL_VERSION;
+    let takes_any = at.own.cluster_ca().is_none() || !at.own.semantics().restore_needs_ca_for_hosts();
     cas.map_or(takes_any, |(own, saved)| own.certificate == saved.certificate && own.admin != saved.admin)
 }
 
@@ -360,9 +350,9 @@ fn tables(state: &mut State) -> &mut Tables {
     Arc::make_mut(&mut state.enrollment)
 }
 
-stored!(CaRow, "cluster CA", version VERSION);
-stored!(JoinTokenRow, "join token row", version VERSION);
-stored!(HostRow, "enrolled host", version VERSION);
+stored!(CaRow, "cluster CA", version 10);
+stored!(JoinTokenRow, "join token row", version 10);
+stored!(HostRow, "enrolled host", version 10);
 
 impl Row for CaRow {
     const TABLE: u8 = table::id::CLUSTER_CA;

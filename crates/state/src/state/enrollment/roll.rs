@@ -16,7 +16,6 @@ use crate::codec::stored;
 use crate::limits::{MAX_ADMIN_TOKENS, MAX_REVOKED_HOSTS};
 use crate::secret::Secret;
 use crate::state::catalog::node_key;
-use crate::state::cluster::ROLL_VERSION;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::{Refusal, Result};
@@ -168,13 +167,9 @@ pub enum RollChange {
     Repeat(Revocations),
 }
 
-/// Keeps a [`RollChange`] out of the public API.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sealed(pub(super) RollChange);
-
 impl From<RollChange> for Command {
     fn from(change: RollChange) -> Command {
-        Command::Enrollment(Change::Roll(Sealed(change)).into())
+        Command::Enrollment(Change::Roll(change).into())
     }
 }
 
@@ -252,7 +247,7 @@ impl State {
         for (_, host) in self.enrollment.hosts.clone().prefix(b"", None) {
             match self.enrollment().key_of(host) {
                 Some(key) if host.server => drop(roll.servers.insert(host.id, key.clone())),
-                // Earlier releases took a host without its ACL token for revoked.
+                // A host with neither a key nor its ACL token counts as revoked.
                 _ if host.server || self.enrollment().host_key(host.id).is_some() || !self.is_valid(host) => {}
                 _ => self.insert_key(host, None, 0),
             }
@@ -403,8 +398,8 @@ impl State {
     }
 }
 
-stored!(RollRow, "roll row", version ROLL_VERSION);
-stored!(HostKeyRow, "host key", version ROLL_VERSION);
+stored!(RollRow, "roll row", version 11);
+stored!(HostKeyRow, "host key", version 11);
 
 impl Row for RollRow {
     const TABLE: u8 = table::id::ROLL;

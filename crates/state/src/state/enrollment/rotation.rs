@@ -16,7 +16,6 @@ use crate::codec::stored;
 use crate::limits::{MAX_FORMER_CAS, ROTATION_NAMES};
 use crate::secret::Secret;
 use crate::state::acl::{self, Token};
-use crate::state::cluster::{FORK_VERSION, ROLL_VERSION};
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Restore, Restoring};
 use crate::state::refusal::Result;
@@ -126,20 +125,16 @@ pub enum RotationAction {
     KeepAdmin(Uuid),
 }
 
-/// Keeps [`RotationAction`] out of the public interface.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct RotationChange(Box<RotationAction>);
-
 impl From<RotationAction> for Command {
     fn from(action: RotationAction) -> Command {
-        Command::Enrollment(Change::Rotate(RotationChange(action.into())).into())
+        Command::Enrollment(Change::Rotate(action.into()).into())
     }
 }
 
 impl Change {
     /// Whether it can delete a token and rewrite a row of each host.
     pub(in crate::state) fn may_change_all_hosts(&self) -> bool {
-        matches!(self, Change::Rotate(change) if matches!(*change.0, RotationAction::Begin { .. } | RotationAction::Advance { .. }))
+        matches!(self, Change::Rotate(change) if matches!(**change, RotationAction::Begin { .. } | RotationAction::Advance { .. }))
     }
 }
 
@@ -174,9 +169,9 @@ impl RotationRow {
 }
 
 impl State {
-    pub(super) fn rotate(&mut self, RotationChange(action): &RotationChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn rotate(&mut self, action: &RotationAction, step: &mut Step<'_>) -> Result<bool> {
         let mut row = self.enrollment().rotation();
-        match &**action {
+        match action {
             RotationAction::Begin { seen, .. }
             | RotationAction::Report { seen, .. }
             | RotationAction::Advance { seen, .. }
@@ -214,7 +209,7 @@ impl State {
                 row.former.truncate(valid);
             }
         }
-        if !matches!(**action, RotationAction::Report { .. }) {
+        if !matches!(*action, RotationAction::Report { .. }) {
             self.announce_change();
         }
         tables(self).rotation.insert(Key::from(""), row);
@@ -296,7 +291,7 @@ impl State {
         if row.plan.compromised {
             // Those of the first step have the fingerprint of the stolen CA.
             self.drop_join_tokens();
-        } else if self.cluster_version() >= crate::state::cluster::FORK_VERSION {
+        } else if self.semantics().rotation_ends_join_tokens() {
             // A join token has the fingerprint of the former CA, so it ends with the overlap.
             for token in Vec::from_iter(self.join_tokens().filter(|token| until < token.expires).cloned()) {
                 tables(self)
@@ -342,7 +337,7 @@ impl State {
             return;
         }
         // An older backup must not bring back a root of the mesh that this one has replaced.
-        if saved.has_rotated_mesh && at.own.cluster_version() >= FORK_VERSION {
+        if saved.has_rotated_mesh && at.own.semantics().rebuild_keeps_mesh_rotation() {
             own.has_rotated_mesh = true;
             tables(self).rotation.insert(Key::from(""), own.clone());
         }
@@ -362,7 +357,7 @@ pub(in crate::state) fn would_undo_mesh(at: &Restoring<'_>) -> bool {
     has_rotated && trust_domain(at.own) == trust_domain(at.backup)
 }
 
-stored!(RotationRow, "rotation of secrets", version ROLL_VERSION);
+stored!(RotationRow, "rotation of secrets", version 11);
 
 impl Row for RotationRow {
     const TABLE: u8 = table::id::ROTATION;

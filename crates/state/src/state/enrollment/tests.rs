@@ -3,8 +3,7 @@
 use super::recovery::{Revocations, recover_roll};
 use super::roll::{RebuildKey, RollChange};
 use super::*;
-use crate::state::refusal::TypedResponse;
-use crate::state::{Command, Entry, LogTime};
+use crate::state::{Command, Entry, LogTime, Response};
 
 fn hash(secret: &str) -> SecretHash {
     SecretHash::of(&Secret(secret.into()))
@@ -48,14 +47,14 @@ pub(in crate::state) fn roll_commands(mark: &str) -> [(u8, Command); 2] {
 }
 
 fn apply(state: &mut State, change: Change) -> Result<Reply> {
-    let entry = Entry { time: LogTime(0), request: None, command: Command::Enrollment(change.into()), rights: None };
-    state.apply_entry(1, &entry, None, &mut Vec::new()).reply
+    let entry = Entry::new(LogTime(0), Command::Enrollment(change.into()));
+    state.apply(1, &entry, &mut Vec::new()).reply
 }
 
 #[test]
 fn a_name_and_a_use_go_to_one_host_and_a_repetition_is_free() {
     let state = &mut State::default();
-    state.upgrade(VERSION, true);
+    state.upgrade(10, true);
     let done = |changed| Ok(Reply::Done(changed));
     for (change, expected) in [
         (create("twice", 6, Some(2)), done(true)),
@@ -91,11 +90,11 @@ fn expired_join_tokens_make_room() {
 fn commands_rows_and_refusals_keep_their_bytes() {
     let mut bytes = Sha256::new();
     for (_, command) in commands("12345678") {
-        bytes.update(codec::seal(&Entry { time: LogTime(0), request: None, command, rights: None }).unwrap());
+        bytes.update(codec::seal(&Entry::new(LogTime(0), command)).unwrap());
     }
     let taken = Refusal::HostNameTaken { name: "a".into() };
     for refusal in [Refusal::InvalidJoinToken, Refusal::JoinTokenForClients, taken, Refusal::TooManyJoinTokens] {
-        bytes.update(codec::seal(&TypedResponse { revision: 1, reply: Err(refusal) }.encode(VERSION)).unwrap());
+        bytes.update(codec::seal(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap());
     }
     assert_eq!(codec::hex(&bytes.finalize()[..8]), "df8159307e22b3e9");
 }
@@ -103,10 +102,10 @@ fn commands_rows_and_refusals_keep_their_bytes() {
 #[test]
 fn a_recovered_cluster_repeats_each_missed_revocation_once() {
     let state = &mut State::default();
-    state.upgrade(crate::state::cluster::ROLL_VERSION, true);
+    state.upgrade(11, true);
     let run = |state: &mut State, command: Command| {
-        let entry = Entry { time: LogTime(0), request: None, command, rights: None };
-        state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+        let entry = Entry::new(LogTime(0), command);
+        state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
     };
     commands("12345678").into_iter().chain(roll_commands("key")).for_each(|(_, command)| assert!(run(state, command)));
     let (server, client) = (host("first", "first", true).row.id, host("a", "1", false));

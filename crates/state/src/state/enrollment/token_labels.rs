@@ -1,12 +1,11 @@
 //! For which other datacenter a join token was created, so that an operator can tell which one to revoke.
 //!
-//! [`JoinTokenRow`](super::JoinTokenRow) is released, and so cannot get a field. A label grants nothing.
+//! A label grants nothing.
 
 use serde::{Deserialize, Serialize};
 
 use super::tables;
 use crate::codec::stored;
-use crate::state::cluster::FORK_VERSION;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Lifecycle, Restore};
 use crate::state::table::{self, Row, Table};
@@ -38,7 +37,7 @@ impl State {
     }
 }
 
-stored!(LabelRow, "label of a join token", version FORK_VERSION);
+stored!(LabelRow, "label of a join token", version 12);
 
 impl Row for LabelRow {
     const TABLE: u8 = table::id::JOIN_TOKEN_LABELS;

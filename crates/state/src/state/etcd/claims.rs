@@ -6,17 +6,16 @@
 //! changed: the lease is not renewed, makes no claim, and runs out. For its TTL, nobody claims a key in the directories of
 //! its keys. That covers both kinds of recipes: rivals that want the same key, and rivals that queue beside it.
 //!
-//! Conditions on mod revisions alone make no claim, because Kubernetes writes its events with them. From
-//! [`SHARES_VERSION`] on, such a put still waits wherever it can take a lock away: see [`State::check_claim`].
+//! Conditions on mod revisions alone make no claim, because Kubernetes writes its events with them. Such a put
+//! still waits wherever it can take a lock away: see [`State::check_claim`].
 
 use std::time::Duration;
 
 use super::{Change, KeySpace, Lease, Op, Put, Refusal, Target, Txn};
 use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
-use crate::state::cluster::SHARES_VERSION;
 use crate::state::lifecycle::Restoring;
 use crate::state::refusal::{self, Result};
-use crate::state::{ISOLATION_VERSION, Key, LogTime, Reply, Standing, State, Step};
+use crate::state::{Key, LogTime, Reply, Standing, State, Step};
 
 /// The beginning of the key of a directory's delay. Alone, it is the key of the delay of all claims.
 const DELAY: &[u8] = b"\0etcd\0";
@@ -88,7 +87,7 @@ impl State {
 
     /// Whether a row of the delays belongs to etcd's key space.
     pub(in crate::state) fn is_claim_delay(&self, key: &Key) -> bool {
-        self.cluster_version() >= ISOLATION_VERSION && key.as_bytes().starts_with(DELAY)
+        self.semantics().protects_etcd_holders() && key.as_bytes().starts_with(DELAY)
     }
 
     /// When the last delay of claims ends.
@@ -103,9 +102,9 @@ impl State {
 
     pub(in crate::state) fn change_etcd(&mut self, change: &Change, step: &mut Step<'_>) -> Result<Reply> {
         self.check_etcd_writable(change)?;
-        let version = self.cluster_version();
+        let semantics = self.semantics();
         if let Change::Txn(txn) = change
-            && version >= ISOLATION_VERSION
+            && semantics.protects_etcd_holders()
         {
             let is_claim = txn.comparisons().any(|compare| !matches!(compare.target, Target::Modified(_)));
             for put in txn.conditional_puts() {
@@ -114,14 +113,14 @@ impl State {
                 }
             }
         }
-        self.etcd.change(change, version, step).map(Reply::Etcd)
+        self.etcd.change(change, semantics, step).map(Reply::Etcd)
     }
 
     /// Checks a conditional put, and returns the error of etcd's API if it gets one. A put that is no claim counts as one
     /// if its key was taken from a lease, or is that of a queue. With a lease as short as those of locks, it also waits
     /// while the lost keys are unknown, and so all claims are delayed.
     fn check_claim(&self, put: &Put, is_claim: bool, now: LogTime) -> Result<Option<Refusal>> {
-        let knows_all_recipes = self.cluster_version() >= SHARES_VERSION;
+        let knows_all_recipes = self.semantics().knows_all_lock_recipes();
         let holder = self.etcd.get(&put.key).map(|row| row.lease);
         let id = put.lease.or(holder).unwrap_or_default();
         let is_taken = knows_all_recipes && self.delays.holds_own(&taken_key(&put.key), now);
@@ -144,12 +143,12 @@ impl State {
     /// Condemns leases and delays claims, once all tables are restored. After a foreign backup, its cluster may have
     /// passed any lock on to any lease.
     pub(in crate::state) fn protect_etcd_holders(&mut self, at: &Restoring<'_>, is_foreign: bool) {
-        if self.cluster_version() < ISOLATION_VERSION {
+        if !self.semantics().protects_etcd_holders() {
             return;
         }
         let own = &at.own.etcd;
         let backup = &at.backup.etcd;
-        let knows_all_recipes = self.cluster_version() >= SHARES_VERSION;
+        let knows_all_recipes = self.semantics().knows_all_lock_recipes();
         // A backup from before a cutover gives the lease back to its import, which can delete the keys at any time.
         let is_copied_again = |lease: Lease| {
             knows_all_recipes && at.backup.is_suspended_lease(lease) && !at.own.is_suspended_lease(lease)

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 use super::{Change, Head, KeyRow, KeySpace, Lease, Op, check_imported, check_lease};
 use crate::limits::MAX_REVISION;
-use crate::state::cluster::SHARES_VERSION;
 use crate::state::migration::{Protocol, Record, Scope, Transaction};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::{Key, State, Step};
@@ -138,7 +137,7 @@ impl State {
     /// unless a restore has taken that and condemned it.
     pub(in crate::state) fn check_lease_not_idle(&self, id: i64) -> Result<()> {
         let is_live = self.etcd.lease(id).is_some_and(|lease| !self.is_condemned_lease(lease));
-        if is_live && self.etcd.keys_of(id).next().is_none() && self.cluster_version() >= SHARES_VERSION {
+        if is_live && self.etcd.keys_of(id).next().is_none() && self.semantics().import_spares_idle_leases() {
             return Err(Refusal::ImportedLeaseExists { lease: id });
         }
         Ok(())

@@ -24,14 +24,15 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
+use super::formats::Semantics;
 use super::history::{self, Bounds, Frame, History, Place, Recorded, Replaced};
 use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
-use super::{FACTS_VERSION, Key, SETTINGS_VERSION, Step, Subject};
+use super::{Key, Step, Subject};
 use crate::codec::stored;
 use crate::limits::{
-    DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_NESTED_OPERATIONS,
-    MAX_ETCD_OPERATIONS, MAX_ETCD_REQUEST, MAX_ETCD_TTL, MAX_ETCD_URL, MAX_REVISION,
+    DUE_ETCD_CHANGES, ETCD_COMPACTION_GRACE, ETCD_HISTORY_BYTES, MAX_ETCD_KEY, MAX_ETCD_REQUEST, MAX_ETCD_TTL,
+    MAX_ETCD_URL, MAX_REVISION,
 };
 use crate::state::index::OrdSet;
 use crate::state::refusal::{self, InvalidEtcdKey, Result};
@@ -155,17 +156,6 @@ pub struct Import {
 }
 
 impl Change {
-    /// See [`Command::first_version`](super::Command::first_version).
-    pub(super) fn first_version(&self) -> u8 {
-        match self {
-            Change::Txn(txn) if txn.check_shape(MAX_ETCD_OPERATIONS) == Err(Invalid::TooManyOperations) => {
-                FACTS_VERSION
-            }
-            Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA) => super::ISOLATION_VERSION,
-            _ => SETTINGS_VERSION,
-        }
-    }
-
     /// Whether it can make the stored data larger.
     pub(super) fn may_add(&self) -> bool {
         match self {
@@ -284,13 +274,12 @@ impl KeySpace {
         self.head.get(b"").map_or_else(Head::default, |head| **head)
     }
 
-    pub(super) fn change(&mut self, change: &Change, cluster_version: u8, step: &mut Step<'_>) -> Result<Outcome> {
+    pub(super) fn change(&mut self, change: &Change, semantics: Semantics, step: &mut Step<'_>) -> Result<Outcome> {
         let done = match change {
             Change::Txn(txn) => {
                 // Servers can differ in `etcd.max_txn_ops`, so only the one that is asked applies it.
-                let most =
-                    if cluster_version < FACTS_VERSION { MAX_ETCD_OPERATIONS } else { MAX_ETCD_NESTED_OPERATIONS };
-                txn.check_shape(most).map_err(|why| refusal::Refusal::InvalidEtcdTxn { why })?;
+                txn.check_shape(semantics.max_etcd_operations())
+                    .map_err(|why| refusal::Refusal::InvalidEtcdTxn { why })?;
                 return Ok(self.transact(txn, step));
             }
             Change::Compact(revision) => self.compact(*revision),
@@ -303,7 +292,7 @@ impl KeySpace {
                 Some(lease) => self.revoke(lease.id, step),
                 None => Err(Refusal::LeaseNotFound),
             },
-            Change::Import(import) => self.import(import, cluster_version, step).map(Ok)?,
+            Change::Import(import) => self.import(import, semantics, step).map(Ok)?,
             Change::KeepHistory(bytes) => {
                 let head = Head { history_bytes: *bytes, ..self.head() };
                 self.history.bind(head.frame().bounds);
@@ -368,7 +357,12 @@ impl KeySpace {
         self.set_head(Head { revision, ..head });
     }
 
-    fn import(&mut self, Import { revision, leases, rows }: &Import, version: u8, step: &mut Step<'_>) -> Result<()> {
+    fn import(
+        &mut self,
+        Import { revision, leases, rows }: &Import,
+        semantics: Semantics,
+        step: &mut Step<'_>,
+    ) -> Result<()> {
         if *revision >= MAX_REVISION {
             return Err(refusal::Refusal::EtcdRevisionTooHigh);
         }
@@ -382,7 +376,7 @@ impl KeySpace {
         }
         for (lease, ttl) in leases {
             // Without keys it is left from an earlier attempt, and begins again. Otherwise it has come with earlier keys.
-            if version >= super::FACTS_VERSION && self.keys_of(*lease).next().is_none() {
+            if semantics.import_restarts_idle_leases() && self.keys_of(*lease).next().is_none() {
                 let _ = self.revoke(*lease, step);
             }
             let _ = self.grant(*lease, *ttl, step);

@@ -8,11 +8,10 @@ use crate::limits::{
     DEFAULT_QUOTA, ETCD_HISTORY_MEMORY_DIVISOR, ETCD_HISTORY_RESERVE, ETCD_HISTORY_RESERVE_DIVISOR,
     EVICTED_ETCD_CHANGES, MAX_ENTRY,
 };
-use crate::state::{ISOLATION_VERSION, State};
+use crate::state::State;
 
 impl KeySpace {
-    /// The size in [`Change::KeepHistory`](super::Change::KeepHistory) for a history that only the quota bounds. It needs
-    /// cluster version 10.
+    /// The size in [`Change::KeepHistory`](super::Change::KeepHistory) for a history that only the quota bounds.
     pub const HISTORY_WITHIN_QUOTA: u64 = u64::MAX;
 
     /// Returns the number of its changes.
@@ -47,7 +46,7 @@ impl State {
         let (least, most) = ETCD_HISTORY_RESERVE.into_inner();
         if history.bytes() <= least
             || history.bounds().bytes != KeySpace::HISTORY_WITHIN_QUOTA
-            || self.cluster_version() < ISOLATION_VERSION
+            || !self.semantics().quota_bounds_etcd_history()
         {
             return None;
         }

@@ -5,23 +5,21 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::state::restore::Stage;
-use crate::state::{
-    ClusterChange, Command, Entry, ISOLATION_VERSION, LogTime, Reply, SETTINGS_VERSION, STATE_FORMAT, Standing, State,
-};
+use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, STATE_FORMAT, Standing, State};
 
 fn state() -> State {
     let mut state = State::default();
-    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: SETTINGS_VERSION, new: true }));
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 8, new: true })).unwrap();
     state
 }
 
-fn run(state: &mut State, command: Command) -> Reply {
-    state.apply(1, &Entry { time: LogTime(0), request: None, command, rights: None }, &mut Vec::new()).reply
+fn run(state: &mut State, command: Command) -> crate::state::refusal::Result<Reply> {
+    state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply
 }
 
 fn apply(state: &mut State, change: Change) -> Outcome {
     match run(state, Command::Etcd(change.into())) {
-        Reply::Etcd(outcome) => outcome,
+        Ok(Reply::Etcd(outcome)) => outcome,
         other => panic!("{other:?}"),
     }
 }
@@ -196,9 +194,9 @@ fn a_full_history_counts_as_a_compaction_and_a_compaction_frees_the_history() {
 #[test]
 fn the_history_takes_the_free_quota_and_yields_to_the_data_of_any_protocol() {
     let mut state = state();
-    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: ISOLATION_VERSION, new: true }));
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 10, new: true })).unwrap();
     let quota = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(24 << 20) };
-    run(&mut state, Command::Cluster(quota));
+    run(&mut state, Command::Cluster(quota)).unwrap();
     apply(&mut state, Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
     let value = Bytes::from(vec![7; 1 << 20]);
     let mebibytes = |state: &State| state.etcd().history().bytes() >> 20;
@@ -209,7 +207,7 @@ fn the_history_takes_the_free_quota_and_yields_to_the_data_of_any_protocol() {
     assert_eq!(mebibytes(&state), 22);
     for stored in 1..=9 {
         let set = Command::KvSet { key: stored.to_string().as_str().into(), value: value.clone(), flags: 0, cas: None };
-        assert_eq!(run(&mut state, set), Reply::Done(true));
+        assert_eq!(run(&mut state, set), Ok(Reply::Done(true)));
         assert_eq!(mebibytes(&state), u64::max(22 - stored, 15), "the reserve stays");
     }
     assert_eq!(reloaded(&state).etcd().compacted(), state.etcd().revision() - 14);
@@ -220,11 +218,11 @@ fn the_history_fits_into_the_smallest_server_with_any_quota() {
     for quota in [Some(0), Some(8 << 30)] {
         let mut state = state();
         for change in [
-            ClusterChange::Upgrade { version: ISOLATION_VERSION, new: true },
+            ClusterChange::Upgrade { version: 10, new: true },
             ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota },
             ClusterChange::ServerMemory(48 << 20),
         ] {
-            run(&mut state, Command::Cluster(change));
+            run(&mut state, Command::Cluster(change)).unwrap();
         }
         apply(&mut state, Change::KeepHistory(KeySpace::HISTORY_WITHIN_QUOTA)).unwrap();
         let value = vec![7; 1 << 20];
@@ -260,7 +258,7 @@ fn a_restore_keeps_keys_and_leases_and_no_watch_can_continue_across_it() {
     state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
     let last = write(&mut state, put(b"b", b"lost", 0)).revision;
     for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
-        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
     }
     let mut state = reloaded(&state);
     let etcd = state.etcd();
@@ -280,13 +278,8 @@ fn put_if(state: &State, target: Option<Target>, key: &str, lease: i64, second: 
     let range = KeyRange::new(key.as_bytes(), b"");
     let compare = Vec::from_iter(target.map(|target| Compare { range, relation: Relation::Equal, target }));
     let txn = Txn(vec![Block { compare, success: vec![put(key.as_bytes(), b"", lease)], failure: Vec::new() }]);
-    let entry = Entry {
-        time: LogTime(second * 1_000),
-        request: None,
-        command: Command::Etcd(Change::Txn(txn).into()),
-        rights: None,
-    };
-    state.clone().apply_entry(1, &entry, None, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
+    let entry = Entry::new(LogTime(second * 1_000), Command::Etcd(Change::Txn(txn).into()));
+    state.clone().apply(1, &entry, &mut Vec::new()).reply.map(|reply| matches!(reply, Reply::Etcd(Ok(_))))
 }
 
 const DELAYED: Result<bool> = Err(refusal::Refusal::EtcdClaimDelayed);
@@ -305,7 +298,7 @@ fn restored_locks(version: u8) -> State {
     write(&mut state, Op::Delete { range: KeyRange::prefix(b"b/"), returns_old: false });
     write(&mut state, put(b"b/3", b"", 3));
     for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
-        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
     }
     reloaded(&state)
 }
@@ -318,7 +311,7 @@ fn renewable(state: &State) -> Vec<i64> {
 
 #[test]
 fn a_restore_condemns_only_the_leases_whose_keys_it_changes() {
-    let state = restored_locks(ISOLATION_VERSION);
+    let state = restored_locks(10);
     assert_eq!(renewable(&state), [1]);
     assert_eq!(state.lock_delay().as_secs(), 3_600);
     assert!(state.etcd().get(&"a/1".into()).is_some() && state.etcd().get(&"b/2".into()).is_none());
@@ -337,7 +330,7 @@ fn restored_key(version: u8) -> State {
     state.backup().pack(&mut |rows| stages.push(Stage::Part { number: 0, rows }));
     write(&mut state, put(b"job/lock", b"", 1));
     for stage in stages.into_iter().chain([Stage::Seal { parts: 1 }, Stage::Switch]) {
-        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Reply::Done(true));
+        assert_eq!(run(&mut state, Command::Restore { id: Uuid::nil(), stage }), Ok(Reply::Done(true)));
     }
     apply(&mut state, Change::Grant { lease: 2, ttl: 60 }).unwrap();
     reloaded(&state)
@@ -359,7 +352,7 @@ fn no_comparison_gives_a_rival_a_key_that_a_restore_has_taken_from_a_lease() {
     assert_eq!(["job/other", "job/kept"].map(|key| by_revision(state, key, 2)), [Ok(true), Ok(true)]);
     assert_eq!(put_if(state, None, "job/lock", 2, 0), Ok(true));
 
-    let older = &restored_key(ISOLATION_VERSION);
+    let older = &restored_key(10);
     assert_eq!(["job/lock", "job/2"].map(|key| by_revision(older, key, 2)), [Ok(true), Ok(true)]);
     assert_eq!(older.delays.iter().count(), 1);
 }
@@ -377,21 +370,22 @@ fn a_recovery_delays_every_conditional_put_with_a_lease_that_is_short_enough_for
 
 #[test]
 fn a_restore_at_version_9_condemns_and_delays_nothing() {
-    let state = restored_locks(FACTS_VERSION);
+    let state = restored_locks(9);
     assert_eq!(renewable(&state), [1, 2, 3]);
     assert_eq!((state.etcd().key_count(), state.delays.iter().count(), state.recovery_delay().as_secs()), (2, 0, 60));
 }
 
 #[test]
 fn a_long_lease_delays_only_its_own_locks_in_a_recovery_until_the_operator_ends_that() {
-    let mut state = restored_locks(ISOLATION_VERSION);
+    let mut state = restored_locks(10);
     state.recover().unwrap();
     apply(&mut state, Change::Grant { lease: 4, ttl: 5 }).unwrap();
     assert_eq!(renewable(&state), [4]);
     assert_eq!([89, 90].map(|second| claim(&state, "c/4", 4, second)), [DELAYED, Ok(true)]);
     assert_eq!(claim(&state, "b/4", 4, 90), DELAYED);
     let lock_delay = Some(std::time::Duration::ZERO);
-    run(&mut state, Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota: None }));
+    run(&mut state, Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota: None }))
+        .unwrap();
     assert_eq!(claim(&state, "b/4", 4, 0), Ok(true));
 }
 
@@ -399,22 +393,21 @@ fn a_long_lease_delays_only_its_own_locks_in_a_recovery_until_the_operator_ends_
 fn a_transaction_whose_blocks_form_no_tree_is_refused() {
     let block = |success| Block { success, ..Block::default() };
     for blocks in [vec![], vec![block(vec![Op::Txn(0)])], vec![block(vec![Op::Txn(1), Op::Txn(1)]), block(vec![])]] {
-        assert!(matches!(run(&mut state(), Command::Etcd(Change::Txn(Txn(blocks)).into())), Reply::Refused(_)));
+        assert!(run(&mut state(), Command::Etcd(Change::Txn(Txn(blocks)).into())).is_err());
     }
 }
 
 #[test]
-fn a_long_transaction_waits_for_the_version_that_all_servers_execute_it_in() {
+fn a_long_transaction_is_refused_before_format_9() {
     let puts = |count: usize| {
         let success = (0..count).map(|number| put(&number.to_be_bytes(), b"", 0)).collect();
         Command::Etcd(Change::Txn(Txn(vec![Block { success, ..Block::default() }])).into())
     };
-    assert_eq!([128, 129].map(|count| puts(count).first_version()), [SETTINGS_VERSION, FACTS_VERSION]);
     let mut state = state();
-    assert!(matches!(run(&mut state, puts(129)), Reply::Refused(_)));
-    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: FACTS_VERSION, new: false }));
-    assert!(matches!(run(&mut state, puts(4097)), Reply::Refused(_)));
-    run(&mut state, puts(4096));
+    assert!(run(&mut state, puts(129)).is_err());
+    run(&mut state, Command::Cluster(ClusterChange::Upgrade { version: 9, new: false })).unwrap();
+    assert!(run(&mut state, puts(4097)).is_err());
+    run(&mut state, puts(4096)).unwrap();
     assert_eq!(state.etcd().key_count(), 4096);
 }
 
@@ -473,9 +466,9 @@ fn the_stored_bytes_stay_the_same() {
     ];
     let mut bytes = Vec::new();
     for change in changes {
-        let entry = Entry { time: LogTime(0), request: None, command: Command::Etcd(change.into()), rights: None };
+        let entry = Entry::new(LogTime(0), Command::Etcd(change.into()));
         bytes.extend(crate::codec::seal(&entry).unwrap());
-        bytes.extend(crate::codec::seal(&state.apply(1, &entry, &mut Vec::new())).unwrap());
+        bytes.extend(crate::codec::seal(&state.apply(1, &entry, &mut Vec::new()).encode()).unwrap());
     }
     state.rows(&mut |row| bytes.extend(row.row.unwrap()));
     assert_eq!((bytes.len(), twox_hash::XxHash3_128::oneshot(&bytes) as u64), (269, 15_071_742_919_641_101_479));
@@ -484,16 +477,16 @@ fn the_stored_bytes_stay_the_same() {
 #[test]
 fn no_lock_of_consul_has_the_key_of_a_delay_of_claims() {
     let mut state = State::default();
-    state.upgrade(crate::state::ISOLATION_VERSION, true);
+    state.upgrade(10, true);
     let key = Key::from("\0etcd\0jobs/");
     let session = uuid::Uuid::max();
     for command in [
         Command::KvAcquire { key: key.clone(), value: Default::default(), flags: 0, session },
         Command::LockQueue { lock: key, session, wait: Default::default() },
     ] {
-        let entry = Entry { time: LogTime(0), request: None, command, rights: None };
-        let response = state.apply_entry(1, &entry, None, &mut Vec::new());
+        let entry = Entry::new(LogTime(0), command);
+        let response = state.apply(1, &entry, &mut Vec::new());
         assert_eq!(response.reply, Err(crate::state::refusal::Refusal::ReservedLock));
-        assert_eq!(crate::codec::seal(&response.encode(state.cluster_version())).unwrap().last(), Some(&179));
+        assert_eq!(crate::codec::seal(&response.encode()).unwrap().last(), Some(&179));
     }
 }

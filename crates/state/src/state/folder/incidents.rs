@@ -5,12 +5,10 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Report, ReportRow, row_key, split};
-use crate::codec::{Grown, Stored};
 use crate::limits::{INCIDENTS_PER_CLIENT, MAX_INCIDENTS};
-use crate::state::cluster::INSTANCE_VERSION;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::table::{Row, Table, id};
-use crate::state::{ISOLATION_VERSION, Key, State, Step, Subject};
+use crate::state::{Key, State, Step, Subject};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Incident {
@@ -20,13 +18,6 @@ pub(in crate::state) struct Incident {
     pub last: ReportRow,
     /// The revision of the store at which it happened.
     revision: u64,
-}
-
-impl Stored for Incident {
-    const NAME: &'static str = "incident of a rollout";
-    const VERSION: u8 = INSTANCE_VERSION;
-    const OLDEST: u8 = ISOLATION_VERSION;
-    const GROWN: &'static [Grown] = ReportRow::GROWN;
 }
 
 impl Row for Incident {
@@ -127,7 +118,7 @@ impl State {
 
     fn record_incident(&mut self, prefix: &Key, host: &str, is_dropout: bool, last: &ReportRow, step: &mut Step<'_>) {
         let fits = self.check_name_fits(&self.folders.incidents.rows, prefix).is_ok();
-        if self.cluster_version() < ISOLATION_VERSION || !fits {
+        if !self.semantics().records_incidents() || !fits {
             return;
         }
         let key = if is_dropout { dropout_key(prefix, host) } else { failure_key(prefix, host, &last.report) };

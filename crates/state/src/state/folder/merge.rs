@@ -13,13 +13,13 @@ use super::{Commit, Draft, Edit, Outcome, Value};
 use crate::codec::stored;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, id};
-use crate::state::{Key, MERGE_VERSION, State, Step, Subject};
+use crate::state::{Key, State, Step, Subject};
 
 /// `None` if the key did not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Base(Option<Value>);
 
-stored!(Base, "base of a draft", version MERGE_VERSION);
+stored!(Base, "base of a draft", version 10);
 
 impl Row for Base {
     const TABLE: u8 = id::DRAFT_BASES;
@@ -41,7 +41,7 @@ impl State {
         let published = self.published(key);
         let is_at_base = match self.folders.drafts.bases.get(edit_key(draft.id, key).as_bytes()) {
             Some(base) => base.0 == published,
-            // A deletion, a draft from before cluster version 10, or an erased base.
+            // A deletion, a draft that was stored without bases, or an erased base.
             None => self.exists_since(key, draft.base) || self.is_base_of(draft),
         };
         !is_at_base && *value != published
@@ -54,7 +54,7 @@ impl State {
 
     /// A deletion cannot be merged, and must take no room at the quota, so it has no base.
     pub(super) fn store_bases(&mut self, draft: u64, edits: &[&Edit]) {
-        if self.cluster_version() >= MERGE_VERSION {
+        if self.semantics().stores_draft_bases() {
             for Edit { key, .. } in edits.iter().filter(|edit| edit.value.is_some()) {
                 let base = Base(self.published(key));
                 self.folders_mut().drafts.bases.insert(edit_key(draft, key), base);

@@ -28,27 +28,27 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::table::{Row, Table};
+use super::{Key, KvRow, LogTime, Reply, State, Step};
+use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
+use crate::state::refusal::{Entity, Refusal, Result};
+
 pub use drafts::{Commit, Draft, Edit, NewDraft};
+pub(super) use incidents::Incident;
 pub use protection::Protection;
 pub use reports::{Report, ReportRow};
 pub use review::{KeyWrite, REVIEW_REQUIRED};
 pub use revision::Unreachable;
 pub use rollouts::ExpectedHost;
 pub use rule_log::RuleChange;
+pub(super) use rules::RuleRow;
 pub use rules::{AppliedRule, FileRule, Format, INVALID_VALUE, Rule, RuleExtension, Rules};
 pub use stamp::{Annotated, Stamp};
 pub(super) use versions::Displaced;
 pub use versions::{Content, Erasure, Value, Version, Versions};
 
-use super::cluster::INSTANCE_VERSION;
-use super::table::{Row, Table};
-use super::{FACTS_VERSION, Key, KvRow, LogTime, MERGE_VERSION, Reply, State, Step};
-use crate::limits::{DRAFTS_BEYOND_QUOTA, MAX_DRAFTS, MAX_NAME, MAX_REPORTS, MAX_UPLOADS, UPLOADS_PER_CLIENT};
-use crate::state::refusal::{Entity, Refusal, Result};
-
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum FolderChange {
     /// Sets the rule of a prefix, or removes it.
     SetRule {
@@ -126,25 +126,6 @@ pub enum FolderChange {
 }
 
 impl FolderChange {
-    /// See [`Command::first_version`](super::Command::first_version).
-    pub(super) fn first_version(&self) -> u8 {
-        match self {
-            FolderChange::SetRule { .. }
-            | FolderChange::Stage { .. }
-            | FolderChange::Abandon { .. }
-            | FolderChange::Commit(_)
-            | FolderChange::Publish { .. }
-            | FolderChange::Discard { .. }
-            | FolderChange::Erase { .. }
-            | FolderChange::Report { .. } => FACTS_VERSION,
-            FolderChange::InstanceReport { .. } => INSTANCE_VERSION,
-            FolderChange::RetireHost { .. } => super::ISOLATION_VERSION,
-            FolderChange::SetExtendedRule { .. } | FolderChange::Merge { .. } | FolderChange::EraseCopies { .. } => {
-                MERGE_VERSION
-            }
-        }
-    }
-
     /// The rule that it sets, with its file patterns.
     pub fn new_rule(&self) -> Option<(&Rule, &[FileRule])> {
         match self {
@@ -155,13 +136,11 @@ impl FolderChange {
     }
 }
 
-/// The answer to a commit and to publishing. Add new outcomes at the end.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+/// The answer to a commit and to publishing.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The revision of the folder, or of the stored draft.
     Written(u64),
-    /// The folder or the draft is not the one that the client has seen.
-    Conflict(String),
     /// The draft needs a review, and the client is one of its authors.
     OwnDraft,
     NoDraft,
@@ -254,7 +233,7 @@ impl State {
     }
 
     pub(super) fn change_folder(&mut self, change: &FolderChange, step: &mut Step<'_>) -> Result<Reply> {
-        if self.cluster_version() < FACTS_VERSION {
+        if !self.semantics().has_folders() {
             return Err(Refusal::FoldersNeedUpgrade);
         }
         self.all_or_nothing(step, |state, step| {
@@ -386,7 +365,7 @@ macro_rules! row {
     ($type:ty, $table:ident, $name:literal) => {
         impl crate::codec::Stored for $type {
             const NAME: &'static str = $name;
-            const VERSION: u8 = crate::state::FACTS_VERSION;
+            const VERSION: u8 = 9;
         }
 
         impl crate::state::table::Row for $type {

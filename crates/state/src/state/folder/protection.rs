@@ -17,14 +17,13 @@ use crate::state::lifecycle::Records;
 use crate::state::replica::{Dataset, Record};
 use crate::state::revocations::rule_key;
 use crate::state::table::{Row, Table, id, row_digest};
-use crate::state::{Digest, Key, MERGE_VERSION, State, Step, Subject};
+use crate::state::{Digest, Key, State, Step, Subject};
 
 /// The first bytes of the keys of rows.
 const SECRECY: u8 = b's';
 const ERASURE: u8 = b'e';
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Protection {
     /// The one with the longest prefix applies to a key.
     Secrecy { prefix: Key, is_secret: bool },
@@ -32,7 +31,7 @@ pub enum Protection {
     Erasure { revision: u64, key: Key },
 }
 
-stored!(Protection, "protection of keys", version MERGE_VERSION);
+stored!(Protection, "protection of keys", version 10);
 
 impl Row for Protection {
     const TABLE: u8 = id::PROTECTIONS;

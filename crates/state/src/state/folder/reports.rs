@@ -5,14 +5,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::{check_name, row_key, split};
-use crate::codec::{Grown, Stored};
 use crate::limits::{DUE_KEYS, MAX_NAME, MAX_REPORT_ERROR, MAX_REPORTS, REPORT_TTL, REPORTS_PER_CLIENT};
-use crate::state::cluster::INSTANCE_VERSION;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::kv::check_length;
 use crate::state::refusal::{Entity, Refusal, Result};
 use crate::state::table::{Row, Table, id};
-use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, LogTime, State, Step, Subject};
+use crate::state::{Key, LogTime, State, Step, Subject};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -39,13 +37,6 @@ pub struct ReportRow {
     /// The process that has sent it, or 0.
     #[serde(default)]
     pub(super) instance: u64,
-}
-
-impl Stored for ReportRow {
-    const NAME: &'static str = "report of a host";
-    const VERSION: u8 = INSTANCE_VERSION;
-    const OLDEST: u8 = FACTS_VERSION;
-    const GROWN: &'static [Grown] = &[Grown { name: "ReportRow", until: ISOLATION_VERSION, fields: 4 }];
 }
 
 impl Row for ReportRow {

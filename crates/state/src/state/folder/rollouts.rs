@@ -13,7 +13,6 @@ use crate::state::table::{Row, Table};
 use crate::state::{Key, State};
 
 /// A host of a rollout.
-#[non_exhaustive]
 pub struct ExpectedHost<'a> {
     /// The folder that it follows.
     pub prefix: Key,

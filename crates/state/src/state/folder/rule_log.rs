@@ -8,10 +8,9 @@ use crate::codec::{self, stored};
 use crate::limits::{CHANGES_PER_RULE, MAX_RULE_CHANGES};
 use crate::state::index::OrdSet;
 use crate::state::table::{Row, Table, id};
-use crate::state::{Key, MERGE_VERSION, State, Step};
+use crate::state::{Key, State, Step};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct RuleChange {
     pub revision: u64,
     pub stamp: Stamp,
@@ -20,7 +19,7 @@ pub struct RuleChange {
     pub after: Vec<String>,
 }
 
-stored!(RuleChange, "change of a rule", version MERGE_VERSION);
+stored!(RuleChange, "change of a rule", version 10);
 
 impl Row for RuleChange {
     const TABLE: u8 = id::RULE_CHANGES;
@@ -88,7 +87,7 @@ impl State {
 
     /// Logs that the rule of a prefix had these [`settings`] until now.
     pub(super) fn log_rule(&mut self, prefix: &Key, before: Vec<String>, step: &Step<'_>) {
-        if self.cluster_version() >= MERGE_VERSION {
+        if self.semantics().logs_rules() {
             let after = self.rules().at(prefix).map(settings).unwrap_or_default();
             let stamp = step.stamp.as_deref().cloned().unwrap_or_default();
             self.folders_mut().rule_log.append(prefix, RuleChange { revision: step.revision, stamp, before, after });

@@ -7,14 +7,13 @@ use serde::{Deserialize, Serialize};
 use super::protection::Protections;
 use super::rule_log;
 use crate::api::glob;
-use crate::codec::{Grown, Stored};
 use crate::limits::{MAX_FILE_RULES, MAX_NAME, MAX_RULES, MAX_SCHEMA, MAX_VERSION_GAPS, MAX_VERSIONS};
 use crate::state::index::OrdMap;
 use crate::state::kv::check_length;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::revocations::rule_key;
 use crate::state::table::{Row, Table, id};
-use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, MERGE_VERSION, State, Step, Subject};
+use crate::state::{Key, State, Step, Subject};
 
 /// The beginning of the refusal of a value that breaks its rule.
 pub const INVALID_VALUE: &str = "Invalid value";
@@ -74,7 +73,7 @@ impl Rule {
     }
 }
 
-/// The settings that rules have from cluster version 10 on.
+/// The settings of a rule beyond those of [`Rule`].
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RuleExtension {
     /// Whether the rule also holds below rules with longer prefixes.
@@ -115,12 +114,11 @@ impl RuleExtension {
 
 /// A stored rule with all its settings.
 #[derive(Debug, Clone, Copy)]
-#[non_exhaustive]
 pub struct AppliedRule<'a> {
     pub prefix: &'a Key,
     pub rule: &'a Rule,
     pub extension: &'a RuleExtension,
-    /// Whether it was set from cluster version 10 on, where [`Format::Auto`] knows XML and JSON with comments.
+    /// Whether [`Format::Auto`] knew XML and JSON with comments when it was set.
     pub knows_all_endings: bool,
 }
 
@@ -170,13 +168,6 @@ impl RuleRow {
             .iter()
             .filter(move |(gap, _)| gap.as_bytes().starts_with(prefix) || prefix.starts_with(gap.as_bytes()))
     }
-}
-
-impl Stored for RuleRow {
-    const NAME: &'static str = "rule of a folder";
-    const VERSION: u8 = MERGE_VERSION;
-    const OLDEST: u8 = FACTS_VERSION;
-    const GROWN: &'static [Grown] = &[Grown { name: "RuleRow", until: FACTS_VERSION, fields: 3 }];
 }
 
 impl Row for RuleRow {
@@ -301,7 +292,7 @@ impl State {
         let since = versioned.map_or(step.revision, |(_, row)| row.since);
         let gaps = Vec::from_iter(versioned.into_iter().flat_map(|(_, row)| row.gaps_of(bytes)).cloned());
         let before = rules.versions_of(bytes);
-        let knows_all_endings = self.cluster_version() >= MERGE_VERSION;
+        let knows_all_endings = self.semantics().rules_know_all_endings();
         let rules = &mut self.tracking_mut().rules;
         rules.rows.remove(bytes);
         rules.sorted.remove(bytes);
@@ -334,7 +325,7 @@ impl State {
         }
         self.log_rule(prefix, old_settings, step);
         // What was validated under the old rules must not be written under the new ones.
-        if self.cluster_version() < ISOLATION_VERSION {
+        if !self.semantics().rule_change_spares_other_uploads() {
             self.folders_mut().uploads = Default::default();
         }
         self.folders_mut().uploads.drop_under(bytes);

@@ -1,4 +1,4 @@
-//! Who wrote, when and why. An entry cannot grow, so a command that needs this is wrapped in another one.
+//! Who wrote, when and why. A command that needs this is wrapped in another one.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::codec;
 use crate::error::Error;
 use crate::limits::{MAX_DESCRIPTION, MAX_EXPIRY, MAX_MESSAGE};
 use crate::state::refusal::{Diagnostic, Refusal, Result};
-use crate::state::{Command, Entry, FACTS_VERSION, LogTime, Reply, State, Step};
+use crate::state::{Command, Entry, LogTime, Reply, State, Step};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Stamp {
@@ -70,7 +70,7 @@ impl Command {
     /// # Errors
     /// [`Error::TooLarge`] if it does not fit into an entry.
     pub fn annotated(self, stamp: Stamp, expire: Option<Duration>) -> Result<Command, Error> {
-        let entry = Entry { time: LogTime(0), request: None, command: self, rights: None };
+        let entry = Entry::new(LogTime(0), self);
         let entry = codec::seal(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
         Ok(Command::Annotated(Annotated { stamp: stamp.into(), expire, entry }.into()))
     }
@@ -98,7 +98,7 @@ impl State {
 
     pub(in crate::state) fn dispatch_annotated(&mut self, annotated: &Annotated, step: &mut Step<'_>) -> Result<Reply> {
         let Annotated { stamp, expire, .. } = annotated;
-        if self.cluster_version() < FACTS_VERSION || step.stamp.is_some() {
+        if !self.semantics().has_folders() || step.stamp.is_some() {
             return Err(Refusal::AnnotationNotAllowed);
         }
         if stamp.message.len() > MAX_MESSAGE || stamp.author.len() > MAX_DESCRIPTION {

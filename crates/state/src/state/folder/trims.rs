@@ -11,7 +11,7 @@ use crate::codec::stored;
 use crate::limits::DUE_VERSIONS;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table, id};
-use crate::state::{ISOLATION_VERSION, Key, LogTime, State, Step, Subject};
+use crate::state::{Key, LogTime, State, Step, Subject};
 
 /// The key of the row is the prefix of the rule.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -20,7 +20,7 @@ pub(in crate::state) struct Trim {
     after: Option<Key>,
 }
 
-stored!(Trim, "trim of versions", version ISOLATION_VERSION);
+stored!(Trim, "trim of versions", version 10);
 
 impl Row for Trim {
     const TABLE: u8 = id::TRIMS;

@@ -16,7 +16,7 @@ use crate::state::index::OrdSet;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::relocation::{self, Portion};
 use crate::state::table::{self, Row, Table};
-use crate::state::{FACTS_VERSION, ISOLATION_VERSION, Key, KvRow, State, Step, Subject};
+use crate::state::{Key, KvRow, State, Step, Subject};
 
 /// What a client writes into a key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -41,7 +41,7 @@ pub struct Version {
     pub(super) is_first: bool,
 }
 
-stored!(Version, "version of a key", version FACTS_VERSION);
+stored!(Version, "version of a key", version 9);
 
 impl Row for Version {
     const TABLE: u8 = table::id::VERSIONS;
@@ -232,7 +232,7 @@ impl State {
                 keys.push(key);
             }
             if *work > VERSIONS_AT_ONCE {
-                if self.cluster_version() < ISOLATION_VERSION {
+                if !self.semantics().trims_versions_in_steps() {
                     return Err(Refusal::TooManyTrimmedVersions { prefix: prefix.clone() });
                 }
                 self.begin_trim(prefix);

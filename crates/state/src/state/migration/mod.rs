@@ -22,7 +22,7 @@ use super::declared::Rows;
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
 use super::refusal::{Refusal, Result};
 use super::table::{Row, id};
-use super::{ISOLATION_VERSION, Key, Reply, State, Step};
+use super::{Key, Reply, State, Step};
 use crate::codec::stored;
 use crate::limits::{MAX_MIGRATION_BYTES, MAX_MIGRATIONS, MIGRATION_BATCH, MIGRATION_BATCH_BYTES};
 
@@ -56,7 +56,7 @@ pub struct Progress {
     pub ephemerals: u64,
 }
 
-stored!(Migration, "import", version ISOLATION_VERSION);
+stored!(Migration, "import", version 10);
 
 impl Row for Migration {
     const TABLE: u8 = id::MIGRATIONS;
@@ -96,11 +96,10 @@ pub struct Change {
     pub action: Action,
 }
 
-stored!(Change, "step of an import", version ISOLATION_VERSION);
+stored!(Change, "step of an import", version 10);
 
 /// Add new ones at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Action {
     /// The scope must have no data, and these leases must not be in use.
     Begin { source: String, excluded: Vec<String>, local: Vec<String>, leases: Vec<i64> },

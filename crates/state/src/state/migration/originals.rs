@@ -1,4 +1,4 @@
-//! What a cancelled import from ZooKeeper undoes besides its copy. It begins with [`SHARES_VERSION`].
+//! What a cancelled import from ZooKeeper undoes besides its copy.
 //!
 //! The copy overwrites the nodes that both sides [share](Scope::shares), so the import saves them when it begins. It also
 //! saves the missing ancestors of its root as it creates them, to tell later whether a client has changed them.
@@ -10,7 +10,6 @@ use twox_hash::XxHash3_128;
 
 use super::{Protocol, Record, Scope, Transaction};
 use crate::codec::stored;
-use crate::state::cluster::SHARES_VERSION;
 use crate::state::declared::Rows;
 use crate::state::footprint::Collections;
 use crate::state::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore};
@@ -22,7 +21,7 @@ use crate::state::{Key, State, Step};
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::state) struct Original(Znode);
 
-stored!(Original, "node saved by an import", version SHARES_VERSION);
+stored!(Original, "node saved by an import", version 11);
 
 impl Row for Original {
     const TABLE: u8 = id::ORIGINALS;
@@ -55,7 +54,7 @@ fn key(scope: &Scope, path: &[u8]) -> Vec<u8> {
 
 impl State {
     fn saves_originals(&self, scope: &Scope) -> bool {
-        scope.protocol == Protocol::ZooKeeper && self.cluster_version() >= SHARES_VERSION
+        scope.protocol == Protocol::ZooKeeper && self.semantics().import_saves_originals()
     }
 
     fn save_original(&mut self, scope: &Scope, path: &Key, node: Znode) {

@@ -4,11 +4,11 @@ use serde::{Deserialize, Serialize};
 
 use super::Protocol;
 use crate::codec::stored;
+use crate::state::Key;
 use crate::state::etcd::{self, KeyRow};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table};
 use crate::state::zookeeper::{self, Znode};
-use crate::state::{ISOLATION_VERSION, Key};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Record {
@@ -31,7 +31,7 @@ pub struct Transaction {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Page(pub Vec<(Key, Record)>);
 
-stored!(Page, "page of records", version ISOLATION_VERSION);
+stored!(Page, "page of records", version 10);
 
 impl Transaction {
     /// The highest revision or zxid in it.

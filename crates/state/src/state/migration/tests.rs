@@ -3,9 +3,8 @@
 use super::*;
 use crate::codec;
 use crate::state::etcd::{self, KeyRow};
-use crate::state::refusal::TypedResponse;
 use crate::state::restore::Stage;
-use crate::state::{Command, Entry, STATE_FORMAT, Standing};
+use crate::state::{Command, Entry, Response, STATE_FORMAT, Standing};
 
 const FIRST: Uuid = Uuid::from_u128(1);
 const SECOND: Uuid = Uuid::from_u128(2);
@@ -34,8 +33,8 @@ fn put(key: &str, lease: i64) -> Command {
 
 /// Whether it was done.
 fn run(state: &mut State, command: Command) -> Result<bool> {
-    let entry = Entry { time: state.log_time, request: None, command, rights: None };
-    state.apply_entry(1, &entry, None, &mut Vec::new()).reply.map(|reply| reply != Reply::Done(false))
+    let entry = Entry::new(state.log_time, command);
+    state.apply(1, &entry, &mut Vec::new()).reply.map(|reply| reply != Reply::Done(false))
 }
 
 fn following() -> State {
@@ -128,7 +127,7 @@ fn the_refusals_have_pinned_bytes() {
         (Refusal::ImportedLeaseInUse { lease: 7, key: "a".into() }, "03ee0e0161"),
         (Refusal::ImportedLeaseExists { lease: 7 }, "02fbfb000e"),
     ] {
-        let response = TypedResponse { revision: 1, reply: Err(refusal) }.encode(ISOLATION_VERSION);
+        let response = Response { revision: 1, reply: Err(refusal) }.encode();
         let found = codec::hex(&codec::seal(&response).unwrap());
         assert!(found.ends_with(pinned), "{found}");
     }
@@ -141,7 +140,7 @@ fn grant(lease: i64) -> Command {
 #[test]
 fn an_import_adopts_no_lease_that_a_client_has_just_granted() {
     let exists = Err(Refusal::ImportedLeaseExists { lease: 7 });
-    for (version, expected) in [(ISOLATION_VERSION, Ok(true)), (STATE_FORMAT, exists)] {
+    for (version, expected) in [(10, Ok(true)), (STATE_FORMAT, exists)] {
         let state = &mut State::default();
         state.upgrade(version, true);
         run(state, grant(7)).unwrap();

@@ -12,7 +12,7 @@ pub enum Blame {
     Client,
     /// The resource with this name, which all clients share, is used up.
     Full(&'static str),
-    /// Not all servers are upgraded.
+    /// The cluster has an old format.
     OldVersion,
     /// An import has not had its cutover.
     Import,

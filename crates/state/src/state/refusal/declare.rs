@@ -13,12 +13,11 @@ macro_rules! refusals {
     ($($code:literal $name:ident $({ $($field:ident: $type:ty),+ })? => $sentence:literal $(, $argument:expr)*;)+) => {
         /// Why the state has refused a command. The command has written nothing.
         #[derive(Debug, Clone, PartialEq, Eq)]
-        #[non_exhaustive]
         pub enum Refusal {
             $(#[doc = $sentence] $name $({ $($field: $type),+ })?,)+
             /// These operations of a transaction have failed. Only their refusals have codes, so no encoding is nested.
             RolledBack(Vec<FailedOperation>),
-            /// A sentence from a cluster below version 10, on which nothing decides. No command is refused with it.
+            /// A remembered response that has only its sentence (`formats/responses.rs`). No command is refused with it.
             Legacy(String),
             /// The same for a [conflict](Refusal::is_conflict).
             LegacyConflict(String),

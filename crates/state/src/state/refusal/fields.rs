@@ -12,7 +12,6 @@ macro_rules! worded {
     ($($(#[$doc:meta])* $enum:ident { $($name:ident $({ $($field:ident: $type:ty),+ })? => $words:literal,)+ })+) => {$(
         $(#[$doc])*
         #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-        #[non_exhaustive]
         pub enum $enum {
             $($name $({ $($field: $type),+ })?,)+
         }

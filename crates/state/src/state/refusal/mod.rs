@@ -1,23 +1,19 @@
 //! Why the state refuses a command. Programs decide by the variant of a [`Refusal`], and never by its sentence.
 //!
-//! Start at `table.rs`, which lists all refusals. `response.rs` stores them and sends them to other servers, and
-//! `legacy.rs` reads the sentences that took their place up to format 9. `blame.rs` says which of them an operator must see.
+//! Start at `table.rs`, which lists all refusals. `formats/responses.rs` stores them and sends them to other
+//! servers. `blame.rs` says which of them an operator must see.
 
 pub mod blame;
 mod declare;
 mod fields;
-mod legacy;
-mod response;
 mod table;
 
 use serde::{Deserialize, Serialize};
 
 use super::txn::Failure;
-use super::{Reply, folder};
 use crate::error::Error;
 
 pub use fields::{Diagnostic, Entity, Field, InvalidEtcdKey, InvalidZnode, Unmet};
-pub use response::{EncodedResponse, TypedResponse};
 pub use table::Refusal;
 
 pub(super) type Result<T, E = Refusal> = std::result::Result<T, E>;
@@ -51,17 +47,6 @@ impl std::error::Error for Refusal {}
 impl From<Refusal> for Error {
     fn from(refusal: Refusal) -> Error {
         Error::Request(refusal.to_string())
-    }
-}
-
-/// The form that released programs get, and that clusters below version 10 store.
-impl From<&Refusal> for Reply {
-    fn from(refusal: &Refusal) -> Reply {
-        match refusal {
-            Refusal::RolledBack(failed) => Reply::RolledBack(failed.iter().map(Failure::from).collect()),
-            _ if refusal.is_conflict() => Reply::Folder(folder::Outcome::Conflict(refusal.to_string())),
-            _ => Reply::Refused(refusal.to_string()),
-        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! All refusals: the code, the fields and the sentence of each.
 //!
-//! Codes and fields are stored, so they never change, and a new refusal takes the next free code. Clusters below version
-//! 10 store the sentences instead, so those cannot change either (`tests/refusals/`).
+//! Codes and fields are stored, so they never change, and a new refusal takes the next free code. The sentences that
+//! `tests/refusals/sentences.txt` lists are stored too (`formats/responses.rs`).
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ use crate::state::etcd::Invalid;
 use crate::state::folder::{INVALID_VALUE, REVIEW_REQUIRED};
 use crate::state::replica::{Dataset, READ_ONLY_COPY};
 use crate::state::txn::READS_TOO_MUCH;
-use crate::state::{FACTS_VERSION, Key, QUOTA_EXCEEDED, SETTINGS_VERSION};
+use crate::state::{Key, QUOTA_EXCEEDED};
 
 refusals! {
     // Request ids, and the cluster as a whole.
@@ -39,9 +39,9 @@ refusals! {
     5 QuotaExceeded { bytes: u64, quota: u64 } =>
         "{QUOTA_EXCEEDED}: the cluster stores {bytes} bytes, and its quota is {quota}. Delete data, or raise the \
          quota with quorate operator cluster set -quota-bytes";
-    6 SettingsNeedUpgrade => "these settings need cluster version {SETTINGS_VERSION}";
+    6 SettingsNeedUpgrade => "these settings need cluster version 8";
     7 ClusterLockDelayTooLong => "locks can be delayed by at most {MAX_RECOVERY_DELAY:?}";
-    8 FactsNeedUpgrade => "this needs cluster version {FACTS_VERSION}";
+    8 FactsNeedUpgrade => "this needs cluster version 9";
 
     // Keys and locks.
     9 EmptyKey => "the key is empty";
@@ -189,7 +189,7 @@ refusals! {
     105 DatacenterNameTooLong => "the name of a datacenter has at most {MAX_NAME} bytes";
 
     // Folders.
-    106 FoldersNeedUpgrade => "folders need cluster version {FACTS_VERSION}: upgrade all servers";
+    106 FoldersNeedUpgrade => "folders need cluster version 9: upgrade all servers";
     107 InvalidName { what: Entity } => "the name of a {what} needs 1 to {MAX_NAME} bytes, and no control characters";
     108 TooManyRules => "there are {MAX_RULES} rules already: use fewer, with shorter prefixes";
     109 RuleTooLarge =>
@@ -242,7 +242,7 @@ refusals! {
     126 TooManyReports =>
         "too many reports: a token or an address has at most {REPORTS_PER_CLIENT}, and the cluster {MAX_REPORTS}. \
          Sync fewer folders on each host, or use more tokens";
-    127 AnnotationNotAllowed => "a write has one author, and only from cluster version {FACTS_VERSION} on";
+    127 AnnotationNotAllowed => "a write has one author, and only from cluster version 9 on";
     128 UnreadableCommand { cause: Diagnostic } => "{cause}";
     129 MessageTooLong => "a message has at most {MAX_MESSAGE} bytes: shorten it";
     130 ExpiryNotAllowed => "only the write of one key can expire";

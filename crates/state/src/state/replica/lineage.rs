@@ -9,7 +9,6 @@ use uuid::Uuid;
 use super::{Dataset, Replicas};
 use crate::codec::stored;
 use crate::limits::{MAX_ANCESTORS, MAX_LINEAGES, MAX_NAME};
-use crate::state::FACTS_VERSION;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row};
 
@@ -25,7 +24,7 @@ pub struct Ancestor {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage(pub Vec<Ancestor>);
 
-stored!(Lineage, "lineage of a copy", version FACTS_VERSION);
+stored!(Lineage, "lineage of a copy", version 9);
 
 impl Row for Lineage {
     const TABLE: u8 = table::id::LINEAGES;

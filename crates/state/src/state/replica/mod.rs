@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::acl::{ANONYMOUS, Change, INITIAL_TOKEN};
 use super::table::{self, Row, Table};
 use super::txn::{KvVerb, Operation};
-use super::{Command, FACTS_VERSION, Key, SETTINGS_VERSION, State, Step, Subject};
+use super::{Command, Key, State, Step, Subject};
 use crate::api::config_entry::SERVICE_INTENTIONS;
 use crate::codec::stored;
 use crate::error::Error;
@@ -146,7 +146,6 @@ impl Row for Part {
 
 /// A change of a replica. Add new changes at the end. The reply is `false` if a batch does not follow the last one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum ReplicaChange {
     /// Makes the data read-only, or changes its source.
     Start {
@@ -164,19 +163,6 @@ pub enum ReplicaChange {
     SetLineage { cluster: Uuid, lineage: Lineage },
     /// [`ReplicaChange::Stop`], after which the lineage of the data ends with this datacenter.
     Promote(Ancestor),
-}
-
-impl ReplicaChange {
-    /// See [`Command::first_version`].
-    pub(super) fn first_version(&self) -> u8 {
-        match self {
-            ReplicaChange::Start { .. }
-            | ReplicaChange::Stop
-            | ReplicaChange::Stage { .. }
-            | ReplicaChange::Apply { .. } => SETTINGS_VERSION,
-            ReplicaChange::SetLineage { .. } | ReplicaChange::Promote(_) => FACTS_VERSION,
-        }
-    }
 }
 
 #[derive(Debug, Clone, PartialEq, Default)]

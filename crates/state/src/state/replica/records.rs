@@ -51,7 +51,6 @@ pub enum Record {
     Extension(Owner, Box<Extension>),
     Config(Box<StoredEntry>),
     Identity(Uuid, Box<Identity>),
-    /// Only for a copy with cluster version 10 or later.
     Protection(Protection),
 }
 
@@ -275,7 +274,7 @@ impl State {
         updates: impl Iterator<Item = &'a Update>,
         step: &mut Step<'_>,
     ) -> Result<()> {
-        let version = self.cluster_version();
+        let semantics = self.semantics();
         let mut added = Vec::new();
         let mut removed = Vec::new();
         for update in updates {
@@ -288,16 +287,16 @@ impl State {
                     self.kv.delete(key, None, step)?;
                 }
                 Update::Put(Record::Token { accessor, token, life }) if *dataset == Dataset::Acl => {
-                    self.acl.copy_token(*accessor, token, *life, version, step);
+                    self.acl.copy_token(*accessor, token, *life, semantics, step);
                 }
                 Update::Put(Record::Policy(id, policy)) if *dataset == Dataset::Acl => {
                     self.acl.copy_policy(*id, policy, step);
                 }
                 Update::Put(Record::Role(id, role)) if *dataset == Dataset::Acl => {
-                    self.acl.copy_role(*id, role, version, step)
+                    self.acl.copy_role(*id, role, semantics, step)
                 }
                 Update::Put(Record::Extension(owner, extension)) if *dataset == Dataset::Acl => {
-                    self.acl.copy_extension(*owner, extension, version, step);
+                    self.acl.copy_extension(*owner, extension, semantics, step);
                 }
                 Update::Put(Record::Identity(accessor, identity)) if *dataset == Dataset::Acl => {
                     self.acl.copy_identity(*accessor, Some(identity), step);
@@ -305,7 +304,7 @@ impl State {
                 Update::Delete(
                     item @ (Item::Token(_) | Item::Policy(_) | Item::Role(_) | Item::Extension(_) | Item::Identity(_)),
                 ) if *dataset == Dataset::Acl => {
-                    self.acl.delete_copy(item, version, step);
+                    self.acl.delete_copy(item, semantics, step);
                 }
                 Update::Put(Record::Config(entry)) if *dataset == Dataset::Config => self.config.put(entry, step)?,
                 Update::Delete(Item::Config(kind, name)) if *dataset == Dataset::Config => {

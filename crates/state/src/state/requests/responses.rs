@@ -9,11 +9,10 @@ use uuid::Uuid;
 
 use super::shares::Owner;
 use crate::limits::{MAX_ANSWER_BYTES, SMALL_ANSWER};
-use crate::state::cluster::SHARES_VERSION;
+use crate::state::formats::Semantics;
 use crate::state::index::{OrdMap, OrdSet};
-use crate::state::refusal::{EncodedResponse, TypedResponse};
 use crate::state::table::Table;
-use crate::state::{Guard, ISOLATION_VERSION, Key, Reply, RequestId};
+use crate::state::{EncodedResponse, Guard, Key, Reply, RequestId, Response};
 
 /// The length of an incarnation and a sequence.
 const ID: usize = 24;
@@ -93,10 +92,10 @@ impl Responses {
 
     /// Keeps the bound in bytes. Only large responses are forgotten, so they never displace small ones. Their ids
     /// stay, so their writes are not applied again.
-    pub fn shrink(&mut self, revision: u64, version: u8) {
+    pub fn shrink(&mut self, revision: u64, semantics: Semantics) {
         while self.rows.bytes() > MAX_ANSWER_BYTES
             && let Some(row) =
-                if version < SHARES_VERSION { self.large.get_max().cloned() } else { self.next_to_forget() }
+                if semantics.evicts_requests_by_token() { self.next_to_forget() } else { self.large.get_max().cloned() }
         {
             self.forget(row, revision);
         }
@@ -120,7 +119,7 @@ impl Responses {
 
     fn forget(&mut self, (size, key): (u64, Key), revision: u64) {
         self.unindex(size, key.clone());
-        self.rows.insert(key, TypedResponse { revision, reply: Ok(Reply::Forgotten) }.encode(ISOLATION_VERSION));
+        self.rows.insert(key, Response { revision, reply: Ok(Reply::Forgotten) }.encode());
     }
 
     fn unindex(&mut self, size: u64, key: Key) {

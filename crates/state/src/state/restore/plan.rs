@@ -15,13 +15,11 @@ use uuid::Uuid;
 
 use super::staged::saved_table;
 use super::{Jump, Rows, Staging, unpack, unreadable};
-use crate::codec::{Grown, Stored};
 use crate::limits::{MAX_ARCHIVE_DATA, MAX_CHECKPOINT_KEY, MAX_DRAFTS};
-use crate::state::cluster::{KEPT_TOKEN_VERSION, SHARES_VERSION};
 use crate::state::lifecycle::{Lifecycle, Restore};
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{self, Row};
-use crate::state::{FOOTPRINT_VERSION, Key, State, Step, declared};
+use crate::state::{Key, State, Step, declared};
 
 /// What the state must know to reserve the revision of a restore.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,13 +48,6 @@ pub(in crate::state) struct Plan {
     /// The accessor id of the token that survives the restore.
     #[serde(default)]
     pub kept_token: Option<Uuid>,
-}
-
-impl Stored for Plan {
-    const NAME: &'static str = "plan of a restore";
-    const VERSION: u8 = KEPT_TOKEN_VERSION;
-    const OLDEST: u8 = FOOTPRINT_VERSION;
-    const GROWN: &'static [Grown] = &[Grown { name: "Plan", until: FOOTPRINT_VERSION, fields: 3 }];
 }
 
 impl Row for Plan {
@@ -116,8 +107,8 @@ impl State {
                 rest.0.push((id, key, row));
                 continue;
             };
-            // Servers of an earlier release stage the rows of these tables as they are, and must get the same digest.
-            let revision = (!table.is_shared() || self.cluster_version() >= SHARES_VERSION).then_some(plan.revision);
+            let revision =
+                (!table.is_shared() || self.semantics().stamps_staged_shared_rows()).then_some(plan.revision);
             let difference = table.insert(self.staging.rows_mut(), Key::from(&key[..]), &row, revision);
             plan.digest_difference = plan.digest_difference.wrapping_add(difference.map_err(unreadable)?.0);
         }

@@ -14,7 +14,7 @@ const A: Uuid = Uuid::from_u128(0xa);
 const B: Uuid = Uuid::from_u128(0xb);
 
 fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
-    state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply
+    state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
 fn session(id: Uuid) -> Command {
@@ -28,7 +28,7 @@ fn lock(key: &str, session: Uuid) -> Command {
 /// A cluster of the last version without the bounds, with the session [`A`].
 fn released() -> State {
     let mut state = State::default();
-    state.upgrade(FACTS_VERSION, false);
+    state.upgrade(9, false);
     apply(&mut state, register("n")).unwrap();
     apply(&mut state, session(A)).unwrap();
     state
@@ -50,7 +50,7 @@ fn overfilled(write: impl Fn(u64, &str) -> Command) -> State {
 fn a_table_at_its_ceiling_only_shrinks_and_stops_no_other() {
     let mut state = overfilled(|number, value| set(&number.to_string(), value));
     apply(&mut state, lock("old", A)).unwrap();
-    state.upgrade(ISOLATION_VERSION, false);
+    state.upgrade(10, false);
     assert!(matches!(apply(&mut state, lock("new", A)), Err(Refusal::QuotaExceeded { .. })));
     for command in [session(B), register("m"), Command::KvDelete { key: "0".into(), cas: None }, lock("new", A)] {
         apply(&mut state, command).unwrap();
@@ -68,7 +68,7 @@ fn at_the_ceiling_an_ephemeral_node_gets_the_error_of_its_protocol() {
     let handshake = Handshake { session: 1, password: [0; 32], timeout: Duration::from_secs(9), zxid: 0 };
     apply(&mut state, command(Change::Open(handshake, Quota { client: String::new(), sessions: 1 }))).unwrap();
     let timer = state.zookeeper().sessions().next().unwrap().timer();
-    for (version, expected) in [(FACTS_VERSION, None), (ISOLATION_VERSION, Some(Code::QuotaExceeded))] {
+    for (version, expected) in [(9, None), (10, Some(Code::QuotaExceeded))] {
         state.upgrade(version, false);
         let acl = Default::default();
         let create = Op::Create { path: "/e".into(), data: None, acl, mode: Mode::Ephemeral, is_sequential: true };
@@ -94,7 +94,7 @@ fn long_keys_fill_neither_the_tombstones_nor_the_reports() {
         apply(&mut state, report(&number.to_string())).unwrap();
     }
     assert!(state.kv.tombstones.rows.bytes() > TRANSIENT_TABLE_BYTES);
-    state.upgrade(ISOLATION_VERSION, false);
+    state.upgrade(10, false);
     assert_eq!(apply(&mut state, report(&"p".repeat(MAX_NAME + 1))), Err(Refusal::NoSpaceForLongName));
     apply(&mut state, report("short")).unwrap();
     assert_eq!(state.reports(b"short").next().unwrap().1.report.error.len(), MAX_NAME);
@@ -112,7 +112,7 @@ fn a_flood_of_dropouts_displaces_only_those_of_its_own_client() {
     let mut state = released();
     apply(&mut state, set("before/key", "")).unwrap();
     drop_out(&mut state, "before", 0);
-    state.upgrade(ISOLATION_VERSION, false);
+    state.upgrade(10, false);
     apply(&mut state, set("quiet/key", "")).unwrap();
     apply(&mut state, set("flood/key", "")).unwrap();
     drop_out(&mut state, "quiet", 0);

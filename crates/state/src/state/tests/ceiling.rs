@@ -8,14 +8,13 @@ use super::*;
 use crate::limits::{KIB, MAX_CHECK_OUTPUT, MIB, MIN_RESERVE, MIN_SERVER_MEMORY, REGISTRATION_WORK};
 use crate::state::acl::{Change, Policy};
 use crate::state::catalog::{Check, Node, Service, Status};
-use crate::state::cluster::SHARES_VERSION;
 use crate::state::memory_plan::MemoryPlan;
 use crate::state::txn::{CatalogVerb, Operation};
 
 const SESSION: Uuid = Uuid::from_u128(0xa);
 
 fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
-    state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply
+    state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
 fn with_quota(state: &State, quota: u64) -> State {
@@ -151,7 +150,7 @@ fn a_write_that_multiplies_tags_by_checks_is_refused_before_it_copies_them() {
         Command::Txn([set_service].into_iter().chain(set_checks).collect()),
     ] {
         let (entry, memory) = (entry(command), Measurement::start());
-        let reply = state.apply_entry(1, &entry, None, &mut Vec::new()).reply;
+        let reply = state.apply(1, &entry, &mut Vec::new()).reply;
         assert_eq!(reply, Err(Refusal::CopiesTooMuch { limit: 32 << 20 }));
         assert!(memory.peak() < 64 * KIB, "{}", memory.peak());
     }
@@ -161,14 +160,14 @@ fn a_write_that_multiplies_tags_by_checks_is_refused_before_it_copies_them() {
 #[test]
 fn the_upgrade_changes_no_quota_and_a_cluster_above_the_ceiling_keeps_its_sessions() {
     let mut old = State::default();
-    old.upgrade(SHARES_VERSION - 1, true);
+    old.upgrade(10, true);
     must(&mut old, on_node(None, Vec::new()));
     for number in 0..MIN_RESERVE / MIB as u64 {
         old.kv.load(number.to_string().as_str().into(), KvRow { value: vec![7; MIB].into(), ..KvRow::default() });
     }
     for quota in [old.stored_bytes() + 1, 1] {
         let mut state = with_quota(&old, quota);
-        state.upgrade(SHARES_VERSION, false);
+        state.upgrade(11, false);
         assert_eq!(state.storage_quota(), Some(quota));
         assert_eq!(apply(&mut state, set("k", "v")).is_ok(), quota > 1);
         must(&mut state, session(SESSION));
@@ -186,7 +185,7 @@ fn checks_of_a_node_touch_each_of_its_instances_once() {
     let delete = |check: &Check| Operation::Check { node: "n".into(), check: check.clone(), verb: CatalogVerb::Delete };
     for command in [on_node(None, checks.clone()), Command::Txn(checks.iter().map(delete).collect())] {
         let mut touched = Vec::new();
-        state.apply_entry(1, &entry(command), None, &mut touched).reply.unwrap();
+        state.apply(1, &entry(command), &mut touched).reply.unwrap();
         assert_eq!(touched.iter().filter(|change| change.subject == Subject::Service).count(), 50);
     }
 }

@@ -6,8 +6,8 @@ use crate::state::folder::{FolderChange, Rule};
 
 fn apply(state: &mut State, command: Command) -> String {
     match state.apply(1, &entry(command), &mut Vec::new()).reply {
-        Reply::Refused(why) => why,
-        _ => "done".into(),
+        Err(refusal) => refusal.to_string(),
+        Ok(_) => "done".into(),
     }
 }
 

@@ -45,7 +45,7 @@ fn assert_footprints(state: &State) -> usize {
 fn each_table_counts_what_its_rows_and_indexes_take() {
     let mut state = empty();
     for (_, command) in (0..ROWS).flat_map(|number| commands(&name(number))) {
-        run(&mut state, command);
+        let _ = run(&mut state, command);
     }
     assert!(assert_footprints(&state) >= 24);
 }

@@ -31,7 +31,7 @@ fn since_the_first<T: Stored + PartialEq + std::fmt::Debug>(value: T, first: &st
         (0..first.len()).step_by(2).map(|at| u8::from_str_radix(&first[at..at + 2], 16).unwrap()).collect();
     assert_eq!(codec::open::<T>(&then).unwrap(), value, "{}: what the first version wrote", T::NAME);
     let now = codec::seal(&value).unwrap();
-    assert_eq!((then[0], now[0]), (1, T::VERSION));
+    assert_eq!((then[0], now[0]), (1, value.written_version().min(T::OLDEST)));
     let gained = now[5..].strip_prefix(&then[5..]).expect("what there was stays as it was");
     assert!(gained.iter().all(|byte| *byte == 0), "{}: the fields that it gained are empty", T::NAME);
     assert_eq!(codec::open::<T>(&now).unwrap(), value);
@@ -50,14 +50,11 @@ fn entries_keep_their_format() {
     let request = RequestId { incarnation: id(), born: 300, sequence: 7, acknowledged_below: 5 };
     let set = Command::KvSet { key: "web/a".into(), value: Bytes::from_static(b"v"), flags: 42, cas: Some(0) };
     since_the_first(
-        Entry { time: LogTime(1000), request: Some(request), command: set, rights: None },
+        Entry { time: LogTime(1000), request: Some(request), command: set, rights: None, guard: None },
         "01f500e39efbe80301100102030405060708090a0b0c0d0e0f10fb2c01070500057765622f6101762a0100",
     );
     let delete = Command::KvDelete { key: "web/a".into(), cas: Some(9) };
-    since_the_first(
-        Entry { time: LogTime(1), request: None, command: delete, rights: None },
-        "014005d28d010001057765622f610109",
-    );
+    since_the_first(Entry::new(LogTime(1), delete), "014005d28d010001057765622f610109");
     let verb = crate::state::txn::KvVerb::DeleteCas(9);
     since_the_first(
         entry(Command::KvFenced { lock: "l".into(), fence: 300, key: "k".into(), verb }),
@@ -106,14 +103,20 @@ fn rows_keep_their_format() {
     );
     let before = Some(KvRow { flags: 300, ..KvRow::default() }.into());
     check(crate::state::history::Replaced { key: "k".into(), before }, "017890fdf3016b0100fb2c0100000000");
-    since_the_first(Response { revision: 1, reply: Reply::Queued { place: 300 } }, "010e56ea270108fb2c01");
+    since_the_first(Response { revision: 1, reply: Ok(Reply::Queued { place: 300 }) }.encode(), "010e56ea270108fb2c01");
     check(Tombstone { revision: 300, time: LogTime(5) }, "01882dda4ffb2c0105");
     check(Incarnation { watermark: 5, used: 6, time: LogTime(7) }, "01c2e2b813050607");
     check(crate::state::requests::Hashes::default(), "01a5efc3e200");
-    since_the_first(Response { revision: 1, reply: Reply::Done(true) }, "0102f008c2010001");
-    since_the_first(Response { revision: 1, reply: Reply::Forgotten }, "01702aec240101");
-    since_the_first(Response { revision: 1, reply: Reply::Refused("no".into()) }, "017911913b0102026e6f");
-    since_the_first(Response { revision: 1, reply: Reply::FencedOff { current: Some(300) } }, "0197c49b18010701fb2c01");
+    since_the_first(Response { revision: 1, reply: Ok(Reply::Done(true)) }.encode(), "0102f008c2010001");
+    since_the_first(Response { revision: 1, reply: Ok(Reply::Forgotten) }.encode(), "01702aec240101");
+    since_the_first(
+        Response { revision: 1, reply: Err(Refusal::Legacy("no".into())) }.encode(),
+        "017911913b0102026e6f",
+    );
+    since_the_first(
+        Response { revision: 1, reply: Ok(Reply::FencedOff { current: Some(300) }) }.encode(),
+        "0197c49b18010701fb2c01",
+    );
 }
 
 #[test]
@@ -200,7 +203,7 @@ fn prepared_queries_keep_their_format() {
     );
     since_the_first(entry(Command::QueryDelete { id: id() }), "015ba2da06000014100102030405060708090a0b0c0d0e0f10");
     since_the_first(
-        Response { revision: 1, reply: Reply::Query(id()) },
+        Response { revision: 1, reply: Ok(Reply::Query(id())) }.encode(),
         "012c6b22480109100102030405060708090a0b0c0d0e0f10",
     );
 }
@@ -252,7 +255,7 @@ fn digests_keep_their_meaning() {
     let request = RequestId { incarnation: id(), born: 0, sequence: 1, acknowledged_below: 1 };
     state.apply(
         1,
-        &Entry { time: LogTime(9), request: Some(request), command: set("a", "1"), rights: None },
+        &Entry { time: LogTime(9), request: Some(request), command: set("a", "1"), rights: None, guard: None },
         &mut Vec::new(),
     );
     state.apply(1, &entry(set("b", "1")), &mut Vec::new());
@@ -359,7 +362,7 @@ fn login_keeps_its_format() {
     ]
     .map(|change| {
         let entry = entry(Command::Acl(change.into()));
-        assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Reply::Done(true));
+        assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Ok(Reply::Done(true)));
         codec::hex(&codec::seal(&entry).unwrap())
     });
     assert_eq!(
@@ -390,7 +393,7 @@ fn the_mesh_keeps_its_format() {
         Command::Authority(set.into()),
     ]
     .map(|command| {
-        assert_eq!(state.apply(1, &entry(command.clone()), &mut Vec::new()).reply, Reply::Done(true));
+        assert_eq!(state.apply(1, &entry(command.clone()), &mut Vec::new()).reply, Ok(Reply::Done(true)));
         codec::hex(&codec::seal(&entry(command)).unwrap())
     });
     assert_eq!(load(rows(&state)).unwrap().config().intentions().count(), 1);
@@ -419,10 +422,7 @@ fn facts_and_lineages_keep_their_format() {
         replica(ReplicaChange::SetLineage { cluster: id(), lineage: lineage.clone() }),
         replica(ReplicaChange::Promote(owner)),
     ]
-    .map(|command| {
-        assert_eq!(command.first_version(), 9);
-        codec::hex(&codec::seal(&entry(command)).unwrap())
-    });
+    .map(|command| codec::hex(&codec::seal(&entry(command)).unwrap()));
     let restore = Some(RestoreOrigin { id: id(), time: 7, cluster: None });
     let facts = Facts { acl: AclMode::Deny, first_cluster: Some(id()), jumped_at: 8, restore };
     let rows = [codec::seal(&facts), codec::seal(&lineage)].map(|row| codec::hex(&row.unwrap()));
@@ -460,7 +460,6 @@ fn folders_keep_their_format() {
     let mut state = State::default();
     state.upgrade(9, true);
     let entries = commands.map(|command| {
-        assert_eq!(command.first_version(), 9);
         state.apply(1, &entry(command.clone()), &mut Vec::new());
         codec::hex(&codec::seal(&entry(command)).unwrap())
     });
@@ -539,9 +538,8 @@ fn zookeepers_key_space_keeps_its_format() {
     state.upgrade(9, true);
     let entries = changes.map(|change| {
         let entry = entry(Command::ZooKeeper(change.into()));
-        assert_eq!(entry.command.first_version(), 9);
         let response = state.apply(1, &entry, &mut Vec::new());
-        codec::hex(&[codec::seal(&entry).unwrap(), codec::seal(&response).unwrap()].concat())
+        codec::hex(&[codec::seal(&entry).unwrap(), codec::seal(&response.encode()).unwrap()].concat())
     });
     let stored = rows(&state).into_iter().filter(|row| row.key == b"\0a" || row.table > table::id::ZNODES);
     let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
@@ -569,7 +567,6 @@ fn reports_of_instances_keep_their_bytes() {
     let change =
         FolderChange::InstanceReport { prefix: "a".into(), host: "h".into(), instance: 7, previous: Some(6), report };
     let entry = entry(change.into());
-    assert_eq!(entry.command.first_version(), 11);
     let mut state = State::default();
     state.upgrade(11, true);
     state.apply(1, &entry, &mut Vec::new());
@@ -599,7 +596,6 @@ fn rollouts_keep_their_bytes() {
     let rows = (crate::state::folder::tables::INCIDENTS.of)(&state).prefix(b"", None);
     let mut found = Vec::from_iter(rows.map(|(_, row)| codec::hex(&codec::seal(&**row).unwrap())));
     let retire = Command::from(FolderChange::RetireHost { prefix: "a".into(), host: "h".into() });
-    assert_eq!(retire.first_version(), 10);
     found.push(codec::hex(&codec::seal(&entry(retire)).unwrap()));
     assert_eq!(
         found,

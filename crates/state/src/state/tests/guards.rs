@@ -39,7 +39,7 @@ fn rule(prefix: &str, exists: bool) -> Command {
 
 fn apply_all(state: &mut State, commands: impl IntoIterator<Item = Command>) {
     for command in commands {
-        state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply.unwrap();
+        state.apply(1, &entry(command), &mut Vec::new()).reply.unwrap();
     }
 }
 
@@ -55,9 +55,9 @@ fn cluster(version: u8) -> State {
 
 /// Whether a write of [`TOKEN`] is refused if these commands overtake it.
 fn is_outdated(mut state: State, write: Command, overtaking: impl IntoIterator<Item = Command>) -> bool {
-    let write = Entry { rights: Some(state.index_of(Subject::Revoked)), ..entry(write) };
+    let write = Entry { rights: Some(state.index_of(Subject::Revoked)), guard: Some(GUARD), ..entry(write) };
     apply_all(&mut state, overtaking);
-    load(rows(&state)).unwrap().apply_entry(1, &write, Some(GUARD), &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+    load(rows(&state)).unwrap().apply(1, &write, &mut Vec::new()).reply == Ok(Reply::RightsChanged)
 }
 
 #[test]
@@ -109,19 +109,17 @@ fn a_revocation_that_is_not_remembered_concerns_everybody() {
     assert!(!is_outdated(cluster(STATE_FORMAT), set("k", ""), unrelated(MAX_REVOCATIONS)));
     assert!(is_outdated(cluster(STATE_FORMAT), set("k", ""), unrelated(MAX_REVOCATIONS + 1)));
     let upgrade = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: false });
-    assert!(is_outdated(cluster(FACTS_VERSION), set("k", ""), [policy(POLICY, false), upgrade, policy(OTHER, false)]));
+    assert!(is_outdated(cluster(9), set("k", ""), [policy(POLICY, false), upgrade, policy(OTHER, false)]));
 }
 
 #[test]
 fn a_rule_drops_only_the_uploads_with_its_keys() {
-    for (version, prefix, is_lost) in
-        [(STATE_FORMAT, "b/", false), (STATE_FORMAT, "a/", true), (FACTS_VERSION, "b/", true)]
-    {
+    for (version, prefix, is_lost) in [(STATE_FORMAT, "b/", false), (STATE_FORMAT, "a/", true), (9, "b/", true)] {
         let mut state = cluster(version);
         let edits = vec![Edit { key: "a/k".into(), value: None }];
         apply_all(&mut state, [FolderChange::Stage { upload: OTHER, part: 0, edits }.into(), rule(prefix, true)]);
         let commit = Commit { prefix: "".into(), base: None, upload: Some((OTHER, 1)), edits: Vec::new(), draft: None };
-        let reply = state.apply_entry(1, &entry(FolderChange::Commit(commit).into()), None, &mut Vec::new()).reply;
+        let reply = state.apply(1, &entry(FolderChange::Commit(commit).into()), &mut Vec::new()).reply;
         assert_eq!(reply.err(), is_lost.then_some(Refusal::UploadLost), "{version} {prefix}");
     }
 }
@@ -130,7 +128,7 @@ fn a_rule_drops_only_the_uploads_with_its_keys() {
 fn a_request_id_belongs_to_one_request_and_one_token() {
     let request = Some(RequestId { incarnation: OTHER, born: 0, sequence: 1, acknowledged_below: 1 });
     let mut state = cluster(STATE_FORMAT);
-    let first = state.apply_entry(1, &Entry { request, ..entry(set("a", "")) }, Some(GUARD), &mut Vec::new());
+    let first = state.apply(1, &Entry { request, guard: Some(GUARD), ..entry(set("a", "")) }, &mut Vec::new());
     let mut state = load(rows(&state)).unwrap();
     for (guard, reply) in [
         (Some(Guard { fingerprint: Some(2), ..GUARD }), Err(Refusal::RequestIdReused)),
@@ -139,8 +137,8 @@ fn a_request_id_belongs_to_one_request_and_one_token() {
         (Some(GUARD), first.reply.clone()),
         (None, first.reply.clone()),
     ] {
-        let second = state.apply_entry(1, &Entry { request, ..entry(set("b", "")) }, guard, &mut Vec::new());
-        assert_eq!(second, TypedResponse { revision: first.revision, reply }, "{guard:?}");
+        let second = state.apply(1, &Entry { request, guard, ..entry(set("b", "")) }, &mut Vec::new());
+        assert_eq!(second, Response { revision: first.revision, reply }, "{guard:?}");
     }
     assert!(state.kv().get(b"b").is_none());
 }
@@ -150,7 +148,7 @@ fn a_guard_follows_the_bytes_of_its_entry() {
     let plain = codec::seal(&entry(set("a", "1"))).unwrap();
     let pinned = "0101100000000000000000000000000000000a0101";
     for (guard, version, tail) in [(None, 4, ""), (Some(GUARD), 10, pinned)] {
-        let guarded = GuardedEntry { entry: entry(set("a", "1")), guard };
+        let guarded = Entry { guard, ..entry(set("a", "1")) };
         let bytes = codec::seal(&guarded).unwrap();
         assert_eq!((bytes[0], codec::hex(&bytes[5..])), (version, codec::hex(&plain[5..]) + tail));
         assert_eq!(codec::open(&bytes), Ok(guarded));
@@ -165,7 +163,7 @@ fn a_revocation_and_the_refusals_of_an_id_have_pinned_bytes() {
     assert_eq!(codec::hex(&row.key), "00000000000000090000000000000000");
     assert_eq!(&row.row.unwrap()[5..], b"\x00\x06rule:a");
     for (refusal, code) in [(Refusal::RequestIdReused, 142), (Refusal::RequestIdOfAnotherToken, 143)] {
-        let bytes = codec::seal(&TypedResponse { revision: 1, reply: Err(refusal) }.encode(STATE_FORMAT)).unwrap();
+        let bytes = codec::seal(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap();
         assert_eq!(bytes.last(), Some(&code));
     }
 }

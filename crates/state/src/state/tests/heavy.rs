@@ -10,7 +10,7 @@ const SESSION: Uuid = Uuid::from_u128(1);
 
 fn apply(state: &mut State, command: Command) -> Vec<Touched> {
     let mut touched = Vec::new();
-    state.apply_entry(1, &entry(command), None, &mut touched).reply.unwrap();
+    state.apply(1, &entry(command), &mut touched).reply.unwrap();
     touched
 }
 
@@ -83,13 +83,6 @@ fn a_large_deletion_touches_its_prefix_and_leaves_what_single_deletions_would() 
         assert_eq!((state.kv.history.len(), state.indexes.of(Subject::Kv)), (changes, state.revision));
         assert!(load(rows(&state)).unwrap() == state);
     }
-}
-
-#[test]
-fn the_released_apply_names_each_key_of_a_large_deletion() {
-    let mut touched = Vec::new();
-    locked().apply(1, &entry(delete_tree("a/")), &mut touched);
-    assert_eq!(touched.iter().filter(|change| change.subject == Subject::Kv).count(), MANY);
 }
 
 #[test]

@@ -117,11 +117,10 @@ fn a_token_that_is_deleted_during_the_restore_stays_deleted() {
 #[test]
 fn the_command_belongs_to_one_restore_and_keeps_its_format() {
     let mut state = with_a_team();
-    assert_eq!(run(&mut state, keep(RESTORE)), Reply::Done(false));
+    assert_eq!(run(&mut state, keep(RESTORE)), Ok(Reply::Done(false)));
     let backup = state.backup();
     stage(&mut state, &backup);
-    assert_eq!(run(&mut state, keep(Uuid::nil())), Reply::Done(false));
-    assert_eq!(keep(RESTORE).first_version(), 11);
+    assert_eq!(run(&mut state, keep(Uuid::nil())), Ok(Reply::Done(false)));
     let encoded = crate::codec::hex(&table::seal(&entry(keep(RESTORE))));
     assert_eq!(&encoded[10..], format!("0000190710{}10{}00", RESTORE.simple(), ADMIN.simple()));
 }

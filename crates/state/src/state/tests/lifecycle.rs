@@ -28,13 +28,13 @@ fn uuid(mark: &str, number: u8) -> Uuid {
     Uuid::from_slice(&[mark.as_bytes(), &[number; 8]].concat()).unwrap()
 }
 
-pub(super) fn run(state: &mut State, command: Command) -> Reply {
+pub(super) fn run(state: &mut State, command: Command) -> Result<Reply, Refusal> {
     state.apply(1, &entry(command), &mut Vec::new()).reply
 }
 
 pub(super) fn must(state: &mut State, command: Command) {
     let reply = run(state, command.clone());
-    assert!(!matches!(reply, Reply::Refused(_) | Reply::Done(false)), "{command:?}: {reply:?}");
+    assert!(!matches!(reply, Err(_) | Ok(Reply::Done(false))), "{command:?}: {reply:?}");
 }
 
 pub(super) fn empty() -> State {
@@ -339,7 +339,7 @@ fn replication_and_promotion_do_what_each_table_declares() {
         let is_writable = |state: &State| {
             let mut state = state.clone();
             let replies = Vec::from_iter(commands(OWN).into_iter().map(|(id, command)| (id, run(&mut state, command))));
-            !replies.iter().any(|(id, reply)| *id == table.id() && matches!(reply, Reply::Refused(_)))
+            !replies.iter().any(|(id, reply)| *id == table.id() && reply.is_err())
         };
         let found = match () {
             () if before != after && after.is_empty() => Promotion::Removed,
@@ -375,8 +375,7 @@ fn the_quota_refuses_what_each_table_declares() {
     let mut refused = [BTreeSet::new(), BTreeSet::new()];
     for (table, command) in commands(OWN) {
         for (quota, refused) in [10_000, 1].into_iter().zip(&mut refused) {
-            if matches!(run(&mut with_quota(&state, quota), command.clone()), Reply::Refused(why) if why.starts_with(QUOTA_EXCEEDED))
-            {
+            if matches!(run(&mut with_quota(&state, quota), command.clone()), Err(Refusal::QuotaExceeded { .. })) {
                 refused.insert(table);
             }
         }

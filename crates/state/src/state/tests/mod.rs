@@ -50,19 +50,19 @@ fn register(name: &str) -> Command {
 }
 
 fn entry(command: Command) -> Entry {
-    Entry { time: LogTime(0), request: None, command, rights: None }
+    Entry::new(LogTime(0), command)
 }
 
 #[test]
 fn the_last_index_is_used_and_then_writes_are_refused() {
     let mut state = State { revision: MAX_REVISION - 2, ..State::default() };
     let last = state.apply(1, &entry(set("a", "1")), &mut Vec::new());
-    assert_eq!(last, Response { revision: MAX_REVISION - 1, reply: Reply::Done(true) });
+    assert_eq!(last, Response { revision: MAX_REVISION - 1, reply: Ok(Reply::Done(true)) });
 
     let mut touched = Vec::new();
     let refused = state.apply(1, &entry(set("a", "2")), &mut touched);
     assert_eq!((refused.revision, touched), (MAX_REVISION - 1, Vec::new()));
-    assert!(matches!(refused.reply, Reply::Refused(_)));
+    assert!(refused.reply.is_err());
 }
 
 #[test]
@@ -74,12 +74,12 @@ fn keys_and_values_beyond_their_limits_are_refused_and_those_at_them_are_not() {
     let delete_tree = |key: usize| Command::KvDeleteTree { prefix: "k".repeat(key).as_str().into() };
 
     for fits in [with(MAX_KEY, MAX_VALUE_CEILING), with(1, 0), delete(MAX_KEY), delete_tree(MAX_KEY), delete_tree(0)] {
-        assert_eq!(apply(fits), Reply::Done(true));
+        assert_eq!(apply(fits), Ok(Reply::Done(true)));
     }
     for beyond in [with(MAX_KEY + 1, 0), with(0, 0), with(1, MAX_VALUE_CEILING + 1), delete(MAX_KEY + 1), delete(0)] {
-        assert!(matches!(apply(beyond), Reply::Refused(_)));
+        assert!(apply(beyond).is_err());
     }
-    assert!(matches!(apply(delete_tree(MAX_KEY + 1)), Reply::Refused(_)));
+    assert!(apply(delete_tree(MAX_KEY + 1)).is_err());
 }
 
 #[test]
@@ -108,8 +108,8 @@ fn the_first_root_stays() {
         let kept = load(rows(&state)).unwrap().authority().root().map(|row| (row.root.id.clone(), row.create_index));
         (response.reply, kept, state.index_of(Subject::Root))
     };
-    assert_eq!(keep("a"), (Reply::Done(true), Some(("a".into(), 2)), 2));
-    assert_eq!(keep("b"), (Reply::Done(false), Some(("a".into(), 2)), 2));
+    assert_eq!(keep("a"), (Ok(Reply::Done(true)), Some(("a".into(), 2)), 2));
+    assert_eq!(keep("b"), (Ok(Reply::Done(false)), Some(("a".into(), 2)), 2));
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn every_field_of_the_header_is_in_the_digest() {
     begun.apply(1, &entry(Command::Restore { id: Uuid::nil(), stage }), &mut Vec::new());
     let begun = begun.staging;
     let mut upgraded = base.clone();
-    upgraded.upgrade(SETTINGS_VERSION, false);
+    upgraded.upgrade(8, false);
     let changed = [
         State { kv: floor, ..base.clone() },
         State { kv: bytes, ..base.clone() },

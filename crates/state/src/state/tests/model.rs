@@ -67,7 +67,7 @@ impl Model {
             self.gone.push(id);
         }
         let Some(id) = &entry.request else { return self.execute(&entry.command) };
-        let forgotten = Response { revision: self.revision, reply: Reply::Forgotten };
+        let forgotten = Response { revision: self.revision, reply: Ok(Reply::Forgotten) };
         if self.gone.contains(&id.incarnation) {
             return (forgotten, Vec::new());
         }
@@ -77,7 +77,7 @@ impl Model {
             return (forgotten, Vec::new());
         }
         if id.sequence >= watermark + OPEN_REQUESTS as u64 {
-            let reply = Reply::Refused(format!("request id: more than {OPEN_REQUESTS} requests are open"));
+            let reply = Err(Refusal::TooManyOpenRequests);
             return (Response { revision: self.revision, reply }, Vec::new());
         }
         let mut answers = known.map_or_else(BTreeMap::new, |writer| writer.answers.clone());
@@ -99,11 +99,13 @@ impl Model {
             self.rows.iter().filter(|(_, row)| row.holder.is_some()).map(|(k, _)| k.clone()).collect();
         // Locks that this command may pass on, if they are free then.
         let mut candidates: Vec<Key> = Vec::new();
+        let revision = self.revision;
+        let refused = |refusal| (Response { revision, reply: Err(refusal) }, Vec::new());
         let reply = match command {
             Command::LockQueue { lock, session, wait } => {
                 let holder = self.holder(lock);
                 if !self.sessions.contains_key(session) {
-                    Reply::Refused(String::new())
+                    return refused(Refusal::SessionNotFound { session: *session });
                 } else if let Some(holder) = holder.filter(|holder| holder.session == *session) {
                     Reply::Granted { fence: holder.fence }
                 } else if holder.is_none() && self.free_for(lock, *session) {
@@ -159,7 +161,7 @@ impl Model {
                 let old = self.rows.get(key).cloned();
                 let holder = old.as_ref().and_then(|row| row.holder);
                 if !self.sessions.contains_key(session) {
-                    Reply::Refused(String::new())
+                    return refused(Refusal::SessionNotFound { session: *session });
                 } else if holder.is_some_and(|holder| holder.session != *session)
                     || (holder.is_none() && !self.free_for(key, *session))
                 {
@@ -197,7 +199,7 @@ impl Model {
                     self.sessions.insert(*id, session.clone());
                     Reply::Session(*id)
                 } else {
-                    Reply::Refused(String::new())
+                    return refused(Refusal::SessionIdTaken { id: *id });
                 }
             }
             Command::SessionDestroy { id } => {
@@ -231,7 +233,7 @@ impl Model {
             self.revision = next;
         }
         let reply = if *command == Command::LockPass { Reply::Done(changed) } else { reply };
-        (Response { revision: self.revision, reply }, touched)
+        (Response { revision: self.revision, reply: Ok(reply) }, touched)
     }
 
     fn holder(&self, key: &Key) -> Option<Holder> {
@@ -466,12 +468,9 @@ fn compare_reads(state: &State, model: &Model) {
     }
 }
 
-/// The answer without the text of an error.
-fn wordless(mut response: Response) -> Response {
-    if let Reply::Refused(why) = &mut response.reply {
-        why.clear();
-    }
-    response
+/// The answer without the reason of a refusal.
+fn wordless(response: Response) -> (u64, Option<Reply>) {
+    (response.revision, response.reply.ok())
 }
 
 /// The indexes of all reads: of each key, of each prefix, and of the table.
@@ -531,7 +530,13 @@ fn compare(draws: Vec<Draw>, reload: usize) {
     let mut past = Past::default();
     for (n, draw) in draws.into_iter().enumerate() {
         let request = draw.request.map(|request| writer(&mut births, &state, request));
-        let entry = Entry { time: LogTime(model.time.0 + draw.elapsed), request, command: draw.command, rights: None };
+        let entry = Entry {
+            time: LogTime(model.time.0 + draw.elapsed),
+            request,
+            command: draw.command,
+            rights: None,
+            guard: None,
+        };
         let before = indexes(&state);
         let mut touched = Vec::new();
         let response = state.apply(TERM, &entry, &mut touched);

@@ -50,7 +50,7 @@ fn small_keys() -> State {
 
 fn first_refusal(state: &mut State, commands: Vec<Command>) -> Option<Refusal> {
     let mut commands = commands.into_iter().chain([step(Stage::Switch)]);
-    commands.find_map(|command| state.apply_entry(1, &entry(command), None, &mut Vec::new()).reply.err())
+    commands.find_map(|command| state.apply(1, &entry(command), &mut Vec::new()).reply.err())
 }
 
 #[test]
@@ -165,13 +165,12 @@ fn the_commands_the_rows_and_the_refusal_keep_their_format() {
     must(&mut state, step(Stage::Begin { foreign: false }));
     let mut encoded = Vec::new();
     for change in [ClusterChange::PlanRestore(RestorePlan::new(ID, &state, 7)), ClusterChange::ServerMemory(9)] {
-        assert_eq!(Command::Cluster(change).first_version(), 10);
         must(&mut state, Command::Cluster(change));
         encoded.push(table::seal(&entry(Command::Cluster(change))));
     }
     encoded.extend(rows(&state).into_iter().skip(1).filter_map(|row| row.row));
-    let refused = TypedResponse { revision: 1, reply: Err(Refusal::BackupExceedsMemory { capacity: 5 }) };
-    encoded.push(table::seal(&refused.encode(FOOTPRINT_VERSION)));
+    let refused = Response { revision: 1, reply: Err(Refusal::BackupExceedsMemory { capacity: 5 }) };
+    encoded.push(table::seal(&refused.encode()));
     assert_eq!(
         Vec::from_iter(encoded.iter().map(|bytes| crate::codec::hex(bytes))),
         [

@@ -9,24 +9,25 @@ use crate::state::restore::Stage;
 
 const NOW: u64 = 1_800_000_000_000;
 
-fn run_at(state: &mut State, seconds: u64, command: Command) -> Reply {
+fn run_at(state: &mut State, seconds: u64, command: Command) -> Result<Reply, Refusal> {
     state.apply(1, &Entry { time: LogTime(seconds * 1000), ..entry(command) }, &mut Vec::new()).reply
 }
 
 fn cluster(version: u8) -> State {
     let mut state = State::default();
     state.upgrade(version, true);
-    run_at(&mut state, 0, register("n"));
+    run_at(&mut state, 0, register("n")).unwrap();
     state
 }
 
 fn restore(mut state: State, backup: &State, time: u64) -> State {
     let (id, mut parts) = (Uuid::max(), Vec::new());
     backup.backup().pack(&mut |part| parts.push(part));
-    run_at(&mut state, 0, Command::Cluster(ClusterChange::PrepareRestore { id, time, cluster: None }));
+    // Format 8 refuses this.
+    let _ = run_at(&mut state, 0, Command::Cluster(ClusterChange::PrepareRestore { id, time, cluster: None }));
     let part = Stage::Part { number: 0, rows: parts.remove(0) };
     for stage in [Stage::Begin { foreign: true }, part, Stage::Seal { parts: 1 }, Stage::Switch] {
-        assert_eq!(run_at(&mut state, 0, Command::Restore { id, stage }), Reply::Done(true));
+        assert_eq!(run_at(&mut state, 0, Command::Restore { id, stage }), Ok(Reply::Done(true)));
     }
     state
 }
@@ -35,17 +36,17 @@ fn restore(mut state: State, backup: &State, time: u64) -> State {
 fn contend(state: &mut State, number: u128) -> Uuid {
     let (id, session) =
         (Uuid::from_u128(number), Session { node: "n".into(), ttl: Duration::from_secs(10), ..Session::default() });
-    run_at(state, 0, Command::SessionCreate { id, session });
+    run_at(state, 0, Command::SessionCreate { id, session }).unwrap();
     let (key, flags) = (format!("pool/{id}").as_str().into(), 0xe0f6_9a2b_aa41_4de0);
     let reply = run_at(state, 0, Command::KvAcquire { key, value: "".into(), flags, session: id });
-    assert!(matches!(reply, Reply::Granted { .. }), "{reply:?}");
+    assert!(matches!(reply, Ok(Reply::Granted { .. })), "{reply:?}");
     id
 }
 
 fn list(state: &mut State, seconds: u64, holders: &[Uuid]) -> bool {
     let cas = Some(state.kv().get(b"pool/.lock").map_or(0, |row| row.modify_index));
     let value = serde_json::json!({"Limit": 2, "Holders": holders}).to_string().into();
-    run_at(state, seconds, Command::KvSet { key: "pool/.lock".into(), value, flags: 0, cas }) == Reply::Done(true)
+    run_at(state, seconds, Command::KvSet { key: "pool/.lock".into(), value, flags: 0, cas }) == Ok(Reply::Done(true))
 }
 
 #[test]
@@ -63,7 +64,7 @@ fn a_restore_delays_the_slots_of_a_semaphore_that_the_cluster_or_the_backup_know
 
 #[test]
 fn servers_of_version_8_get_the_same_state_so_no_semaphore_is_delayed() {
-    let mut state = cluster(SETTINGS_VERSION);
+    let mut state = cluster(8);
     contend(&mut state, 1);
     let mut state = restore(state.clone(), &state, NOW);
     let new = contend(&mut state, 2);
@@ -81,7 +82,8 @@ fn while_all_locks_are_delayed_a_holder_can_leave_and_nobody_enters() {
         &mut state,
         0,
         Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota: Some(1) }),
-    );
+    )
+    .unwrap();
     let new = contend(&mut state, 3);
     assert!(list(&mut state, 1, &holders[..1]));
     assert_eq!(
@@ -96,9 +98,9 @@ fn at_the_quota_a_key_is_no_semaphore_by_its_name_alone() {
     let mut state = cluster(STATE_FORMAT);
     let holder = contend(&mut state, 1);
     let full = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(1) };
-    run_at(&mut state, 0, Command::Cluster(full));
+    run_at(&mut state, 0, Command::Cluster(full)).unwrap();
     let write = Command::KvSet { key: "Cargo.lock".into(), value: holder.to_string().into(), flags: 0, cas: Some(0) };
-    assert!(matches!(run_at(&mut state, 0, write), Reply::Refused(_)));
+    assert!(run_at(&mut state, 0, write).is_err());
     assert_eq!([&[][..], &[holder]].map(|holders| list(&mut state, 0, holders)), [false, true]);
 }
 
@@ -123,11 +125,11 @@ fn a_token_ends_by_the_clock_or_by_log_time() {
     let mut state = cluster(STATE_FORMAT);
     let token = Token { secret: Secret("s".into()), ends: Some(NOW + 60_000), ..Token::default() };
     let change = Change::SetToken { accessor: Uuid::max(), new: true, token, life: Some(Duration::from_secs(60)) };
-    run_at(&mut state, 0, Command::Acl(change.into()));
+    run_at(&mut state, 0, Command::Acl(change.into())).unwrap();
     let mut state = restore(cluster(STATE_FORMAT), &state, NOW);
     let expired = |state: &State, now| state.acl().token(Uuid::max()).unwrap().has_expired(state, || now);
     assert_eq!([NOW + 59_999, NOW + 60_000].map(|now| expired(&state, now)), [false, true]);
-    run_at(&mut state, 60, set("k", "v"));
+    run_at(&mut state, 60, set("k", "v")).unwrap();
     assert!(expired(&state, 0));
 }
 
@@ -137,10 +139,10 @@ fn a_token_that_is_deleted_or_expires_leaves_no_extension() {
     let token = Token { secret: Secret("s".into()), ..Token::default() };
     let templates = vec![TemplatedPolicy { template: "builtin/dns".into(), ..TemplatedPolicy::default() }];
     let change = Change::SetToken { accessor, new: true, token, life: Some(Duration::from_secs(60)) };
-    run_at(&mut state, 0, Command::Acl(change.extended(Extension { auth_method: None, templates }).into()));
+    run_at(&mut state, 0, Command::Acl(change.extended(Extension { auth_method: None, templates }).into())).unwrap();
     let (mut deleted, mut expired) = (state.clone(), state.clone());
-    run_at(&mut deleted, 0, Command::Acl(Change::DropToken(accessor).into()));
-    run_at(&mut expired, 60, Command::LockPass);
+    run_at(&mut deleted, 0, Command::Acl(Change::DropToken(accessor).into())).unwrap();
+    run_at(&mut expired, 60, Command::LockPass).unwrap();
     let is_extended = |state: State| state.acl().extension(Owner::Token(accessor)).is_some();
     assert_eq!([state, deleted, expired].map(is_extended), [true, false, false]);
 }
@@ -150,7 +152,7 @@ fn after_a_restore_only_a_cluster_that_never_had_a_first_token_gives_one() {
     let bootstrap = |state: &mut State, number: u128| {
         let token = Token { secret: Secret(number.to_string()), ..Token::default() };
         let change = Change::Bootstrap { accessor: Uuid::from_u128(number), token, reset: None };
-        run_at(state, 0, Command::Acl(change.into())) == Reply::Done(true)
+        run_at(state, 0, Command::Acl(change.into())) == Ok(Reply::Done(true))
     };
     let (open, mut closed) = (cluster(STATE_FORMAT), cluster(STATE_FORMAT));
     assert!(bootstrap(&mut closed, 10));
@@ -163,12 +165,12 @@ fn after_a_restore_only_a_cluster_that_never_had_a_first_token_gives_one() {
 fn only_an_operator_weakens_access_control() {
     let mut closed = cluster(STATE_FORMAT);
     for mode in [AclMode::Deny, AclMode::Allow] {
-        run_at(&mut closed, 0, Command::Cluster(ClusterChange::RaiseAcl(mode)));
+        run_at(&mut closed, 0, Command::Cluster(ClusterChange::RaiseAcl(mode))).unwrap();
     }
     let open = cluster(STATE_FORMAT);
     for mut state in [closed.clone(), restore(closed.clone(), &open, NOW), restore(open.clone(), &closed, NOW)] {
         assert_eq!(state.acl_mode(), AclMode::Deny);
-        run_at(&mut state, 0, Command::Cluster(ClusterChange::LowerAcl(AclMode::Off)));
+        run_at(&mut state, 0, Command::Cluster(ClusterChange::LowerAcl(AclMode::Off))).unwrap();
         assert_eq!(state.acl_mode(), AclMode::Off);
     }
 }

@@ -232,7 +232,7 @@ proptest! {
             let mut touched = Vec::new();
             let response = state.apply(1, &entry(command.clone()), &mut touched);
             let expected = model.after(&command);
-            let refused = matches!(response.reply, Reply::Refused(_));
+            let refused = response.reply.is_err();
             assert_eq!(refused, expected.is_none(), "{command:?}: {response:?}");
             let changed = expected.as_ref().is_some_and(|expected| *expected != model);
             model = expected.unwrap_or(model);

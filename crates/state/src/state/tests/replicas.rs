@@ -11,11 +11,11 @@ use crate::state::replica::{Dataset, Position, ReplicaChange, Source, Staged, Up
 use crate::state::restore::Stage;
 use crate::state::txn::{KvVerb, Operation};
 
-fn apply(state: &mut State, command: Command) -> Reply {
+fn apply(state: &mut State, command: Command) -> Result<Reply, Refusal> {
     state.apply(model::TERM, &entry(command), &mut Vec::new()).reply
 }
 
-fn change(state: &mut State, dataset: &Dataset, change: ReplicaChange) -> Reply {
+fn change(state: &mut State, dataset: &Dataset, change: ReplicaChange) -> Result<Reply, Refusal> {
     apply(state, Command::Replica { dataset: dataset.clone(), change: change.into() })
 }
 
@@ -25,7 +25,7 @@ fn start(hashed: bool, overwrite: bool) -> ReplicaChange {
 
 fn started(dataset: &Dataset, hashed: bool) -> State {
     let mut state = State::default();
-    assert_eq!(change(&mut state, dataset, start(hashed, false)), Reply::Done(true));
+    assert_eq!(change(&mut state, dataset, start(hashed, false)), Ok(Reply::Done(true)));
     state
 }
 
@@ -37,7 +37,7 @@ fn batch(state: &State, dataset: &Dataset, staged: Option<Staged>, updates: Vec<
 
 fn follow(copy: &mut State, dataset: &Dataset, updates: Vec<Update>) {
     let batch = batch(copy, dataset, None, updates);
-    assert_eq!(change(copy, dataset, batch), Reply::Done(true));
+    assert_eq!(change(copy, dataset, batch), Ok(Reply::Done(true)));
 }
 
 fn put(key: &str) -> Update {
@@ -85,12 +85,12 @@ proptest! {
         rounds in prop::collection::vec((prop::collection::vec((acl_change(), 0..4), 0..40), any::<bool>()), 1..12),
     ) {
         let (mut source, mut copy, dataset) = (upgraded(), upgraded(), Dataset::Acl);
-        change(&mut copy, &dataset, start(false, false));
+        change(&mut copy, &dataset, start(false, false)).unwrap();
         for (changes, is_complete) in rounds {
             let older = source.acl().clone();
             // The copy takes only those of local tokens.
             for (change, target) in changes {
-                apply(if target == 0 { &mut copy } else { &mut source }, Command::Acl(change.into()));
+                let _ = apply(if target == 0 { &mut copy } else { &mut source }, Command::Acl(change.into()));
             }
             let (whole, before) = (source.records(&dataset).map(Update::Put).collect(), copy.acl().clone());
             let updates = if is_complete { copy.updates_to(&dataset, whole) } else { source.acl_updates(&older) };
@@ -121,19 +121,22 @@ fn a_staged_batch_appears_in_one_revision_and_only_once() {
         (stage(new, 1, "g/b"), false),
         (batch(&state, &dataset, Some(Staged { batch: old, parts: 2 }), Vec::new()), false),
     ] {
-        assert_eq!((change(&mut state, &dataset, part), state.kv().len()), (Reply::Done(done), 0));
+        assert_eq!((change(&mut state, &dataset, part), state.kv().len()), (Ok(Reply::Done(done)), 0));
     }
     let mut state = load(rows(&state)).unwrap();
     let last = batch(&state, &dataset, Some(Staged { batch: new, parts: 2 }), vec![put("g/c")]);
-    assert_eq!([(); 2].map(|()| change(&mut state, &dataset, last.clone())), [true, false].map(Reply::Done));
+    assert_eq!(
+        [(); 2].map(|()| change(&mut state, &dataset, last.clone())),
+        [true, false].map(|done| Ok(Reply::Done(done)))
+    );
     let keys: Vec<String> = state.kv().prefix(b"").map(|(key, row)| format!("{key}@{}", row.modify_index)).collect();
     assert_eq!(keys, ["g/a@2", "g/b@2", "g/c@2"]);
 
     let stray = batch(&state, &dataset, None, vec![put("g/d"), put("other")]);
-    assert!(matches!(change(&mut state, &dataset, stray), Reply::Refused(_)) && state.kv().len() == 3);
+    assert!(change(&mut state, &dataset, stray).is_err() && state.kv().len() == 3);
     let late = batch(&state, &dataset, None, vec![put("g/d")]);
-    apply(&mut state, Command::Restore { id: old, stage: Stage::Again });
-    assert_eq!(change(&mut state, &dataset, late), Reply::Done(false), "a restore asks for a complete copy");
+    apply(&mut state, Command::Restore { id: old, stage: Stage::Again }).unwrap();
+    assert_eq!(change(&mut state, &dataset, late), Ok(Reply::Done(false)), "a restore asks for a complete copy");
 }
 
 #[test]
@@ -141,7 +144,7 @@ fn a_copy_is_read_only_until_it_is_stopped_and_replaces_nothing_unasked() {
     let dataset = Dataset::Prefix("g/".into());
     let mut state = started(&dataset, false);
     let in_txn = |key: &str, verb| Command::Txn(vec![Operation::Kv { key: key.into(), verb }]);
-    let refuses = |state: &State, command| matches!(apply(&mut state.clone(), command), Reply::Refused(why) if why.contains("read-only"));
+    let refuses = |state: &State, command| matches!(apply(&mut state.clone(), command), Err(why) if why.to_string().contains("read-only"));
     for (command, refused) in [
         (set("g/a", "1"), true),
         (set("g", "1"), false),
@@ -153,13 +156,13 @@ fn a_copy_is_read_only_until_it_is_stopped_and_replaces_nothing_unasked() {
     ] {
         assert_eq!(refuses(&state, command.clone()), refused, "{command:?}");
     }
-    assert!(matches!(change(&mut state, &Dataset::Prefix("g".into()), start(false, true)), Reply::Refused(_)));
-    change(&mut state, &dataset, ReplicaChange::Stop);
-    assert_eq!(apply(&mut state, set("g/a", "1")), Reply::Done(true));
+    assert!(change(&mut state, &Dataset::Prefix("g".into()), start(false, true)).is_err());
+    change(&mut state, &dataset, ReplicaChange::Stop).unwrap();
+    assert_eq!(apply(&mut state, set("g/a", "1")), Ok(Reply::Done(true)));
     assert!(
-        matches!(change(&mut state, &dataset, start(false, false)), Reply::Refused(why) if why.contains("overwrite"))
+        matches!(change(&mut state, &dataset, start(false, false)), Err(why) if why.to_string().contains("overwrite"))
     );
-    assert_eq!(change(&mut state, &dataset, start(false, true)), Reply::Done(true));
+    assert_eq!(change(&mut state, &dataset, start(false, true)), Ok(Reply::Done(true)));
 }
 
 #[test]
@@ -185,7 +188,7 @@ fn a_copy_of_tokens_follows_each_change_and_a_digest_is_no_secret() {
         let older = source.acl().clone();
         changes
             .into_iter()
-            .for_each(|change| assert_eq!(apply(&mut source, Command::Acl(change.into())), Reply::Done(true)));
+            .for_each(|change| assert_eq!(apply(&mut source, Command::Acl(change.into())), Ok(Reply::Done(true))));
         let updates: Vec<Update> =
             source.acl_updates(&older).into_iter().map(|update| update.exported(true, 0)).collect();
         assert_eq!(updates.len(), sent);
@@ -197,5 +200,5 @@ fn a_copy_of_tokens_follows_each_change_and_a_digest_is_no_secret() {
     let borne = ["one", "two", "local", stored].map(|secret| acl.borne(secret).map(|(accessor, _)| accessor));
     assert_eq!((borne, stored.contains("one")), ([Some(id(10)), Some(id(9)), None, None], false));
     assert!(copy.bootstrapped() > 0, "nobody may create a first token after a promotion");
-    assert!(matches!(apply(&mut copy, Command::Acl(AclChange::DropToken(id(10)).into())), Reply::Refused(_)));
+    assert!(apply(&mut copy, Command::Acl(AclChange::DropToken(id(10)).into())).is_err());
 }

@@ -12,7 +12,7 @@ use crate::state::restore::Stage;
 use crate::state::session::Behavior;
 
 fn apply(state: &mut State, time: u64, command: Command) -> Response {
-    state.apply(model::TERM, &Entry { time: LogTime(time), request: None, command, rights: None }, &mut Vec::new())
+    state.apply(model::TERM, &Entry::new(LogTime(time), command), &mut Vec::new())
 }
 
 /// Runs commands from a moment on, and returns the time of the last one.
@@ -56,7 +56,7 @@ fn check(before: Vec<Draw>, after: Vec<Draw>, foreign: bool) {
     let stages = [Stage::Begin { foreign }].into_iter().chain(stages);
     for stage in stages.chain([Stage::Seal { parts: parts.len() as u32 }, Stage::Switch]) {
         let response = apply(&mut state, now, Command::Restore { id, stage });
-        assert_eq!(response.reply, Reply::Done(true));
+        assert_eq!(response.reply, Ok(Reply::Done(true)));
     }
 
     let revision = state.revision();
@@ -89,10 +89,14 @@ fn check(before: Vec<Draw>, after: Vec<Draw>, foreign: bool) {
     for (until, key) in locks {
         let acquire = || Command::KvAcquire { key: key.clone(), value: Default::default(), flags: 0, session: id };
         if until > state.log_time().0 + 1 {
-            assert_eq!(apply(&mut state, until - 1, acquire()).reply, Reply::Done(false), "{key} is granted too early");
+            assert_eq!(
+                apply(&mut state, until - 1, acquire()).reply,
+                Ok(Reply::Done(false)),
+                "{key} is granted too early"
+            );
         }
         let granted = apply(&mut state, until, acquire()).reply;
-        assert!(matches!(granted, Reply::Granted { fence } if fence > revision), "{key}: {granted:?}");
+        assert!(matches!(granted, Ok(Reply::Granted { fence }) if fence > revision), "{key}: {granted:?}");
     }
 }
 

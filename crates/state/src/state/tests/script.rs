@@ -272,24 +272,27 @@ impl Runner {
         let mut touched = Vec::new();
         let response = self.state.apply(
             self.term.max(1),
-            &Entry { time: self.time, request, command, rights: None },
+            &Entry { time: self.time, request, command, rights: None, guard: None },
             &mut touched,
         );
         let mut output = match response.reply {
-            Reply::RightsChanged => "rights changed".into(),
-            Reply::Session(_) | Reply::Query(_) => "true".into(),
-            Reply::Granted { fence } => format!("granted under fence {fence}"),
-            Reply::Committed(given) => format!("{}committed", show_given(&given)),
-            Reply::RolledBack(failures) => format!("{}rolled back", show_failures(&failures)),
-            Reply::Done(done) => done.to_string(),
-            Reply::FencedOff { current: Some(fence) } => format!("fenced off (held under {fence})"),
-            Reply::FencedOff { current: None } => "fenced off (not held)".into(),
-            Reply::Queued { place } => format!("waits at {place}"),
-            Reply::Etcd(outcome) => format!("{outcome:?}"),
-            Reply::ZooKeeper(outcome) => format!("{outcome:?}"),
-            Reply::Folder(outcome) => format!("{outcome:?}"),
-            Reply::Forgotten => "forgotten".into(),
-            Reply::Refused(why) => format!("refused ({why})"),
+            Ok(Reply::RightsChanged) => "rights changed".into(),
+            Ok(Reply::Session(_) | Reply::Query(_)) => "true".into(),
+            Ok(Reply::Granted { fence }) => format!("granted under fence {fence}"),
+            Ok(Reply::Committed(given)) => format!("{}committed", show_given(&given)),
+            Ok(Reply::Done(done)) => done.to_string(),
+            Ok(Reply::FencedOff { current: Some(fence) }) => format!("fenced off (held under {fence})"),
+            Ok(Reply::FencedOff { current: None }) => "fenced off (not held)".into(),
+            Ok(Reply::Queued { place }) => format!("waits at {place}"),
+            Ok(Reply::Etcd(outcome)) => format!("{outcome:?}"),
+            Ok(Reply::ZooKeeper(outcome)) => format!("{outcome:?}"),
+            Ok(Reply::Folder(outcome)) => format!("{outcome:?}"),
+            Ok(Reply::Forgotten) => "forgotten".into(),
+            Err(Refusal::RolledBack(failed)) => {
+                format!("{}rolled back", show_failures(&Vec::from_iter(failed.iter().map(txn::Failure::from))))
+            }
+            Err(refusal) if refusal.is_conflict() => format!("Conflict({:?})", refusal.to_string()),
+            Err(refusal) => format!("refused ({refusal})"),
         };
         write!(output, ", revision {}", response.revision)?;
         for (n, touched) in touched.iter().filter(|change| change.subject == change.subject.parent()).enumerate() {

@@ -42,12 +42,12 @@ fn a_small_server_does_not_put_the_data_above_the_default_quota() {
 #[test]
 fn an_upgrade_leaves_a_working_cluster_below_its_quota() {
     let mut old = State::default();
-    old.upgrade(FACTS_VERSION, true);
+    old.upgrade(9, true);
     (0..100).for_each(|number| must(&mut old, register(&format!("node-{number}"))));
     let upgraded = |quota| {
         let mut state = old.clone();
         set_quota(&mut state, quota);
-        state.upgrade(FOOTPRINT_VERSION, false);
+        state.upgrade(10, false);
         state
     };
     for quota in [old.stored_bytes() + 1, 3 * old.stored_bytes()] {

@@ -50,7 +50,7 @@ fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
         let mut state = changed(state.clone(), [change.clone()]);
         assert!(state == load(rows(&state)).unwrap(), "{change:?}");
         let guard = Some(Guard { token, fingerprint: None });
-        state.apply_entry(1, &write, guard, &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+        state.apply(1, &Entry { guard, ..write.clone() }, &mut Vec::new()).reply == Ok(Reply::RightsChanged)
     };
     for change in revocations("shop") {
         assert!(is_outdated(&change, Some(SHOP)) && !is_outdated(&change, Some(ADMIN)), "{change:?}");
@@ -92,9 +92,9 @@ fn changes_rows_and_refusals_keep_their_format() {
         Change::Disable,
     ];
     let refusals = refused.map(|change| {
-        let response = state.apply_entry(1, &entry(Command::Users(change.into())), None, &mut Vec::new());
+        let response = state.apply(1, &entry(Command::Users(change.into())), &mut Vec::new());
         assert!(response.reply.is_err());
-        codec::seal(&response.encode(ISOLATION_VERSION)).unwrap()
+        codec::seal(&response.encode()).unwrap()
     });
     let lines = String::from_iter(entries.chain(stored).chain(refusals).map(|bytes| codec::hex(&bytes) + "\n"));
     assert_eq!(lines, include_str!("users.txt"));

@@ -9,18 +9,16 @@ use super::{Enabled, Password, Permission, ROOT, Role, User, Users};
 use crate::codec;
 use crate::limits::{MAX_ACL_LINKS, MAX_NAME, MAX_ROLE_BYTES, MAX_ROLE_PERMISSIONS};
 use crate::secret::Secret;
-use crate::state::cluster::LOGINS_VERSION;
 use crate::state::etcd::{End, KeyRange};
 use crate::state::refusal::Refusal;
 use crate::state::session::key_of;
-use crate::state::{AclMode, ISOLATION_VERSION, Key, Reply, State, Step, Subject};
+use crate::state::{AclMode, Key, Reply, State, Step, Subject};
 
 /// In place of the hash, it marks a user who never gets a password. No password has this hash.
 pub const NO_PASSWORD: &str = "!";
 
 /// Add new changes at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Change {
     Enable,
     Disable,
@@ -64,7 +62,6 @@ pub enum Change {
 
 /// Why a [`Change`] is refused. Add new reasons at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub enum Invalid {
     EmptyUserName,
     UserExists,
@@ -90,10 +87,6 @@ impl From<Invalid> for Refusal {
 }
 
 impl Change {
-    pub(in crate::state) fn first_version(&self) -> u8 {
-        if matches!(self, Change::DisableAndLogOut(_)) { LOGINS_VERSION } else { ISOLATION_VERSION }
-    }
-
     /// The role whose members it concerns.
     pub(in crate::state) fn changed_role(&self) -> Option<&str> {
         match self {
@@ -118,7 +111,7 @@ impl State {
         let disables = matches!(change, Change::Disable | Change::DisableAndLogOut(_));
         require(!disables || self.acl_mode() != AclMode::Deny, Refusal::AuthenticationRequired)?;
         if let Change::SetPassword { user, .. } = change
-            && self.cluster_version() >= LOGINS_VERSION
+            && self.semantics().bars_passwords()
         {
             let old = self.users.user(user).and_then(|user| user.password.as_ref());
             require(old.is_none_or(|old| old.hash.0 != NO_PASSWORD), Invalid::PasswordBarred)?;

@@ -27,7 +27,6 @@ pub const ROOT: &str = "root";
 
 /// Its key is the name.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct User {
     /// Stands where a token has its accessor id.
     pub id: Uuid,
@@ -46,7 +45,6 @@ pub struct Password {
 
 /// Its key is the name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[non_exhaustive]
 pub struct Role {
     /// Sorted by their first keys. No two have the same range.
     pub permissions: Vec<Permission>,

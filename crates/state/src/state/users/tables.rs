@@ -2,19 +2,19 @@
 
 use super::{Enabled, Role, User};
 use crate::codec::stored;
+use crate::state::Key;
 use crate::state::declared::Rows;
 use crate::state::footprint::Collections;
 use crate::state::lifecycle::{
     AtQuota, Backup, Import, Lifecycle, Promotion, Rebuild, Replication, Restore, Restoring,
 };
 use crate::state::table::{Row, id};
-use crate::state::{ISOLATION_VERSION, Key};
 
-stored!(User, "user", version ISOLATION_VERSION);
+stored!(User, "user", version 10);
 
-stored!(Role, "role of users", version ISOLATION_VERSION);
+stored!(Role, "role of users", version 10);
 
-stored!(Enabled, "enabled authentication", version ISOLATION_VERSION);
+stored!(Enabled, "enabled authentication", version 10);
 
 impl Row for User {
     const TABLE: u8 = id::USERS;

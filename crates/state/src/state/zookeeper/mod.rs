@@ -36,12 +36,13 @@ use self::nodes::Nodes;
 use self::session::Sessions;
 use self::write::{Space, Writer};
 use super::digest::RowHash;
+use super::formats::Semantics;
 use super::lifecycle::Restoring;
 use super::memory_plan::MemoryPlan;
 use super::table::{Row, Table, id};
-use super::{FACTS_VERSION, ISOLATION_VERSION, Key, LogTime, Quota, Reply, State, Step, Subject};
+use super::{Key, LogTime, Quota, Reply, State, Step, Subject};
 use crate::codec::stored;
-use crate::limits::{DUE_ZNODES, MAX_VALUE_CEILING, MAX_ZNODE_DATA, MAX_ZXID};
+use crate::limits::{DUE_ZNODES, MAX_ZXID};
 use crate::state::refusal::Result;
 
 pub use acl::{Acl, Credentials, Grant, Identity, Permission};
@@ -71,17 +72,6 @@ pub enum Change {
     Import(Import),
     /// Lets nobody resume the session with this timer, so that its lease runs out (G1.10).
     Condemn(Uuid),
-}
-
-impl Change {
-    /// See [`Command::first_version`](super::Command::first_version).
-    pub(super) fn first_version(&self) -> u8 {
-        match self {
-            Change::Condemn(_) => ISOLATION_VERSION,
-            Change::Write(batch) if batch.payload_bytes() > MAX_VALUE_CEILING => ISOLATION_VERSION,
-            _ => FACTS_VERSION,
-        }
-    }
 }
 
 /// The result of a [`Change`].
@@ -209,9 +199,11 @@ impl Namespace {
     }
 
     /// How long clients may rely on the sessions of this state, or on those that a restore has ended before.
-    pub(super) fn reliance(&self, now: LogTime, version: u8) -> Duration {
+    pub(super) fn reliance(&self, now: LogTime, semantics: Semantics) -> Duration {
         let closed = Duration::from_millis(self.head().closed_until.0.saturating_sub(now.0));
-        let life = |session: &Arc<Session>| if version < ISOLATION_VERSION { session.timeout } else { session.life() };
+        let life = |session: &Arc<Session>| {
+            if semantics.relies_on_zookeeper_session_life() { session.life() } else { session.timeout }
+        };
         self.sessions().map(life).fold(closed, Duration::max)
     }
 
@@ -246,9 +238,9 @@ impl Namespace {
     fn restore_head(&mut self, at: &Restoring<'_>) {
         let (own, backup) = (&at.own.zookeeper, &at.backup.zookeeper);
         let zxid = (at.jump.beyond(own.zxid(), backup.zxid()) + 1).min(MAX_ZXID);
-        let version = at.own.cluster_version();
+        let semantics = at.own.semantics();
         let closed_until =
-            at.now + own.reliance(at.own.log_time, version).max(backup.reliance(at.backup.log_time, version));
+            at.now + own.reliance(at.own.log_time, semantics).max(backup.reliance(at.backup.log_time, semantics));
         let ephemeral = Vec::from_iter(self.nodes.ephemeral.iter().map(|(_, key)| path::of(key)));
         Writer::new(&mut self.nodes, &mut self.events, zxid - 1, at.now)
             .remove_all(ephemeral.iter().map(String::as_str));
@@ -263,7 +255,6 @@ impl Namespace {
 
 /// The size of the key space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
 pub struct Counts {
     pub nodes: usize,
     pub ephemeral: usize,
@@ -300,7 +291,7 @@ impl State {
             Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
             space => space,
         };
-        let max_data = if self.cluster_version() < ISOLATION_VERSION { MAX_VALUE_CEILING } else { MAX_ZNODE_DATA };
+        let max_data = self.semantics().max_znode_data();
         let event_memory = self.server_memory().map(|memory| MemoryPlan::of(memory).clients / 2);
         let namespace = self.zookeeper_mut();
         namespace.events.memory = event_memory;

@@ -29,13 +29,13 @@ impl Cluster {
         Cluster { state, now: LogTime(0) }
     }
 
-    fn run(&mut self, command: Command) -> Reply {
-        self.state.apply(1, &Entry { time: self.now, request: None, command, rights: None }, &mut Vec::new()).reply
+    fn run(&mut self, command: Command) -> crate::state::refusal::Result<Reply> {
+        self.state.apply(1, &Entry::new(self.now, command), &mut Vec::new()).reply
     }
 
     fn change(&mut self, change: Change) -> Outcome {
         match self.run(Command::ZooKeeper(change.into())) {
-            Reply::ZooKeeper(outcome) => outcome,
+            Ok(Reply::ZooKeeper(outcome)) => outcome,
             other => panic!("{other:?}"),
         }
     }
@@ -80,7 +80,7 @@ impl Cluster {
         let seal = Stage::Seal { parts: parts.len() as u32 };
         let parts = (0..).zip(parts).map(|(number, rows)| Stage::Part { number, rows });
         for stage in [Stage::Begin { foreign: false }].into_iter().chain(parts).chain([seal, Stage::Switch]) {
-            assert_eq!(self.run(Command::Restore { id: Uuid::max(), stage }), Reply::Done(true));
+            assert_eq!(self.run(Command::Restore { id: Uuid::max(), stage }), Ok(Reply::Done(true)));
         }
     }
 }
@@ -345,11 +345,13 @@ fn a_full_cluster_still_has_locks() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
     cluster.write(session, sized("/a", Mode::Persistent, 9)).unwrap();
-    cluster.run(Command::Cluster(ClusterChange::Configure {
-        enforce_agent_tokens: None,
-        lock_delay: None,
-        quota: Some(1),
-    }));
+    cluster
+        .run(Command::Cluster(ClusterChange::Configure {
+            enforce_agent_tokens: None,
+            lock_delay: None,
+            quota: Some(1),
+        }))
+        .unwrap();
     let session = cluster.open(6);
     for op in [create("/b", Mode::Persistent), set("/a", 10), sized("/e", Mode::Ephemeral, LOCK_VALUE_ABOVE_QUOTA + 1)]
     {
@@ -415,7 +417,6 @@ fn a_condemned_session_keeps_its_nodes_and_cannot_be_resumed() {
     cluster.reload();
     assert_eq!(cluster.change(Change::Resume(handshake(5))), Outcome::Expired);
     assert_eq!(cluster.paths(), ["/a"]);
-    assert_eq!(Change::Condemn(resumed).first_version(), 10);
 }
 
 #[test]
@@ -434,7 +435,7 @@ fn an_import_keeps_stats_and_counters_and_is_done_whole_or_not_at_all() {
         Change::Import(Import { zxid: 9, nodes: paths.iter().map(|path| ((*path).into(), node.clone())).collect() })
     };
     for refused in [&["/a", "/b/c"][..], &["/a", "/a"], &["/zookeeper"], &["a"]] {
-        assert!(matches!(cluster.run(Command::ZooKeeper(import(refused).into())), Reply::Refused(_)));
+        assert!(cluster.run(Command::ZooKeeper(import(refused).into())).is_err());
         assert_eq!(cluster.state.zookeeper.counts().nodes, 0);
     }
     assert_eq!(cluster.change(import(&["/", "/a", "/a/b"])), Outcome::Done { zxid: 10, has_more: false });

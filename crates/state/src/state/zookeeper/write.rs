@@ -172,21 +172,6 @@ impl Batch {
         };
         self.requests.iter().map(of_request).sum()
     }
-
-    /// The bytes of its paths and data.
-    pub(super) fn payload_bytes(&self) -> usize {
-        let bytes = |op: &Op| match op {
-            Op::Create { path, data, .. } | Op::SetData { path, data, .. } => {
-                path.len() + data.as_ref().map_or(0, Bytes::len)
-            }
-            other => other.path().map_or(0, str::len),
-        };
-        let of_request = |request: &Request| match request {
-            Request::Ops(ops) => ops.iter().map(bytes).sum::<usize>(),
-            Request::Close => 0,
-        };
-        self.requests.iter().map(of_request).sum()
-    }
 }
 
 impl Op {

@@ -20,9 +20,9 @@ use crate::http::server_call::no_state;
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::secret::Secret;
+use crate::state::enrollment::BookkeepingChange;
 use crate::state::enrollment::roll::{RebuildKey, RollChange};
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::internal_command::InternalCommand;
 use crate::state::{AclMode, State};
 use crate::store::ReadOptions;
 use crate::tls::cluster_ca;
@@ -110,7 +110,7 @@ async fn change(call: ServerCall, body: Body) -> Outcome {
 
 async fn disable(call: ServerCall) -> Outcome {
     // The state machine decides, because a host may enroll at this moment.
-    call.write(InternalCommand::CancelMove.into()).await?;
+    call.write(BookkeepingChange::CancelMove.into()).await?;
     let state = snapshot(&call, &ReadOptions::default()).await?;
     if state.cluster_ca().is_none() {
         return show(&call, &ReadOptions::default()).await;

@@ -33,8 +33,7 @@ use crate::state::enrollment::datacenters::DatacenterChange;
 use crate::state::enrollment::roll::{RollChange, RollRow};
 use crate::state::enrollment::token_labels::datacenter_of_token;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::state::enrollment::{Change, HostRow, JoinTokenRow, SecretHash};
-use crate::state::internal_command::InternalCommand;
+use crate::state::enrollment::{BookkeepingChange, Change, HostRow, JoinTokenRow, SecretHash};
 use crate::state::{Command, Reply, State};
 use crate::store::{ReadOptions, Store};
 use crate::tls::cluster_ca;
@@ -177,7 +176,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let written = call.store.writer(&call.caller).write(command).await;
     written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
     if let Some(datacenter) = datacenter {
-        let label = InternalCommand::LabelJoinToken { id: hash.id(), datacenter };
+        let label = BookkeepingChange::LabelJoinToken { id: hash.id(), datacenter };
         let written = call.store.writer(&call.caller).write(Command::from(label)).await;
         written.map_err(|error| Failure::of_write(error, Failure::bad_request))?;
     }

@@ -18,7 +18,7 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
 
 /// The commands that fill the tables of cluster version 12. They come after [`command`].
 pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 4] {
-    let label = crate::state::internal_command::InternalCommand::LabelJoinToken {
+    let label = crate::state::enrollment::BookkeepingChange::LabelJoinToken {
         id: SecretHash(mark.repeat(4).as_bytes().try_into().unwrap()).id(),
         datacenter: mark.into(),
     };
@@ -32,12 +32,12 @@ pub(in crate::state) fn fork_commands(mark: &str) -> [(u8, Command); 4] {
 }
 
 fn hear(state: &mut State, seen: Option<u64>, others: &[Datacenter], tickets: &[JoinTokenRow]) -> bool {
-    state.upgrade(ROLL_VERSION, true);
+    state.upgrade(11, true);
     let directory = Some(Directory { others: others.into(), tickets: tickets.into(), admins: Vec::new() });
     let command =
         DatacenterChange::Hear { report: Report { sender: datacenter("dc1", 1, 1), directory }, seen, now: 0 };
-    let entry = Entry { time: LogTime(0), request: None, command: command.into(), rights: None };
-    state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+    let entry = Entry::new(LogTime(0), command.into());
+    state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
 }
 
 #[test]

@@ -15,14 +15,14 @@ pub(in crate::state) fn command(mark: &str) -> (u8, Command) {
 }
 
 fn apply(state: &mut State, command: impl Into<Command>) -> bool {
-    let entry = Entry { time: LogTime(0), request: None, command: command.into(), rights: None };
-    state.apply_entry(1, &entry, None, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
+    let entry = Entry::new(LogTime(0), command.into());
+    state.apply(1, &entry, &mut Vec::new()).reply.unwrap() == Reply::Done(true)
 }
 
 /// It has a server with a key, and a client agent without one.
 fn cluster() -> State {
     let mut state = State::default();
-    state.upgrade(ROLL_VERSION, true);
+    state.upgrade(11, true);
     let commands = enrollment::tests::commands("12345678").into_iter().chain(enrollment::tests::roll_commands("key"));
     commands.for_each(|(_, command)| assert!(apply(&mut state, command)));
     state

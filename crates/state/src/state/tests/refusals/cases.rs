@@ -18,8 +18,8 @@ use crate::state::restore::{Parts, Stage};
 use crate::state::tests::{entry, register, set};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 use crate::state::{
-    AclMode, AuthorityChange, ClusterChange, Command, Entry, FACTS_VERSION, Key, KvRow, LogTime, Query, Quota,
-    Registration, Reply, RequestId, Root, Rotation, Session, State, Waiter, etcd, zookeeper,
+    AclMode, AuthorityChange, ClusterChange, Command, Entry, Key, KvRow, LogTime, Query, Quota, Registration, Reply,
+    RequestId, Root, Rotation, Session, State, Waiter, etcd, zookeeper,
 };
 
 pub struct Case {
@@ -57,7 +57,7 @@ pub static CASES: LazyLock<Vec<Case>> = LazyLock::new(|| {
     let mut script = Script::default();
     for area in areas {
         script.state = State::default();
-        script.state.upgrade(FACTS_VERSION, false);
+        script.state.upgrade(9, false);
         script.given(register("n"));
         script.given(session(A, |_| {}));
         area(&mut script);
@@ -80,7 +80,7 @@ impl Script {
     #[track_caller]
     fn given(&mut self, command: impl Into<Command>) {
         let reply = self.state.apply(1, &entry(command.into()), &mut Vec::new()).reply;
-        assert!(!matches!(reply, Reply::Refused(_) | Reply::RolledBack(_) | Reply::Done(false)), "{reply:?}");
+        assert!(!matches!(reply, Err(_) | Ok(Reply::Done(false))), "{reply:?}");
     }
 
     fn refuses(&mut self, command: impl Into<Command>) {
@@ -487,7 +487,7 @@ fn versions(script: &mut Script) {
 }
 
 fn bounds(script: &mut Script) {
-    script.state.upgrade(crate::state::ISOLATION_VERSION, false);
+    script.state.upgrade(10, false);
     script.state.begin_trim(&"p/".into());
     script.refuses(rule("p/", |it| it.versions = 1));
     script.given(session(B, |_| {}));
@@ -504,7 +504,7 @@ fn merges(script: &mut Script) {
         rule: Rule { review, ..Rule::default() },
         extension: RuleExtension { inherit: false, publisher: "r".into(), files },
     };
-    script.state.upgrade(crate::state::MERGE_VERSION, false);
+    script.state.upgrade(10, false);
     script.refuses(rule(true, vec![FileRule::default()]));
     script.refuses(rule(false, Vec::new()));
     script.refuses(rule(true, Vec::new()));
@@ -624,7 +624,7 @@ fn znodes(script: &mut Script) {
         command(Change::Open(handshake, Quota { client: String::new(), sessions: 9 }))
     };
     let opened = script.state.apply(1, &entry(open(1)), &mut Vec::new()).reply;
-    let Reply::ZooKeeper(zookeeper::Outcome::Connected(session)) = opened else { panic!("{opened:?}") };
+    let Ok(Reply::ZooKeeper(zookeeper::Outcome::Connected(session))) = opened else { panic!("{opened:?}") };
     let create = |path: &str| {
         let op = Op::Create {
             path: path.into(),

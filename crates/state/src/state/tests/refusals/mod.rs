@@ -5,9 +5,10 @@ mod cases;
 
 use super::*;
 use crate::codec;
-use crate::state::cluster::CODES_VERSION;
-use crate::state::refusal::{EncodedResponse, Entity, FailedOperation};
+use crate::state::formats::Semantics;
+use crate::state::refusal::{Entity, FailedOperation};
 use crate::state::replica::Dataset;
+
 use cases::{CASES, Case};
 
 fn assert_pinned(pinned: &str, found: &[String]) {
@@ -17,40 +18,46 @@ fn assert_pinned(pinned: &str, found: &[String]) {
     assert_eq!(found.len(), pinned.lines().count(), "not pinned: {:#?}", found.get(pinned.lines().count()..));
 }
 
+fn sentence(response: &Response) -> String {
+    match &response.reply {
+        Err(Refusal::RolledBack(failed)) => {
+            Vec::from_iter(failed.iter().map(|it| format!("operation {}: {}", it.operation, it.refusal))).join(" | ")
+        }
+        Err(refusal) if refusal.is_conflict() => format!("conflict: {refusal}"),
+        Err(refusal) => format!("refused: {refusal}"),
+        Ok(reply) => format!("accepted: {reply:?}"),
+    }
+}
+
 /// Release 1e0523f gives these lines. Each begins with a part of the digest, which covers the remembered row.
 #[test]
 fn up_to_format_9_sentences_and_digests_are_those_of_the_release() {
     let line = |Case { state, entry }: &Case| {
         let mut state = state.clone();
-        let text = match state.apply(1, entry, &mut Vec::new()).reply {
-            Reply::Refused(why) => format!("refused: {why}"),
-            Reply::RolledBack(failures) => {
-                Vec::from_iter(failures.iter().map(|it| format!("operation {}: {}", it.operation, it.why))).join(" | ")
-            }
-            Reply::Folder(crate::state::folder::Outcome::Conflict(why)) => format!("conflict: {why}"),
-            other => format!("accepted: {other:?}"),
-        };
+        let text = sentence(&state.apply(1, entry, &mut Vec::new()));
         format!("{:08x} {text}", state.digest().0 as u32)
     };
-    assert_pinned(include_str!("sentences.txt"), &Vec::from_iter(released().map(line)));
+    assert_pinned(include_str!("sentences.txt"), &Vec::from_iter(up_to_format_9().map(line)));
 }
 
-fn released() -> impl Iterator<Item = &'static Case> {
-    CASES.iter().filter(|case| case.state.cluster_version() <= FACTS_VERSION)
+fn up_to_format_9() -> impl Iterator<Item = &'static Case> {
+    CASES.iter().filter(|case| case.state.cluster_version() <= 9)
 }
 
 /// The cases of cluster version 9, at version 10.
 fn upgraded() -> impl Iterator<Item = (State, &'static Entry)> {
-    CASES.iter().filter(|case| case.state.cluster_version() == FACTS_VERSION).map(|case| {
+    CASES.iter().filter(|case| case.state.cluster_version() == 9).map(|case| {
         let mut state = case.state.clone();
-        state.upgrade(CODES_VERSION, false);
+        state.upgrade(10, false);
         (state, &case.entry)
     })
 }
 
-/// What a server makes of the bytes that its leader sends.
-fn forwarded(response: &TypedResponse, version: u8) -> TypedResponse {
-    codec::open::<EncodedResponse>(&codec::seal(&response.clone().encode(version)).unwrap()).unwrap().decode()
+/// What a server reads from the bytes that a cluster of this version stores.
+fn stored(response: &Response, version: u8) -> Response {
+    codec::open::<EncodedResponse>(&codec::seal(&response.clone().encode_under(Semantics::of(version))).unwrap())
+        .unwrap()
+        .decode()
 }
 
 fn names(refusal: &Refusal) -> String {
@@ -63,9 +70,9 @@ fn names(refusal: &Refusal) -> String {
 #[test]
 fn from_format_10_on_each_refusal_has_pinned_bytes() {
     let line = |Case { state, entry }: &Case| {
-        let response = state.clone().apply_entry(1, entry, None, &mut Vec::new());
-        let bytes = codec::seal(&response.clone().encode(CODES_VERSION)).unwrap();
-        assert_eq!(codec::version(&bytes), CODES_VERSION, "{response:?}");
+        let response = state.clone().apply(1, entry, &mut Vec::new());
+        let bytes = codec::seal(&response.clone().encode()).unwrap();
+        assert_eq!(codec::version(&bytes), 10, "{response:?}");
         format!("{} {}", codec::hex(&bytes), names(&response.reply.unwrap_err()))
     };
     let lines = Vec::from_iter(CASES.iter().map(line));
@@ -103,12 +110,12 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
 #[test]
 fn from_format_10_on_the_row_has_the_code_and_a_repeat_gets_the_same_refusal() {
     for (mut state, entry) in upgraded() {
-        let first = state.apply_entry(1, entry, None, &mut Vec::new());
+        let first = state.apply(1, entry, &mut Vec::new());
         for (_, row) in state.requests.answers.rows.prefix(b"", None) {
-            assert_eq!(**row, first.clone().encode(CODES_VERSION));
+            assert_eq!(**row, first.clone().encode());
         }
-        let repeat = state.apply_entry(1, entry, None, &mut Vec::new());
-        assert_eq!(forwarded(&first, CODES_VERSION), repeat);
+        let repeat = state.apply(1, entry, &mut Vec::new());
+        assert_eq!(stored(&first, 10), repeat);
         match &first.reply {
             Err(refusal @ (Refusal::UnreadableBackup { .. } | Refusal::UnreadableCommand { .. })) => {
                 assert_eq!(names(refusal), names(&repeat.reply.unwrap_err()));
@@ -119,16 +126,15 @@ fn from_format_10_on_the_row_has_the_code_and_a_repeat_gets_the_same_refusal() {
 }
 
 #[test]
-fn a_sentence_is_sent_as_by_the_release_and_survives_the_upgrade() {
-    for Case { state, entry } in released() {
+fn a_remembered_sentence_survives_the_upgrade() {
+    for Case { state, entry } in up_to_format_9() {
         let mut state = state.clone();
-        let first = state.apply_entry(1, entry, None, &mut Vec::new());
-        let released = Response::from(first.clone());
-        assert_eq!(codec::seal(&first.encode(FACTS_VERSION)), codec::seal(&released));
-        state.upgrade(CODES_VERSION, false);
-        let repeat = state.apply_entry(1, entry, None, &mut Vec::new());
+        let first = state.apply(1, entry, &mut Vec::new());
+        state.upgrade(10, false);
+        let repeat = state.apply(1, entry, &mut Vec::new());
         assert!(repeat.reply.is_err(), "{repeat:?}");
-        assert_eq!(Response::from(forwarded(&repeat, CODES_VERSION)), released);
+        let sent = stored(&repeat, STATE_FORMAT);
+        assert_eq!((sent.revision, sentence(&sent)), (first.revision, sentence(&first)));
     }
 }
 
@@ -139,7 +145,7 @@ fn rows_of_both_formats_are_loaded_and_outlive_a_restore() {
         Entry { request, ..entry(set("", "")) }
     };
     let mut state = State::default();
-    for (sequence, version) in [(1, FACTS_VERSION), (2, CODES_VERSION)] {
+    for (sequence, version) in [(1, 9), (2, 10)] {
         state.upgrade(version, false);
         state.apply(1, &refused(sequence), &mut Vec::new());
     }
@@ -148,7 +154,7 @@ fn rows_of_both_formats_are_loaded_and_outlive_a_restore() {
     assert!(state.epoch() > 0);
     for sequence in [1, 2] {
         let repeat = state.apply(1, &refused(sequence), &mut Vec::new());
-        assert_eq!(repeat, Response { revision: 0, reply: Reply::Refused("the key is empty".into()) });
+        assert_eq!((repeat.revision, &*sentence(&repeat)), (0, "refused: the key is empty"));
     }
 }
 
@@ -159,9 +165,9 @@ fn a_code_that_is_too_large_for_a_row_is_forgotten() {
         let get = txn::Operation::Kv { key: Key::from(&*"k".repeat(length)), verb: txn::KvVerb::Get };
         let entry = Entry { request, ..entry(Command::Txn(vec![get])) };
         let mut state = State::default();
-        state.upgrade(CODES_VERSION, false);
-        assert!(state.apply_entry(1, &entry, None, &mut Vec::new()).reply.is_err());
-        assert!(state.apply_entry(1, &entry, None, &mut Vec::new()).reply == Ok(Reply::Forgotten));
+        state.upgrade(10, false);
+        assert!(state.apply(1, &entry, &mut Vec::new()).reply.is_err());
+        assert!(state.apply(1, &entry, &mut Vec::new()).reply == Ok(Reply::Forgotten));
     }
 }
 
@@ -180,10 +186,8 @@ fn decisive(key: &str) -> Vec<Refusal> {
 }
 
 #[test]
-fn the_sentences_of_older_servers_give_their_types_whatever_a_key_says() {
-    let read = |refusal: &Refusal| {
-        forwarded(&TypedResponse { revision: 1, reply: Err(refusal.clone()) }, FACTS_VERSION).reply.unwrap_err()
-    };
+fn remembered_sentences_give_their_types_whatever_a_key_says() {
+    let read = |refusal: &Refusal| stored(&Response { revision: 1, reply: Err(refusal.clone()) }, 9).reply.unwrap_err();
     for refusal in decisive("p/k") {
         assert_eq!(read(&refusal), refusal);
         let sentence = refusal.to_string();

@@ -4,13 +4,13 @@ use super::*;
 use crate::state::migration::{self, Action, Progress, Protocol, Record, Transaction};
 
 impl Cluster {
-    fn migrate(&mut self, root: &str, action: Action) -> Reply {
+    fn migrate(&mut self, root: &str, action: Action) -> crate::state::refusal::Result<Reply> {
         let change =
             migration::Change { protocol: Protocol::ZooKeeper, root: root.into(), importer: Uuid::max(), action };
         self.run(Command::Migration(change.into()))
     }
 
-    fn begin_import(&mut self, root: &str, local: &[&str]) -> Reply {
+    fn begin_import(&mut self, root: &str, local: &[&str]) -> crate::state::refusal::Result<Reply> {
         let local = local.iter().map(|path| path.to_string()).collect();
         self.migrate(root, Action::Begin { source: String::new(), excluded: Vec::new(), local, leases: Vec::new() })
     }
@@ -19,7 +19,7 @@ impl Cluster {
         let updates = paths.iter().map(|path| (Key::from(*path), record.clone())).collect();
         let transactions = vec![Transaction { revision: None, updates }];
         let progress = Progress { position: Some(90), ..Progress::default() };
-        assert_eq!(self.migrate(root, Action::Apply { batch, transactions, progress }), Reply::Done(true));
+        assert_eq!(self.migrate(root, Action::Apply { batch, transactions, progress }), Ok(Reply::Done(true)));
     }
 
     /// The first batch. Its nodes differ in all that a client can see.
@@ -32,7 +32,7 @@ impl Cluster {
 
     fn cancel(&mut self, root: &str, paths: &[&str]) {
         self.apply(root, 1, paths, None);
-        assert_eq!(self.migrate(root, Action::Cancel), Reply::Done(true));
+        assert_eq!(self.migrate(root, Action::Cancel), Ok(Reply::Done(true)));
     }
 
     /// All nodes, without the counters that only rise.
@@ -52,7 +52,7 @@ fn a_cancellation_puts_back_the_shared_nodes_also_after_a_restart_and_a_restore(
         cluster.write(session, op).unwrap();
     }
     let before = cluster.contents();
-    assert_eq!(cluster.begin_import("/", &["/a/b/own"]), Reply::Done(true));
+    assert_eq!(cluster.begin_import("/", &["/a/b/own"]), Ok(Reply::Done(true)));
     cluster.copy("/", &["/", "/a", "/a/b", "/a/b/copy"]);
     cluster.reload();
     let mut restored = cluster.clone();
@@ -63,7 +63,7 @@ fn a_cancellation_puts_back_the_shared_nodes_also_after_a_restart_and_a_restore(
         importer: Uuid::nil(),
         action: Action::TakeOver(Uuid::max()),
     };
-    restored.run(Command::Migration(take_over.into()));
+    restored.run(Command::Migration(take_over.into())).unwrap();
     restored.apply("/", 0, &[], None);
     // The importer need not name the shared nodes.
     for (mut cluster, deleted) in [(cluster, &["/a/b/copy", "/a/b", "/a", "/"][..]), (restored, &["/a/b/copy"][..])] {
@@ -79,7 +79,7 @@ fn a_shared_leaf_is_never_deleted_and_its_watchers_hear_that_it_is_back() {
     let session = cluster.open(5);
     cluster.write(session, create("/kafka", Mode::Persistent)).unwrap();
     let before = cluster.contents();
-    cluster.begin_import("/kafka", &[]);
+    cluster.begin_import("/kafka", &[]).unwrap();
     cluster.copy("/kafka", &["/kafka"]);
     let seen = cluster.state.zookeeper.zxid();
     cluster.cancel("/kafka", &["/kafka"]);
@@ -91,7 +91,7 @@ fn a_shared_leaf_is_never_deleted_and_its_watchers_hear_that_it_is_back() {
 #[test]
 fn the_root_of_an_unused_key_space_gets_its_open_access_list_back() {
     let mut cluster = Cluster::new();
-    cluster.begin_import("/", &[]);
+    cluster.begin_import("/", &[]).unwrap();
     cluster.copy("/", &["/"]);
     cluster.cancel("/", &["/"]);
     let root = cluster.state.zookeeper.get("/").unwrap();
@@ -103,7 +103,7 @@ fn a_cancellation_deletes_the_ancestors_that_only_its_import_has_needed() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
     cluster.write(session, create("/own", Mode::Persistent)).unwrap();
-    cluster.begin_import("/own/a/b/root", &[]);
+    cluster.begin_import("/own/a/b/root", &[]).unwrap();
     cluster.copy("/own/a/b/root", &["/own", "/own/a", "/own/a/b", "/own/a/b/root"]);
     let left = |change: &dyn Fn(&mut Cluster)| {
         let mut cluster = cluster.clone();
@@ -120,15 +120,15 @@ fn a_cancellation_deletes_the_ancestors_that_only_its_import_has_needed() {
 
 #[test]
 fn a_cutover_forgets_the_saved_nodes_and_version_10_saves_none() {
-    for (version, saved) in [(ISOLATION_VERSION, 0), (STATE_FORMAT, 1)] {
+    for (version, saved) in [(10, 0), (STATE_FORMAT, 1)] {
         let mut cluster = Cluster { state: State::default(), now: LogTime(0) };
         cluster.state.upgrade(version, true);
         let session = cluster.open(5);
         cluster.write(session, create("/a", Mode::Persistent)).unwrap();
-        cluster.begin_import("/a", &[]);
+        cluster.begin_import("/a", &[]).unwrap();
         cluster.copy("/a", &["/a"]);
         assert_eq!(cluster.state.originals.len(), saved);
-        assert_eq!(cluster.migrate("/a", Action::Cutover { writes: 0 }), Reply::Done(true));
+        assert_eq!(cluster.migrate("/a", Action::Cutover { writes: 0 }), Ok(Reply::Done(true)));
         assert_eq!((cluster.state.originals.len(), cluster.state.zookeeper.get("/a").unwrap().version), (0, 3));
     }
 }
@@ -138,9 +138,9 @@ fn an_import_does_not_begin_on_a_lock_and_its_copy_knows_no_session_of_the_sourc
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
     cluster.write(session, create("/lock", Mode::Ephemeral)).unwrap();
-    assert!(matches!(cluster.begin_import("/lock", &[]), Reply::Refused(why) if why.contains("conflicts")));
+    assert!(matches!(cluster.begin_import("/lock", &[]), Err(why) if why.to_string().contains("conflicts")));
 
-    cluster.begin_import("/a", &[]);
+    cluster.begin_import("/a", &[]).unwrap();
     let held = Znode { kind: Kind::Ephemeral(6), ..Znode::default() };
     cluster.apply("/a", 0, &["/a"], Some(Record::Node(held)));
     assert_eq!(cluster.change(Change::Resume(handshake(6))), Outcome::Expired);

@@ -1,0 +1,37 @@
+//! The changes that note something about the enrollment: of a fork, of a move to join tokens, or of a join token.
+
+use serde::{Deserialize, Serialize};
+
+use super::Change;
+use crate::state::fork::ForkChange;
+use crate::state::refusal::Result;
+use crate::state::{Command, State};
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BookkeepingChange {
+    Fork(ForkChange),
+    /// Takes back the beginning of a move to join tokens, unless a host has enrolled.
+    CancelMove,
+    /// Notes that the join token with this id is for the servers of another datacenter.
+    LabelJoinToken {
+        id: String,
+        datacenter: String,
+    },
+}
+
+impl From<BookkeepingChange> for Command {
+    fn from(change: BookkeepingChange) -> Command {
+        Command::Enrollment(Change::Bookkeeping(change.into()).into())
+    }
+}
+
+impl State {
+    /// Returns whether the state has changed. The caller undoes a refused change.
+    pub(super) fn keep_books(&mut self, change: &BookkeepingChange) -> Result<bool> {
+        match change {
+            BookkeepingChange::Fork(change) => self.change_fork(change),
+            BookkeepingChange::CancelMove => Ok(self.cancel_move()),
+            BookkeepingChange::LabelJoinToken { id, datacenter } => Ok(self.label_join_token(id, datacenter)),
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The stored types that have had more than one layout, and the fields that each layout had.
+//!
+//! A type with `OLDEST` is written in the oldest layout that holds the value, so its bytes and its digest never change.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use crate::codec::{self, CodecError, Grown, Stored};
+use crate::state::folder::{Incident, ReportRow, RuleRow};
+use crate::state::stored::Header;
+use crate::state::subject::Indexes;
+use crate::state::{Entry, LogTime, SessionRow, history, restore};
+
+/// The structs that have gained fields, and that entries, rows or messages contain.
+pub const GROWN: &[Grown] = &[
+    Grown { name: "Session", until: 1, fields: 7 },
+    Grown { name: "Service", until: 1, fields: 9 },
+    Grown { name: "Check", until: 2, fields: 10 },
+    Grown { name: "Entry", until: 3, fields: 3 },
+    Grown { name: "Entry", until: 9, fields: 4 },
+    Grown { name: "EncodedResponse", until: 9, fields: 2 },
+];
+
+impl Stored for Entry {
+    const NAME: &'static str = "log entry";
+    const VERSION: u8 = 10;
+    const GROWN: &'static [Grown] = GROWN;
+
+    /// An entry without a guard ends before that field. An annotation contains such an entry, whose size counts.
+    fn written_version(&self) -> u8 {
+        if self.guard.is_some() { Self::VERSION } else { 4 }
+    }
+}
+
+impl Stored for SessionRow {
+    const NAME: &'static str = "session row";
+    const VERSION: u8 = 2;
+    const GROWN: &'static [Grown] = GROWN;
+}
+
+impl Stored for RuleRow {
+    const NAME: &'static str = "rule of a folder";
+    const VERSION: u8 = 10;
+    const OLDEST: u8 = 9;
+    const GROWN: &'static [Grown] = &[Grown { name: "RuleRow", until: 9, fields: 3 }];
+}
+
+impl Stored for ReportRow {
+    const NAME: &'static str = "report of a host";
+    const VERSION: u8 = 11;
+    const OLDEST: u8 = 9;
+    const GROWN: &'static [Grown] = &[Grown { name: "ReportRow", until: 10, fields: 4 }];
+}
+
+impl Stored for Incident {
+    const NAME: &'static str = "incident of a rollout";
+    const VERSION: u8 = 11;
+    const OLDEST: u8 = 10;
+    const GROWN: &'static [Grown] = ReportRow::GROWN;
+}
+
+impl Stored for restore::Plan {
+    const NAME: &'static str = "plan of a restore";
+    const VERSION: u8 = 11;
+    const OLDEST: u8 = 10;
+    const GROWN: &'static [Grown] = &[Grown { name: "Plan", until: 10, fields: 3 }];
+}
+
+impl Stored for Header {
+    const NAME: &'static str = "state header";
+    const VERSION: u8 = 9;
+    const OLDEST: u8 = 7;
+    const GROWN: &'static [Grown] = &[Grown { name: "Header", until: 7, fields: 10 }];
+
+    fn upgrade(version: u8, body: &[u8]) -> Result<Self, CodecError> {
+        match version {
+            6 => codec::decode_body(Self::NAME, body).map(SixthHeader::into),
+            7.. => codec::decode_grown(version, body),
+            _ => Err(CodecError::Version { name: Self::NAME, found: version, known: Self::VERSION }),
+        }
+    }
+}
+
+/// [`Header`] in format 6, which had the indexes as an array.
+#[derive(Deserialize)]
+struct SixthHeader {
+    revision: u64,
+    entries: u64,
+    log_time: LogTime,
+    kv_floor: u64,
+    forgotten_before: u64,
+    indexes: [u64; 8],
+    history: history::Frame,
+    epoch: u64,
+    restore: Option<restore::Head>,
+    digest: u128,
+}
+
+impl From<SixthHeader> for Header {
+    fn from(header: SixthHeader) -> Self {
+        let SixthHeader { revision, entries, log_time, kv_floor, forgotten_before, indexes, .. } = header;
+        let SixthHeader { history, epoch, restore, digest, .. } = header;
+        let indexes = Indexes::from(BTreeMap::from_iter((0..).zip(indexes)));
+        Header {
+            revision,
+            entries,
+            log_time,
+            kv_floor,
+            forgotten_before,
+            indexes,
+            history,
+            epoch,
+            restore,
+            digest,
+            cluster: None,
+        }
+    }
+}
