@@ -6,7 +6,8 @@
 //!
 //! Start at [`Command`], the list of all changes. Then read `kv.rs`, and one script in `testscripts/`. All data is
 //! rows in tables (`table.rs`), so one piece of code stores, sends and compares them (`stored.rs`, `digest.rs`).
-//! `tables.rs` declares each table, and what backups, restores and the other procedures do with it.
+//! `tables.rs` declares each table, and what backups, restores and the other procedures do with it. Only `formats/`
+//! knows old data: other files ask about a rule that has changed by its name, through `State::semantics`.
 
 pub mod acl;
 mod authority;

@@ -35,7 +35,7 @@ impl State {
         check_name(Entity::Host, host)?;
         let key = |name: &str| row_key(prefix.as_bytes(), name.as_bytes());
         let holder = |name: &str| self.folders.reports.rows.get(key(name).as_bytes()).map(|row| row.instance);
-        // A report without an instance may be from this host before an upgrade.
+        // A report without an instance may be from this host.
         let is_free = holder(host).is_none_or(|holder| holder == 0 || holder == instance || Some(holder) == previous);
         let own = alias(host, instance);
         let aliases = [own.clone(), alias(host, previous.unwrap_or(instance))];
