@@ -484,11 +484,6 @@ impl Local {
         Local::turns(own, now) >= limits::FLAPS
     }
 
-    /// The status and output of all checks, to store them.
-    pub fn states(&self) -> BTreeMap<String, (Status, String)> {
-        self.checks.iter().map(|(id, own)| (id.clone(), (own.check.status, own.check.output.clone()))).collect()
-    }
-
     /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report. Probes run
     /// soon, because their services may not have survived a reboot.
     pub fn remember(&mut self, states: BTreeMap<String, (Status, String)>, now: Instant) {

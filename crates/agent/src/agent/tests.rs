@@ -139,12 +139,12 @@ impl goldenscript::Runner for Runner {
                 Ok(())
             }
             "keep-states" => {
-                self.states = local.states();
+                self.states = local.kept_states();
                 Ok(())
             }
             "restart" | "crash" => {
                 if line.name == "restart" {
-                    self.states = local.states();
+                    self.states = local.kept_states();
                 }
                 *local = Local::new("n1".into(), self.rules);
                 let Configuration { services, checks } = self.configuration.clone();

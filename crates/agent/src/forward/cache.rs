@@ -140,14 +140,6 @@ impl AnswerCache {
         let evicted = std::mem::replace(&mut *self.inner.entries(), Lru::counting(limits::KEPT_ANSWERS));
         drop(evicted);
     }
-}
-
-impl AnswerCache {
-    /// Creates an empty cache.
-    #[expect(clippy::new_without_default, reason = "it has room of its own")]
-    pub fn new() -> AnswerCache {
-        AnswerCache::with_capacity(limits::KEPT_ANSWERS_KIB)
-    }
 
     /// Answers from the cache, or asks a server. With an index, it waits for a newer answer, but not longer than
     /// `wait`.

@@ -352,7 +352,7 @@ fn copies_of_a_write_have_one_id_and_a_refusal_of_one_hides_nothing_about_the_ot
 #[test]
 fn a_new_epoch_ends_the_wait_for_a_cached_answer() {
     with_two_servers(false, async |forwarder, mut first, _second| {
-        let (cache, generation) = (AnswerCache::new(), &forwarder.inner.generation);
+        let (cache, generation) = (AnswerCache::with_capacity(limits::KEPT_ANSWERS_KIB), &forwarder.inner.generation);
         generation.observe_epoch(None, 0);
         let (head, ()) = Request::get("/v1/catalog/services?cached&index=9").body(()).unwrap().into_parts();
         let waiting = cache.ask(forwarder, head, Age::default(), (9, Duration::from_secs(3600)));

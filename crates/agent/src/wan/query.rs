@@ -7,11 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::Wan;
 use super::found::{self, find_instances};
-use crate::acl::{AccessControl, Authorizer, UnknownToken};
-use crate::api::catalog::ServiceEntry;
+use crate::acl::{AccessControl, Authorizer};
 use crate::api::query::{Execution, Query};
 use crate::codec::stored;
-use crate::convert::to_api;
 use crate::error::{Error, Result};
 use crate::forward::Retry;
 use crate::limits;
@@ -68,18 +66,6 @@ pub async fn resolve_token(
         Some((resolver, secret)) => resolver.resolve(&secret).await,
         None => Ok(()),
     }
-}
-
-/// The instances that a query finds in one state, all in memory at once. A query can have its own token, which then
-/// decides what it finds.
-pub fn instances(
-    (state, access): (&State, &AccessControl),
-    client: (&Caller, &Authorizer),
-    query: &Query,
-    order: (Asking<'_>, u64, usize),
-) -> Result<Vec<ServiceEntry>, UnknownToken> {
-    let found = find_instances((state, access), client, query, order)?;
-    Ok(found.iter().filter_map(|row| to_api::service_entry(state.catalog(), row)).collect())
 }
 
 /// Asks the datacenters of a query until one has an instance. One that fails is passed over.

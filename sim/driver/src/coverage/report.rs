@@ -13,9 +13,7 @@ const AREAS: &[(&str, &[&str])] = &[
         "anti-entropy",
         &[
             "crates/agent/src/agent/calls.rs",
-            "crates/agent/src/agent/cluster.rs",
             "crates/agent/src/agent/distant.rs",
-            "crates/agent/src/agent/http_fallback.rs",
             "crates/agent/src/agent/local/unsent.rs",
             "crates/agent/src/agent/place.rs",
             "crates/agent/src/agent/refusals.rs",

@@ -34,7 +34,7 @@ impl Local {
         items.into_iter().filter_map(move |item| local.given(&item).map(|kept| (item, kept)))
     }
 
-    /// [`Local::states`] with a bound on all outputs together.
+    /// The status and output of all checks, to store them, with a bound on all outputs together.
     pub(in crate::agent) fn kept_states(&self) -> States {
         let mut room = limits::STORED_OUTPUT_BYTES;
         let states = self.checks.iter().map(|(id, own)| {

@@ -85,13 +85,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
 /// Fetches a document of at most `most` bytes. A redirect may leave neither its host nor HTTPS.
 ///
 /// # Errors
-/// With the URL, also if the status is not 2xx.
-pub async fn fetch(world: &World, question: &Question<'_>, timeout: Duration, most: usize) -> Result<Vec<u8>, String> {
-    let Fetched { summary, status, body, .. } = fetch_response(world, question, timeout, most).await?;
-    if status.is_success() { Ok(body) } else { Err(summary) }
-}
-
-/// [`fetch`] that also returns a refusal.
+/// With the URL. A status other than 2xx is no error.
 pub(crate) async fn fetch_response(
     world: &World,
     question: &Question<'_>,

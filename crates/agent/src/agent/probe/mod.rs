@@ -29,7 +29,7 @@ use crate::world::World;
 
 pub use command::{Unended, run};
 pub(crate) use http::{Fetched, fetch_response};
-pub use http::{Question, basic, fetch, port};
+pub use http::{Question, basic, port};
 
 /// Filters of logs and rules of firewalls compare the whole text.
 const USER_AGENT: &str = "Consul Health Check";
