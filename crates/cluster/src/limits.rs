@@ -438,8 +438,6 @@ pub const RECALL_KEEP: Duration = Duration::from_secs(10);
 pub const DIGEST_STRIDE: u64 = 64;
 /// Digests that a server remembers. They cover the last 262,144 entries, which are some seconds of the fastest writers.
 pub const DIGEST_MARKS: usize = 4_096;
-/// Unused: the register of problems limits the log.
-pub const DIGEST_COMPLAINT: u64 = 60;
 /// Timeout of a leadership transfer.
 pub const HAND_OVER_WAIT: Duration = Duration::from_secs(3);
 
@@ -552,8 +550,6 @@ pub const OLD_KEY_GRACE: Duration = Duration::from_secs(20);
 pub(crate) const ENDORSEMENTS: usize = 32;
 /// How long a host has to enroll again after the leader's notice. Then the leader repeats the notice.
 pub(crate) const NOTICE_WAIT: Duration = Duration::from_secs(5);
-/// Unused: the register of problems limits the log.
-pub const KEYLESS_LOG_PAUSE: Duration = Duration::from_secs(10);
 /// Peers in a connection pool. The least recently used peer is evicted.
 pub const RPC_POOL: usize = 4_096;
 /// The port for servers. Consul uses the same.

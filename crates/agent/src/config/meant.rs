@@ -50,7 +50,7 @@ pub struct Config {
     /// Whether this server has all data but no vote.
     pub read_replica: bool,
     /// The newest cluster version that this server supports. No key sets it. With a lower one, a test has a server that
-    /// refuses newer calls and keeps its cluster at that version, as an earlier release does.
+    /// refuses newer calls and keeps its cluster at that version, as the previous release does.
     pub supported_version: u8,
     /// The settings of autopilot for a new cluster.
     pub autopilot: Autopilot,

@@ -71,7 +71,7 @@ use crate::sync::MutexExt;
 pub use admission::Admission;
 pub(crate) use call::{CallError, TypedCall};
 pub use client::Client;
-pub use enrollment::exchange::{enroll, enroll_pinned};
+pub use enrollment::exchange::enroll;
 pub use error::{Refusal, RpcError};
 pub use guard::{Guard, Own, Rules};
 pub use lineage::supersedes;

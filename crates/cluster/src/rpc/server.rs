@@ -47,11 +47,6 @@ pub trait Service: Send + Sync + 'static {
         Vec::new()
     }
 
-    /// The same, with the address that the request comes from.
-    async fn enroll_from(&self, _source: SocketAddr, request: &[u8]) -> Vec<u8> {
-        self.enroll(request).await
-    }
-
     /// The world for the calls of this kind, if it is not the server's. Their connection moves there, too.
     fn call_world(&self, _kind: u8) -> Option<World> {
         None

@@ -1,6 +1,5 @@
 //! Answers other nodes on the port for servers: raft messages, and requests of client agents.
 
-use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
@@ -98,7 +97,7 @@ impl rpc::Service for Service {
         (kind == StreamType::Http.number()).then(|| self.workers.clone())
     }
 
-    async fn enroll_from(&self, _: SocketAddr, request: &[u8]) -> Vec<u8> {
+    async fn enroll(&self, request: &[u8]) -> Vec<u8> {
         match self.edges.get().zip(self.guard.get()) {
             Some((edges, guard)) => {
                 super::auto_encrypt::answer(edges.store.unchecked(), &edges.context.access, guard, request).await

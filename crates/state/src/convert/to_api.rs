@@ -65,11 +65,6 @@ pub fn is_native(service: &Service) -> bool {
     service.kind.is_empty() && mesh(service).connect.native
 }
 
-/// Whether clients in the service mesh reach a service through this instance.
-pub fn answers_for(service: &Service, name: &str) -> bool {
-    service.mesh_destination().is_some_and(|destination| destination.eq_ignore_ascii_case(name))
-}
-
 /// An instance, in the list of its own agent.
 pub fn instance(service: &Service) -> api::Service {
     let api::Mesh { proxy, connect, locality, socket_path } = mesh(service);

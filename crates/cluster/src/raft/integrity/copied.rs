@@ -8,11 +8,8 @@ use std::path::Path;
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
-use crate::raft::Raft;
 use crate::raft::types::{Membership, to_raft_entry};
 use crate::raft::view::View;
-use crate::state::Command;
-use crate::state::restore::Stage;
 use crate::storage::{CURE, Wal};
 
 /// Refuses to start if the cluster has other servers. `mark` is the file that shows that the data is a copy.
@@ -35,32 +32,5 @@ fn newest(wal: &Wal, stored: &View) -> Membership {
     match entry.map(|entry| entry.map(|entry| entry.payload)) {
         Some(Ok(openraft::EntryPayload::Membership(membership))) => membership,
         _ => stored.membership.membership().clone(),
-    }
-}
-
-impl Raft {
-    /// Makes the only server of a cluster continue with a copy of its data, under the same cluster id. It is for programs
-    /// that start Raft themselves, and must be done before the server answers any request.
-    ///
-    /// # Errors
-    /// As [`Raft::propose`].
-    pub async fn go_on_with_copy(&self) -> Result<()> {
-        if self.voters().is_empty() {
-            // The server has never belonged to a cluster.
-            return Ok(());
-        }
-        let id = self.inner.world.entropy.uuid();
-        self.prepare_restore(id, None).await?;
-        let again = Command::Restore { id, stage: Stage::Again };
-        let response = self.submit(None, again).await?;
-        if let Err(refusal) = response.reply {
-            return Err(Error::Operator(refusal.to_string()));
-        }
-        tracing::warn!(
-            index = response.revision,
-            "this data directory is a copy, and lacks everything that was written after the copy was made. All sessions \
-             have ended, and new indexes are far above the old ones"
-        );
-        Ok(())
     }
 }

@@ -15,7 +15,7 @@ use super::hosts::Hosts;
 use crate::limits;
 use crate::rpc::guard::{ENROLLMENT, Unjudged};
 use crate::rpc::{Guard, Service};
-use crate::tls::cluster_ca::{self, Fingerprint};
+use crate::tls::cluster_ca::Fingerprint;
 use crate::tls::enrollment::host;
 use crate::tls::enrollment::host::{HostCertificate, Proof};
 use crate::tls::explain;
@@ -33,21 +33,8 @@ pub async fn enroll(world: &World, guard: &Guard, server: SocketAddr, request: &
     exchange(world, Box::pin(connect), request).await
 }
 
-/// [`enroll`] at a server whose certificate has this name, from the CA with this fingerprint. No other gets the request.
-///
-/// # Errors
-/// The same.
-pub async fn enroll_pinned(
-    world: &World,
-    pin: (Fingerprint, &str),
-    server: SocketAddr,
-    request: &[u8],
-) -> Result<Vec<u8>, String> {
-    let connect = async { cluster_ca::connect(world, world.net.connect(server).await?, pin, ENROLLMENT).await };
-    exchange(world, Box::pin(connect), request).await
-}
-
-/// [`enroll_pinned`] for a host that proves its key. Only a server whose proof passes `check` gets the request.
+/// [`enroll`] for a host that proves its key. Only a server whose certificate has this name, from the CA with this
+/// fingerprint, and whose proof passes `check` gets the request.
 ///
 /// # Errors
 /// The same.
@@ -133,7 +120,7 @@ pub(in crate::rpc) async fn serve(
     let response = match (answered, registrar) {
         (Some(response), _) => response,
         (None, Some((registrar, key))) => registrar.enroll(source.ip(), key, &request).await,
-        (None, None) => service.enroll_from(source, &request).await,
+        (None, None) => service.enroll(&request).await,
     };
     send(&mut stream, &response).await?;
     stream.shutdown().await

@@ -18,15 +18,6 @@ use crate::store::{Caller, ReadOptions, WriteError};
 /// The id that no lease has. So it has no keys.
 const NO_LEASE: i64 = 0;
 
-/// A lease that exists.
-pub struct LeaseStatus {
-    pub lease: Lease,
-    /// How long it lives without another renewal.
-    pub left: Duration,
-    /// Empty unless they were asked for.
-    pub keys: Vec<Key>,
-}
-
 /// A lease, and how long it lives without another renewal.
 pub struct LeaseLeft {
     pub lease: Lease,

@@ -25,7 +25,6 @@ use crate::turns::Turns;
 use crate::{busy, limits};
 
 pub use election::{Leader, Observer};
-pub use lease::LeaseStatus;
 pub use lock::{Candidate, Turn};
 pub use watch::{Batch, Watch};
 

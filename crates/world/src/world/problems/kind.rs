@@ -195,7 +195,7 @@ kinds! {
     /// runs a release without `doctor`. This problem does not appear in logs or metrics.
     MemberSilent, "member_silent", Warning, EVENT,
         "cannot get the problems of a member",
-        "open its port for gossip for TCP, or upgrade it if it is older; meanwhile, read its log";
+        "open its port for gossip for TCP; meanwhile, read its log";
 
     /// The clock is at least 30 s from the median of the servers' clocks. Locks and leases are unaffected, but the node
     /// can refuse valid certificates. If all client agents report this, suspect the servers.
