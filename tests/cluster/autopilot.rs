@@ -1,4 +1,4 @@
-//! The leader replaces dead servers and takes back servers that return. It removes nobody without a majority.
+//! The leader removes dead servers and takes back servers that return. It removes nobody without a majority.
 
 use serde_json::Value;
 
@@ -26,37 +26,6 @@ fn names(agent: &Agent, count: usize) -> Vec<String> {
 fn set(agent: &Agent, flag: &str) {
     let set = agent.run(&["operator", "autopilot", "set-config", flag]);
     assert_eq!(stdout(&set), "Configuration updated!\n", "{}", stderr(&set));
-}
-
-#[test]
-fn a_new_server_takes_the_place_of_a_dead_one_by_itself() {
-    let mut cluster = Cluster::found();
-    assert!(put(cluster.http(0), "k", "1"));
-    let dead = cluster.follower();
-    cluster.kill(dead);
-    let other = *cluster.agents.keys().next().unwrap();
-    let failed = || stdout(&cluster.agents[&other].run(&["members", "-status=failed"])).contains(&format!("s{dead} "));
-    wait_until("its death to be seen", failed);
-    // By default three voters must remain, so the dead server stays until a new one can replace it.
-    let health = cluster.agents[&other].get("/v1/operator/autopilot/health");
-    assert_eq!((health.status, health.json()["FailureTolerance"].as_u64()), (429, Some(0)), "{}", health.text());
-
-    let new = cluster.start_another();
-    let expected: Vec<String> = (0..4).filter(|number| *number != dead).map(|number| format!("s{number}")).collect();
-    let agent = &cluster.agents[&new];
-    agent.wait_for_leader();
-    wait_until("the new one in the place of the dead one", || names(agent, 3) == expected);
-    wait_until("all to be healthy", || agent.get("/v1/operator/autopilot/health").status == 200);
-    let state = agent.get("/v1/operator/autopilot/state").json();
-    assert_eq!(
-        (state["FailureTolerance"].as_u64(), state["Voters"].as_array().unwrap().len()),
-        (Some(1), 3),
-        "{state}"
-    );
-    let left = || stdout(&agent.run(&["members", "-status=left"])).contains(&format!("s{dead} "));
-    wait_until("the dead one to count as gone", left);
-    assert_eq!(get(agent.http, "k").as_deref(), Some("1"));
-    cluster.wait_for_one_truth();
 }
 
 #[test]

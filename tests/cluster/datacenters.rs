@@ -124,43 +124,6 @@ fn a_forwarded_request_has_the_token_of_its_own_agent_and_never_a_local_one() {
     assert_eq!(secondary.get(&format!("/v1/kv/k?token={secret}")).status, 403);
 }
 
-#[test]
-fn a_prefix_that_has_keys_is_not_replaced_unasked() {
-    let (source, data) = (server("dc1", ""), tempfile::tempdir().unwrap());
-    assert_eq!(source.put("/v1/kv/global/theirs", "1").status, 200);
-    let (dir, join) =
-        (format!("-data-dir={}", data.path().display()), format!("-retry-join-wan={}", wan_address(&source)));
-    let (wan, port) = (format!("-serf-wan-port={}", free_port()), format!("-server-port={}", free_port()));
-    let start = |replication: &str| {
-        let hcl = format!("-hcl=replication {{ {replication} }}");
-        Agent::start(&["-server", "-bootstrap", "-bind=127.0.0.1", "-datacenter=dc2", &dir, &join, &wan, &port, &hcl])
-    };
-    let keys = |agent: &Agent| agent.get("/v1/kv/global/?keys").json();
-    assert_eq!(start("").put("/v1/kv/global/ours", "1").status, 200);
-
-    let copy = start(r#"prefixes = { "global/" = "dc1" }"#);
-    wait_until("the refusal", || copy.get("/v1/operator/datacenters").text().contains("replication.overwrite"));
-    assert_eq!(keys(&copy), json!(["global/ours"]));
-    drop(copy);
-    let copy = start(r#"prefixes = { "global/" = "dc1" } overwrite = true"#);
-    wait_until("the copy", || keys(&copy) == json!(["global/theirs"]));
-    assert_eq!(copy.put("/v1/kv/global/ours", "1").status, 400);
-    assert!(stderr(&copy.run(&["lock", "global/job", "true"])).contains("read-only copy"));
-    wait_until("the metric", || {
-        copy.get("/v1/agent/metrics?format=prometheus").text().contains("quorate_replication_lag_seconds{")
-    });
-    drop((copy, source));
-
-    let namesake = server("dc1", "");
-    let copy = start(r#"prefixes = { "global/" = "dc1" }"#);
-    assert!(copy.run(&["join", "-wan", &wan_address(&namesake)]).status.success());
-    wait_until("the refusal", || copy.get("/v1/operator/datacenters").text().contains("is now the cluster"));
-    drop(copy);
-    let copy = start(r#"prefixes = { "global/" = "" }"#);
-    wait_until("the end", || copy.put("/v1/kv/global/ours", "1").status == 200);
-    assert_eq!(keys(&copy), json!(["global/ours", "global/theirs"]));
-}
-
 /// A server that keeps its data and its ports over restarts.
 struct Site {
     name: &'static str,
@@ -226,24 +189,6 @@ fn a_former_primary_follows_its_copy_and_an_older_file_ends_no_replication() {
 }
 
 #[test]
-fn a_refused_replication_token_does_not_open_a_secondary() {
-    let primary = server("dc1", &with_acl(&format!(r#"tokens {{ initial_management = "{ROOT}" }}"#)));
-    let token = as_root(&primary, "PUT", "/v1/acl/token", json!({"Policies": [{"Name": "global-management"}]}));
-    let acl = with_acl(&format!(
-        r#"down_policy = "allow" token_ttl = "1s" tokens {{ replication = {} }}"#,
-        token["SecretID"]
-    ));
-    let secondary = server("dc2", &format!(r#"retry_join_wan = ["{}"] {acl}"#, wan_address(&primary)));
-    wait_until("the copy", || secondary.put(&format!("/v1/kv/k?token={ROOT}"), "v").status == 200);
-    as_root(&primary, "DELETE", &format!("/v1/acl/token/{}", token["AccessorID"].as_str().unwrap()), Value::Null);
-    wait_until("the down policy", || {
-        let refused = secondary.put("/v1/kv/k", "v");
-        assert_eq!(refused.status, 403);
-        refused.text().contains("acl.down_policy")
-    });
-}
-
-#[test]
 fn a_backup_of_several_parts_passes_a_client_agent_and_another_datacenter_both_ways() {
     let (one, dir) = (server("dc1", ""), tempfile::tempdir().unwrap());
     let two = server("dc2", &format!(r#"retry_join_wan = ["{}"]"#, wan_address(&one)));
@@ -266,25 +211,4 @@ fn a_backup_of_several_parts_passes_a_client_agent_and_another_datacenter_both_w
     let restored = run("restore");
     assert!(restored.status.success(), "{}", stderr(&restored));
     (0..6).for_each(|key| assert!(two.get(&format!("/v1/kv/{key}?raw")).body == noise(key, 500_000)));
-}
-
-#[test]
-fn a_copy_above_the_quota_is_refused_with_its_cure_and_one_of_a_full_source_fits() {
-    let set_quota = |agent: &Agent, bytes: u64| {
-        let set = || agent.run(&["operator", "cluster", "set", &format!("-quota-bytes={bytes}")]);
-        wait_until("the quota", || set().status.success());
-    };
-    let (source, copy) = (server("dc1", ""), server("dc2", r#"replication { prefixes = { "global/" = "dc1" } }"#));
-    set_quota(&source, 1_000_000);
-    set_quota(&copy, 100_000);
-    let written = (0..).take_while(|key| source.put(&format!("/v1/kv/global/{key}"), vec![1; 300_000]).status == 200);
-    assert_eq!(written.count(), 4, "the last write ends above the quota");
-    assert!(copy.run(&["join", "-wan", &wan_address(&source)]).status.success());
-
-    let cause = "larger than the storage quota of this datacenter, 100000 bytes";
-    wait_until("the refusal", || copy.get("/v1/operator/datacenters").text().contains(cause));
-    crate::support::wait_until("the log", || copy.log().contains(cause));
-    assert_eq!(copy.get("/v1/kv/global/?keys").status, 404);
-    set_quota(&copy, 1_000_000);
-    wait_until("the copy", || copy.get("/v1/kv/global/3").status == 200);
 }

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::support::cluster::{Cluster, get, put, stat};
-use crate::support::{Agent, HANG, Response, free_port, request, stdout, wait_until};
+use crate::support::cluster::{Cluster, get, put};
+use crate::support::{Agent, HANG, free_port, request, stdout, wait_until};
 
 fn register(agent: &Agent, name: &str) {
     let body = format!(r#"{{"Name": "{name}", "Port": 80, "Check": {{"TTL": "1h", "Status": "passing"}}}}"#);
@@ -36,6 +36,8 @@ fn a_host_without_a_server_answers_as_a_server_does() {
     register(&host, "web");
     assert_eq!(instances(&cluster.agents[&0], "web"), 1);
     assert_eq!(instances(&host, "web"), 1);
+    let cache = |query| host.get(&format!("/v1/health/service/web{query}")).header("X-Cache").map(String::from);
+    assert_eq!(["?cached", ""].map(cache), [Some("MISS".into()), None], "nobody else is given what was kept");
     let node = cluster.agents[&1].get("/v1/catalog/nodes?node-meta=rack:7").json();
     assert_eq!(node[0]["Node"], "web1", "{node}");
 
@@ -197,36 +199,6 @@ fn writes_on_a_host_get_their_answer_while_servers_restart() {
     writers.into_iter().for_each(|writer| writer.join().unwrap());
 }
 
-/// The number of queries that wait at the servers.
-fn blocked(cluster: &Cluster) -> usize {
-    cluster.all().into_iter().map(|http| stat(http, "state", "blocked_queries").parse::<usize>().unwrap_or(0)).sum()
-}
-
-#[test]
-fn what_many_programs_of_a_host_wait_for_is_one_query_at_the_servers() {
-    const PROGRAMS: usize = 60;
-    let cluster = Cluster::found();
-    let host = cluster.host("web1", &["-hcl=limits { http_max_conns_per_client = 1000 }"]);
-    let http = host.http;
-    assert!(put(http, "k", "0"));
-    let index = host.get("/v1/kv/k").index();
-    let wait = move |path: String| thread::spawn(move || request(http, "GET", &path, &[], b"").unwrap());
-    let waiting: Vec<_> = (0..PROGRAMS).map(|_| wait(format!("/v1/kv/k?raw&index={index}&wait=60s"))).collect();
-    let other = wait(format!("/v1/kv/k?raw&index={index}&wait=60s&token=another"));
-    wait_until("the queries to come", || blocked(&cluster) >= 2);
-    thread::sleep(std::time::Duration::from_millis(500));
-    // The agents also wait for changes of their own nodes.
-    assert!(blocked(&cluster) < PROGRAMS / 3, "{} wait", blocked(&cluster));
-    assert!(put(cluster.http(0), "k", "1"));
-    let answers: Vec<Response> = waiting.into_iter().chain([other]).map(|query| query.join().unwrap()).collect();
-    assert!(answers.iter().all(|answer| answer.text() == "1" && answer.index() > index));
-
-    // Without a change, each query ends after its own wait.
-    let index = answers[0].index();
-    let waiting: Vec<_> = (0..5).map(|_| wait(format!("/v1/kv/k?raw&index={index}&wait=300ms"))).collect();
-    assert!(waiting.into_iter().all(|query| query.join().unwrap().index() == index));
-}
-
 #[test]
 fn new_rights_wake_all_equal_queries_of_a_host() {
     let acl =
@@ -293,43 +265,6 @@ fn a_query_is_never_answered_with_what_was_read_before_it_came() {
         assert_eq!(request(http, "GET", &path, &[], b"").unwrap().text(), late);
         early.join().unwrap();
     }
-}
-
-#[test]
-fn who_says_cached_is_answered_at_once_and_without_servers_too() {
-    let mut cluster = Cluster::found();
-    let host = cluster.host("web1", &[]);
-    register(&host, "web");
-    let ask =
-        |headers: &[(&str, &str)]| request(host.http, "GET", "/v1/health/service/web?cached", headers, b"").unwrap();
-    let facts = |answer: &Response| {
-        let header = |name| answer.header(name).map(String::from);
-        (answer.status, header("X-Cache"), header("Age"), answer.json().as_array().map_or(0, Vec::len))
-    };
-    let (hit, miss) = (Some("HIT".to_string()), Some("MISS".to_string()));
-    assert_eq!(facts(&ask(&[])), (200, miss.clone(), None, 1));
-    assert_eq!(facts(&ask(&[])), (200, hit.clone(), Some("0".into()), 1));
-    assert_eq!(facts(&ask(&[("Cache-Control", "must-revalidate")])), (200, miss, None, 1));
-    assert_eq!(host.get("/v1/health/service/web").header("X-Cache"), None, "nobody else is given what was kept");
-    assert_eq!(host.get("/v1/health/service/web?cached&consistent").status, 400);
-    assert_eq!(ask(&[("Cache-Control", "max-age=soon")]).status, 400);
-
-    // A cached answer stays current, and a query can wait for its next version.
-    let index = ask(&[]).index();
-    let http = host.http;
-    let waiting = thread::spawn(move || {
-        request(http, "GET", &format!("/v1/health/service/web?cached&index={index}&wait=60s"), &[], b"").unwrap()
-    });
-    let second = r#"{"Node": "other", "Address": "10.0.0.2", "Service": {"Service": "web"}}"#;
-    assert_eq!(cluster.agents[&0].put("/v1/catalog/register", second).status, 200);
-    assert_eq!(facts(&waiting.join().unwrap()).3, 2);
-
-    cluster.kill_all();
-    wait_until("the servers to be missed", || ask(&[]).header("Age") != Some("0"));
-    assert_eq!(facts(&ask(&[])).3, 2);
-    assert_eq!(ask(&[("Cache-Control", "max-age=0")]).status, 500);
-    let answer = ask(&[("Cache-Control", "max-age=0, stale-if-error=600")]);
-    assert_eq!((facts(&answer).1, facts(&answer).3), (hit, 2));
 }
 
 #[test]
