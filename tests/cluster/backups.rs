@@ -4,8 +4,8 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use crate::support::cluster::{Cluster, get, put};
-use crate::support::{Agent, quorate, stderr, wait_until};
+use crate::support::cluster::{get, put};
+use crate::support::{Agent, Cluster, quorate, stderr, wait_until};
 
 const AGE: &str = "quorate_backup_age_seconds";
 const FAILURES: &str = "quorate_backup_failures_total";
@@ -15,8 +15,7 @@ fn setting(dir: &Path, interval: &str) -> String {
 }
 
 fn metric(agent: &Agent, name: &str) -> Option<f64> {
-    let text = agent.get("/v1/agent/metrics?format=prometheus").text();
-    text.lines().find_map(|line| line.strip_prefix(name)?.rsplit(' ').next()?.parse().ok())
+    agent.client("").metric(name)
 }
 
 /// The backups of a server with their revisions, the oldest first.
@@ -41,7 +40,7 @@ fn backups_go_on_after_an_election_are_never_stale_and_can_be_restored() {
     cluster.kill(cluster.leader());
     let (survivor, other) = (cluster.leader(), cluster.follower());
     wait_until("a write", || put(cluster.http(survivor), "k", "after the election"));
-    let index = cluster.agents[&survivor].get("/v1/kv/k").index();
+    let index = cluster[survivor].get("/v1/kv/k").index();
     for server in [survivor, other] {
         wait_until("two backups with the write, and no others", || {
             let all = backups(dir, server);
@@ -50,7 +49,7 @@ fn backups_go_on_after_an_election_are_never_stale_and_can_be_restored() {
     }
 
     cluster.kill(other);
-    let alone = &cluster.agents[&survivor];
+    let alone = &cluster[survivor];
     let failures = metric(alone, FAILURES);
     wait_until("a failure", || metric(alone, FAILURES) > failures);
     let (kept, failures) = (backups(dir, survivor), metric(alone, FAILURES));
@@ -70,8 +69,8 @@ fn backups_go_on_after_an_election_are_never_stale_and_can_be_restored() {
 fn a_missing_directory_is_reported_and_a_restart_knows_the_last_backup() {
     let root = tempfile::tempdir().unwrap();
     let (dir, data) = (root.path().join("backups"), format!("-data-dir={}", root.path().join("data").display()));
-    let start = || Agent::start(&["-server", "-bootstrap", "-bind=127.0.0.1", "-node=s0", &data, &setting(&dir, "1h")]);
-    let mut agent = start();
+    let mut agent =
+        Agent::start(&["-server", "-bootstrap", "-bind=127.0.0.1", "-node=s0", &data, &setting(&dir, "1h")]);
     wait_until("the cause and the cure", || agent.log().contains(&format!("create or mount {}", dir.display())));
     assert!(metric(&agent, FAILURES) >= Some(1.0) && metric(&agent, AGE).is_none() && !dir.exists());
     assert!(put(agent.http, "k", "the server works"));
@@ -82,8 +81,7 @@ fn a_missing_directory_is_reported_and_a_restart_knows_the_last_backup() {
     assert_eq!(written.len(), 1);
     assert_eq!(metric(&agent, "quorate_backup_bytes"), Some(fs::metadata(&written[0].1).unwrap().len() as f64));
 
-    agent.kill();
-    let agent = start();
+    agent.restart();
     wait_until("the age of that backup", || metric(&agent, AGE).is_some());
     assert_eq!((backups(&dir, 0), metric(&agent, "quorate_backup_bytes")), (written, None));
 }

@@ -14,9 +14,9 @@ use quorate_cluster::rpc::{Client, Identity, Own};
 use quorate_world::tls::{Credential, Files};
 use uuid::Uuid;
 
-use crate::support::cluster::{Cluster, get, put};
+use crate::support::cluster::{Ports, get, local, put};
 use crate::support::witness::Witness;
-use crate::support::{Agent, free_port, program, stdout, wait_until};
+use crate::support::{Agent, Cluster, program, stdout, wait_until};
 
 const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 const OTHER: &str = "WbL6oaTPom+7RG7Q/INbJWKy09OLar/Hf2SuOAdoQE4=";
@@ -24,10 +24,10 @@ const OTHER: &str = "WbL6oaTPom+7RG7Q/INbJWKy09OLar/Hf2SuOAdoQE4=";
 /// What an operator sees of the cluster. A stranger must not change any of it. The digest of the state is no part of it,
 /// because the servers themselves write their coordinates.
 fn seen(cluster: &Cluster) -> (Vec<String>, usize, Vec<String>) {
-    let members = stdout(&cluster.agents[&0].run(&["members"]));
+    let members = stdout(&cluster[0].run(&["members"]));
     let lists = ["kv/?recurse", "catalog/nodes", "catalog/services", "health/state/any", "session/list", "query"];
     let lists = lists.map(|list| {
-        let answer = cluster.agents[&0].get(&format!("/v1/{list}"));
+        let answer = cluster[0].get(&format!("/v1/{list}"));
         assert_eq!(answer.status, 200, "{list}");
         format!("{list}: {}", answer.text())
     });
@@ -63,15 +63,14 @@ fn without_the_key_nothing_is_read_written_joined_or_stopped() {
     assert!(put(cluster.http(0), "k", "1"));
     // The leader and the server itself both register a server. They have finished when its version is in both rows.
     wait_until("all servers to be in the catalog", || {
-        let servers = cluster.agents[&0].get("/v1/health/service/consul?passing").json();
+        let servers = cluster[0].get("/v1/health/service/consul?passing").json();
         let complete = |row: &&serde_json::Value| {
             row["Node"]["Meta"]["consul-version"].is_string() && row["Service"]["Meta"]["version"].is_string()
         };
         servers.as_array().unwrap().iter().filter(complete).count() == 3
     });
     let before = seen(&cluster);
-    let local = |port| SocketAddr::from(([127, 0, 0, 1], port));
-    let ports: Vec<SocketAddr> = cluster.ports.iter().flat_map(|(_, rpc, lan)| [local(*rpc), local(*lan)]).collect();
+    let ports: Vec<SocketAddr> = cluster.ports.iter().flat_map(|ports| [ports.server, ports.lan].map(local)).collect();
 
     say_everything(&ports[..2], None);
     say_everything(&ports[..2], Some(b"another key"));
@@ -90,7 +89,7 @@ fn without_the_key_nothing_is_read_written_joined_or_stopped() {
         }
     }
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    for (_, _, lan) in &cluster.ports {
+    for Ports { lan, .. } in &cluster.ports {
         for len in 0..1400 {
             let datagram: Vec<u8> = (0..len).map(|at| (at * 7 + len) as u8).collect();
             socket.send_to(&datagram, local(*lan)).unwrap();
@@ -98,20 +97,14 @@ fn without_the_key_nothing_is_read_written_joined_or_stopped() {
     }
 
     // Whole agents: one without a key, and one with another key.
-    for (name, key) in [("open", None), ("other", Some(OTHER))] {
-        let (http, lan) = (free_port(), free_port());
-        let mut args = vec!["agent".to_string(), "-bind=127.0.0.1".into(), format!("-node={name}")];
-        args.extend([format!("-http-port={http}"), format!("-serf-lan-port={lan}"), "-dns-port=-1".into()]);
-        args.extend([format!("-data-dir={}", cluster.data(0).join("..").join(name).display())]);
-        args.extend(["-retry-interval=1s".into(), "-retry-max=2".into()]);
-        args.extend(key.map(|key| format!("-encrypt={key}")));
-        args.extend(cluster.joins());
-        let mut agent = Agent::spawn_on(&args, http);
+    let strangers = Cluster::new(0, &[&cluster.join(), "-retry-max=2"]);
+    for (name, flags) in [("open", &[][..]), ("other", &[&*format!("-encrypt={OTHER}")])] {
+        let mut agent = strangers.spawn(name, flags);
         assert_eq!(agent.wait(), Some(1), "it gives up");
         let log = agent.log();
         assert!(log.contains("encrypt"), "it says what it lacks: {log}");
     }
-    assert!(cluster.agents[&0].log().contains("refused a connection from a node"), "the log mentions strangers");
+    assert!(cluster[0].log().contains("refused a connection from a node"), "the log mentions strangers");
     assert_eq!(seen(&cluster), before);
 
     // A member that was away joins again.
@@ -195,7 +188,7 @@ fn with_certificates_of_ones_own_only_servers_act_as_servers() {
     assert_eq!(get(host.http, "k").as_deref(), Some("2"));
 
     // The datacenter's key gives access to gossip, but not to the servers' port.
-    let port = SocketAddr::from(([127, 0, 0, 1], cluster.ports[0].1));
+    let port = local(cluster.ports[0].server);
     say_everything(&[port], Some(&base64::engine::general_purpose::STANDARD.decode(KEY).unwrap()));
 
     // A peer with the certificate of a client agent may connect, but not act as a server.

@@ -8,7 +8,8 @@ use quorate_state::state::acl::{Change, Token};
 use quorate_state::state::{Command, Entry};
 use uuid::Uuid;
 
-use crate::support::datacenter::{Datacenter, ROOT, wait_for};
+use crate::support::cluster::ROOT;
+use crate::support::{Cluster, wait_for};
 
 const SHORT: &str = "20000000-0000-4000-8000-000000000002";
 const LONG: &str = "30000000-0000-4000-8000-000000000003";
@@ -38,9 +39,10 @@ fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
 
 #[test]
 fn an_expired_token_stays_refused_in_an_outage_after_it_and_after_a_restore() {
-    let mut dc = Datacenter::primary(1, &[r#"acl { token_ttl = "1h" }"#]);
-    let (server, host) = (dc.client(), dc.start("host"));
-    dc.wait_until_ready();
+    let mut dc = Cluster::primary(1, &[r#"-hcl=acl { token_ttl = "1h" }"#]);
+    let agent = dc.host("host", &[]);
+    let (server, host) = (dc.client(), agent.client(ROOT));
+    host.put("/v1/kv/probe", "");
     let (backup, ends) = with_tokens(&server.backup());
     // The client agent answers this from the rights that it has cached.
     let own_endpoint = |secret| host.with(secret).send("GET", "/v1/agent/self", "").status;
@@ -48,11 +50,11 @@ fn an_expired_token_stays_refused_in_an_outage_after_it_and_after_a_restore() {
 
     server.restore(&backup);
     wait_for("the token to work while it lives", true, || statuses(SHORT) == [200; 3] || now() >= ends);
-    dc.stop("s1");
+    dc.stop(0);
     wait_for("its end", true, || now() > ends);
     let works_in_outage = own_endpoint(SHORT) == 200;
 
-    dc.start("s1");
+    dc.start(0);
     wait_for("the other token", [200; 3], || statuses(LONG));
     let after_restart = statuses(SHORT);
 

@@ -2,8 +2,8 @@
 
 use std::thread;
 
-use crate::support::cluster::{Cluster, get, put, stat};
-use crate::support::{Agent, stderr, wait_until};
+use crate::support::cluster::{get, put, stat};
+use crate::support::{Agent, Cluster, stderr, wait_until};
 
 /// The server that gets the requests of a host.
 fn server_of(cluster: &Cluster, host: &Agent) -> usize {
@@ -22,7 +22,7 @@ fn requests_at_a_stopped_server_succeed_at_another_and_writes_are_applied_once()
     assert!(put(host.http, "watched", "1"));
     let index = host.get("/v1/kv/watched").index();
 
-    let stopped = &cluster.agents[&server_of(&cluster, &host)];
+    let stopped = &cluster[server_of(&cluster, &host)];
     stopped.signal("STOP");
     thread::scope(|scope| {
         let query = scope.spawn(|| host.get(&format!("/v1/kv/watched?raw&wait=50s&index={index}")).text());

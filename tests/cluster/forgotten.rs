@@ -10,8 +10,8 @@ use quorate_cluster::storage::CheckpointStore;
 use quorate_cluster::storage::checkpoint::{CheckpointRow, FjallCheckpoint};
 use quorate_state::state::{Command as Write, Entry, LogTime, State, StoredRow};
 
-use crate::support::cluster::{Cluster, get, put, stat};
-use crate::support::{stderr, wait_until};
+use crate::support::cluster::{get, put, stat};
+use crate::support::{Cluster, stderr, wait_until};
 
 /// Copies like an operator, with owners, modes and times.
 pub fn copy(from: &Path, to: &Path) {
@@ -33,7 +33,7 @@ fn with_copy() -> (Cluster, usize, std::path::PathBuf) {
     cluster.wait_for_one_truth();
     // A follower can apply an entry before it has acknowledged it.
     wait_until("the leader to have the acknowledgement", || {
-        let answer = cluster.agents[&cluster.leader()].get("/v1/operator/raft/configuration");
+        let answer = cluster[cluster.leader()].get("/v1/operator/raft/configuration");
         let equal = |all: &Vec<serde_json::Value>| all.iter().all(|one| one["LastIndex"] == all[0]["LastIndex"]);
         answer.status == 200 && answer.json()["Servers"].as_array().is_some_and(equal)
     });
@@ -59,7 +59,7 @@ fn a_member_does_not_start_with_a_copy_of_its_data_and_joins_as_a_new_server() {
 
     // Follows the advice in the log.
     let (id, other) = (cluster.id(follower), *cluster.agents.keys().next().unwrap());
-    let removed = cluster.agents[&other].run(&["operator", "raft", "remove-peer", &format!("-id={id}")]);
+    let removed = cluster[other].run(&["operator", "raft", "remove-peer", &format!("-id={id}")]);
     assert!(removed.status.success(), "{}", stderr(&removed));
     fs::remove_dir_all(cluster.data(follower)).unwrap();
     cluster.start(follower);
@@ -165,10 +165,7 @@ fn a_server_whose_data_differs_from_that_of_the_others_stops() {
     assert!(put(cluster.http(0), "k", "right"));
     cluster.wait_for_one_truth();
     cluster.kill(follower);
-    let others = cluster.joins();
-    let mut args = vec!["-bootstrap-expect=3", "-hcl=raft_snapshot_interval = \"100ms\""];
-    args.extend(others.iter().map(String::as_str));
-    cluster.start_with(follower, &args);
+    cluster.start_with(follower, &[&cluster.join(), "-bootstrap-expect=3", r#"-hcl=raft_snapshot_interval = "100ms""#]);
     cluster.wait_for_leader();
     let http = cluster.http(follower);
     wait_until("a checkpoint of everything", || {

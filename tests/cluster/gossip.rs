@@ -1,25 +1,17 @@
 //! Membership on bad days: dead hosts, cloned hosts, and servers that are replaced under their client agents.
 
-use std::path::Path;
-
 use serde_json::Value;
 
-use crate::support::cluster::{Cluster, get, put};
-use crate::support::{Agent, free_port, quorate, stderr, stdout, wait_until};
+use crate::support::cluster::{Ports, get, local, put};
+use crate::support::{Agent, Cluster, free_port, quorate, stderr, stdout, wait_until};
 
 /// Failures are detected in about a second.
 const FAST: &str = "-hcl=gossip_lan { probe_interval = \"200ms\", gossip_interval = \"50ms\" }";
 const ID: &str = "-node-id=11111111-2222-3333-4444-555555555555";
 
-/// Starts an agent with its data below `dir`, without waiting.
-fn spawn(dir: &Path, name: &str, more: &[&str]) -> Agent {
-    let (node, data) = (format!("-node={name}"), format!("-data-dir={}", dir.join(name).display()));
-    Agent::spawn(&[&["-bind=127.0.0.1", "-retry-interval=300ms", &node, &data], more].concat())
-}
-
-/// Starts a cluster of one server with this gossip port.
-fn server(dir: &Path, name: &str, port: u16, more: &[&str]) -> Agent {
-    let server = spawn(dir, name, &[&["-server", "-bootstrap", &format!("-serf-lan-port={port}")], more].concat());
+/// Starts a server that is a cluster by itself, with this gossip port.
+fn server(site: &Cluster, name: &str, port: u16) -> Agent {
+    let server = site.spawn(name, &["-server", "-bootstrap", &format!("-serf-lan-port={port}")]);
     server.wait_for_leader();
     server
 }
@@ -48,31 +40,30 @@ fn wait_for_failure(observer: &Agent, name: &str) {
 
 #[test]
 fn a_dead_host_is_removed_after_reconnect_timeout_and_no_exchange_brings_it_back() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
-    let server = server(dir.path(), "s", port, &[FAST, "-hcl=reconnect_timeout = \"2s\""]);
-    let [mut dies, stays] = ["dies", "stays"].map(|name| spawn(dir.path(), name, &[FAST, &join(port)]));
+    let mut cluster = Cluster::new(1, &[FAST]);
+    cluster.start_with(0, &["-bootstrap", r#"-hcl=reconnect_timeout = "2s""#]);
+    let (server, [mut dies, stays]) = (&cluster[0], ["dies", "stays"].map(|name| cluster.host(name, &[])));
     register(&dies);
-    stays.wait_for_leader();
     wait_until("all members", || members(&stays).len() == 3);
     dies.kill();
     wait_for_failure(&stays, "dies");
-    wait_until("the member to go", || members(&server) == ["s", "stays"]);
-    wait_until("the node to go", || column(&server, "/v1/catalog/nodes", "Node") == ["s", "stays"]);
-    assert!(stays.run(&["join", &format!("127.0.0.1:{port}")]).status.success());
-    assert_eq!(members(&server), ["s", "stays"]);
+    wait_until("the member to go", || members(server) == ["s0", "stays"]);
+    wait_until("the node to go", || column(server, "/v1/catalog/nodes", "Node") == ["s0", "stays"]);
+    assert!(stays.run(&["join", &local(cluster.ports[0].lan).to_string()]).status.success());
+    assert_eq!(members(server), ["s0", "stays"]);
 }
 
 #[test]
 fn the_first_of_two_hosts_with_one_id_keeps_its_services_and_locks() {
     let cluster = Cluster::alone();
-    let (server, mut first) = (&cluster.agents[&0], cluster.host("first", &[ID]));
+    let (server, mut first) = (&cluster[0], cluster.host("first", &[ID]));
     register(&first);
     wait_until("a session", || first.put("/v1/session/create", "").status == 200);
     let session = column(server, "/v1/session/list", "ID");
     first.put(&format!("/v1/kv/lock?acquire={}", session[0].as_str().unwrap()), "");
     for name in ["second", "first"] {
-        let dir = tempfile::tempdir().unwrap();
-        let mut clone = spawn(dir.path(), name, &[ID, &cluster.joins()[0], "-log-level=debug"]);
+        let elsewhere = Cluster::new(0, &[]);
+        let mut clone = elsewhere.spawn(name, &[ID, &cluster.join(), "-retry-interval=300ms", "-log-level=debug"]);
         wait_until("several attempts", || clone.log().matches("node id conflict").count() > 3);
         assert!(first.log().contains("node id conflict"));
         clone.signal("INT");
@@ -84,28 +75,22 @@ fn the_first_of_two_hosts_with_one_id_keeps_its_services_and_locks() {
 
     // The same id at a new address is no conflict if the old one is silent.
     first.kill();
-    let port = free_port();
-    let moved = cluster.host("first", &[ID, &format!("-hcl=ports {{ serf_lan = {port} }}")]);
-    wait_until("its new address", || column(server, "/v1/agent/members", "Port")[0] == port);
+    let moved = cluster.host("first", &[ID]);
+    wait_until("its new address", || column(server, "/v1/agent/members", "Port")[0] == moved.port("serf-lan"));
     assert!(!moved.log().contains("conflict"));
 }
 
 #[test]
 fn servers_and_hosts_join_at_the_port_for_servers() {
-    let dir = tempfile::tempdir().unwrap();
-    let key = format!("-encrypt={}", stdout(&quorate(&["keygen"])).trim());
-    let ports = [free_port(), free_port()];
-    let servers = ports.map(|port| {
-        let own = format!("-server-port={port}");
-        let args = ["-server", "-bootstrap-expect=2", &own, &key, &join(ports[0]), &join(ports[1])];
-        spawn(dir.path(), &format!("s{port}"), &args)
-    });
-    let address = format!("127.0.0.1:{}", ports[1]);
-    let retries = spawn(dir.path(), "retries", &[&key, &join(ports[0])]);
-    let starts = spawn(dir.path(), "starts", &[&key, &format!("-join={address}")]);
-    let told = spawn(dir.path(), "told", &[&key]);
+    let mut cluster = Cluster::new(2, &[&format!("-encrypt={}", stdout(&quorate(&["keygen"])).trim())]);
+    let joins = [0, 1].map(|number| join(cluster.ports[number].server));
+    (0..2).for_each(|number| cluster.start_with(number, &["-bootstrap-expect=2", &joins[0], &joins[1]]));
+    let address = cluster.address(1);
+    let retries = cluster.spawn("retries", &[&joins[0]]);
+    let starts = cluster.spawn("starts", &[&format!("-join={address}")]);
+    let told = cluster.spawn("told", &[]);
     wait_until("the command to join", || told.run(&["join", &address]).status.success());
-    servers.iter().chain([&retries, &starts, &told]).for_each(Agent::wait_for_leader);
+    cluster.agents.values().chain([&retries, &starts, &told]).for_each(Agent::wait_for_leader);
 }
 
 #[test]
@@ -115,13 +100,11 @@ fn a_running_host_follows_servers_that_are_rebuilt_from_a_snapshot() {
     register(&host);
     assert!(put(host.http, "k", "saved"));
     let snapshot = host.get("/v1/snapshot").body;
-    for number in cluster.kill_all() {
-        std::fs::remove_dir_all(cluster.data(number)).unwrap();
-    }
+    cluster.lose_servers();
     assert_eq!(host.put("/v1/agent/check/fail/service:web", "").status, 200);
-    (0..3).for_each(|number| cluster.start(number));
+    cluster.start_servers();
     cluster.wait_for_leader();
-    let server = &cluster.agents[&0];
+    let server = &cluster[0];
     wait_until("the restore", || server.put("/v1/snapshot", &snapshot).status == 200);
     wait_until("a read on the host", || get(host.http, "k").as_deref() == Some("saved"));
     wait_until("its check", || column(server, "/v1/health/checks/web", "Status") == ["critical"]);
@@ -129,32 +112,32 @@ fn a_running_host_follows_servers_that_are_rebuilt_from_a_snapshot() {
 
 #[test]
 fn a_host_without_a_server_tries_retry_join_again() {
-    let (dir, [old, new]) = (tempfile::tempdir().unwrap(), [free_port(), free_port()]);
-    let mut first = server(dir.path(), "s", old, &[]);
-    let host = spawn(dir.path(), "web1", &[FAST, &join(old), &join(new)]);
+    let (site, [old, new]) = (Cluster::new(0, &[]), [free_port(), free_port()]);
+    let mut first = server(&site, "s", old);
+    let host = site.spawn("web1", &[FAST, &join(old), &join(new)]);
     register(&host);
     first.kill();
     // So only the host can find the other one.
-    let _ = std::fs::remove_file(dir.path().join("s/gossip"));
-    let mut moved = server(dir.path(), "s", new, &[]);
+    let _ = std::fs::remove_file(site.dir().join("s/gossip"));
+    let mut moved = server(&site, "s", new);
     wait_until("the moved server", || put(host.http, "k", "1"));
 
     // A new cluster without a snapshot gets the services of the host, too.
     moved.kill();
-    let empty = server(dir.path(), "renamed", old, &[]);
+    let empty = server(&site, "renamed", old);
     wait_until("its service", || column(&empty, "/v1/catalog/service/web", "Node") == ["web1"]);
 }
 
 #[test]
 fn servers_with_new_addresses_tell_the_hosts_that_they_knew() {
-    let (mut cluster, port) = (Cluster::found(), free_port());
-    let host = cluster.host("web1", &[&format!("-hcl=ports {{ serf_lan = {port} }}")]);
-    let known = cluster.data(2).join("gossip");
+    let mut cluster = Cluster::found();
+    let host = cluster.host("web1", &[]);
+    let (known, port) = (cluster.data(2).join("gossip"), host.port("serf-lan"));
     wait_until("the host to be stored", || {
         std::fs::read_to_string(&known).is_ok_and(|known| known.contains(&format!(":{port}\n")))
     });
     cluster.kill_all();
-    cluster.ports.iter_mut().for_each(|ports| *ports = (free_port(), free_port(), free_port()));
+    cluster.ports.fill_with(Ports::free);
     for number in [0, 1] {
         let _ = std::fs::remove_file(cluster.data(number).join("gossip"));
         cluster.start(number);
@@ -167,9 +150,9 @@ fn servers_with_new_addresses_tell_the_hosts_that_they_knew() {
 
 #[test]
 fn a_host_that_is_told_to_join_two_clusters_stays_in_one() {
-    let (dir, ports) = (tempfile::tempdir().unwrap(), [free_port(), free_port()]);
-    let mut servers = [0, 1].map(|number| server(dir.path(), &format!("s{number}"), ports[number], &[]));
-    let host = spawn(dir.path(), "web1", &[FAST, &join(ports[0]), &join(ports[1])]);
+    let (site, ports) = (Cluster::new(0, &[]), [free_port(), free_port()]);
+    let mut servers = [0, 1].map(|number| server(&site, &format!("s{number}"), ports[number]));
+    let host = site.spawn("web1", &[FAST, &join(ports[0]), &join(ports[1])]);
     wait_until("it to join", || host.log().contains("joined other nodes"));
     host.wait_for_leader();
     let own = usize::from(members(&host)[0] == "s1");
@@ -212,13 +195,13 @@ fn host_with_session() -> (Cluster, Agent, Vec<Value>) {
 fn wait_for_reconciliation(cluster: &Cluster, name: &str) {
     let _late = cluster.host(name, &[]);
     let path = format!("/v1/health/node/{name}");
-    wait_until("a new host to be registered", || !column(&cluster.agents[&0], &path, "CheckID").is_empty());
+    wait_until("a new host to be registered", || !column(&cluster[0], &path, "CheckID").is_empty());
 }
 
 #[test]
 fn force_leave_ends_no_session_of_a_host_that_answers() {
     let (cluster, _host, sessions) = host_with_session();
-    let server = &cluster.agents[&0];
+    let server = &cluster[0];
     assert!(server.run(&["force-leave", "host"]).status.success());
     wait_for_reconciliation(&cluster, "late");
     wait_until("the host to refute", || stdout(&server.run(&["members", "-status=alive"])).contains("host"));
@@ -228,7 +211,7 @@ fn force_leave_ends_no_session_of_a_host_that_answers() {
 #[test]
 fn a_service_with_the_name_of_the_servers_removes_no_node() {
     let (cluster, host, sessions) = host_with_session();
-    let server = &cluster.agents[&0];
+    let server = &cluster[0];
     assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "consul", "Port": 8500}"#).status, 200);
     let external = r#"{"Node": "db", "Address": "127.0.0.9", "Service": {"Service": "consul"}}"#;
     assert_eq!(server.put("/v1/catalog/register", external).status, 200);

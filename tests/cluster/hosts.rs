@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
-use crate::support::cluster::{Cluster, get, put};
-use crate::support::{Agent, HANG, free_port, request, stdout, wait_until};
+use crate::support::cluster::{get, put};
+use crate::support::{Agent, Cluster, HANG, request, stdout, wait_until};
 
 fn register(agent: &Agent, name: &str) {
     let body = format!(r#"{{"Name": "{name}", "Port": 80, "Check": {{"TTL": "1h", "Status": "passing"}}}}"#);
@@ -23,8 +23,7 @@ fn instances(agent: &Agent, name: &str) -> usize {
 #[test]
 fn a_host_without_a_server_answers_as_a_server_does() {
     let cluster = Cluster::found();
-    let dns = free_port();
-    let host = cluster.host("web1", &[&format!("-dns-port={dns}"), "-hcl=node_meta { rack = \"7\" }"]);
+    let host = cluster.host("web1", &["-hcl=node_meta { rack = \"7\" }"]);
 
     // All agents see all writes.
     assert!(put(host.http, "k", "1"));
@@ -34,29 +33,31 @@ fn a_host_without_a_server_answers_as_a_server_does() {
 
     // The catalog has a registration before the answer arrives.
     register(&host, "web");
-    assert_eq!(instances(&cluster.agents[&0], "web"), 1);
+    assert_eq!(instances(&cluster[0], "web"), 1);
     assert_eq!(instances(&host, "web"), 1);
     let cache = |query| host.get(&format!("/v1/health/service/web{query}")).header("X-Cache").map(String::from);
     assert_eq!(["?cached", ""].map(cache), [Some("MISS".into()), None], "nobody else is given what was kept");
-    let node = cluster.agents[&1].get("/v1/catalog/nodes?node-meta=rack:7").json();
+    let node = cluster[1].get("/v1/catalog/nodes?node-meta=rack:7").json();
     assert_eq!(node[0]["Node"], "web1", "{node}");
 
     // A session without a node belongs to the host of the agent.
     let session = host.put("/v1/session/create", r#"{"TTL": "30s"}"#).json();
     let id = session["ID"].as_str().unwrap();
-    assert_eq!(cluster.agents[&0].get(&format!("/v1/session/info/{id}")).json()[0]["Node"], "web1");
+    assert_eq!(cluster[0].get(&format!("/v1/session/info/{id}")).json()[0]["Node"], "web1");
 
     // A blocking query through the client agent ends when something changes.
     let index = host.get("/v1/kv/k").header("x-consul-index").unwrap().to_string();
     let http = host.http;
     let waiting = thread::spawn(move || {
-        crate::support::request(http, "GET", &format!("/v1/kv/k?raw&index={index}&wait=60s"), &[], b"").unwrap().text()
+        request(http, "GET", &format!("/v1/kv/k?raw&index={index}&wait=60s"), &[], b"").unwrap().text()
     });
     assert!(put(cluster.http(2), "k", "3"));
     assert_eq!(waiting.join().unwrap(), "3");
 
     // The agent also answers DNS.
-    let dig = Command::new("dig").args(["+short", "@127.0.0.1", "-p", &dns.to_string(), "web.service.consul"]).output();
+    let dig = Command::new("dig")
+        .args(["+short", "@127.0.0.1", "-p", &host.port("dns").to_string(), "web.service.consul"])
+        .output();
     if let Ok(dig) = dig {
         assert_eq!(stdout(&dig).trim(), "127.0.0.1");
     }
@@ -67,7 +68,7 @@ fn a_host_without_a_server_answers_as_a_server_does() {
 #[test]
 fn a_host_reads_nodes_of_several_pages_and_restores_what_the_catalog_has_lost() {
     let cluster = Cluster::alone();
-    let (server, host) = (&cluster.agents[&0], cluster.host("web1", &[]));
+    let (server, host) = (&cluster[0], cluster.host("web1", &[]));
     for number in 10..30 {
         let (status, output) = if number < 29 { ("passing", "x".repeat(60_000)) } else { ("warning", "last".into()) };
         let check = serde_json::json!({"Name": format!("c{number}"), "Status": status, "Output": output});
@@ -115,7 +116,7 @@ fn a_host_that_dies_is_needed_for_nothing() {
     let mut host = cluster.host("web1", &[]);
     assert!(put(host.http, "k", "1"));
     // A server without a vote would soon get one.
-    let servers = cluster.agents[&0].get("/v1/operator/raft/configuration").json();
+    let servers = cluster[0].get("/v1/operator/raft/configuration").json();
     assert_eq!(servers["Servers"].as_array().unwrap().len(), 1, "{servers}");
     host.kill();
     assert!(put(cluster.http(0), "k", "2"));
@@ -127,7 +128,7 @@ fn services_go_with_a_host_that_leaves_and_stay_with_one_that_dies() {
     let (mut leaves, mut dies) = (cluster.host("leaves", &[]), cluster.host("dies", &[]));
     register(&leaves, "web");
     register(&dies, "web");
-    let server = &cluster.agents[&0];
+    let server = &cluster[0];
     assert_eq!(instances(server, "web"), 2);
 
     leaves.signal("INT");
@@ -156,7 +157,7 @@ fn a_host_changes_to_another_server_when_its_own_dies() {
     let client = thread::spawn(move || {
         let mut reads = 0;
         while !stopped.load(Ordering::Relaxed) {
-            let answer = crate::support::request(http, "GET", "/v1/kv/k?raw", &[], b"").unwrap();
+            let answer = request(http, "GET", "/v1/kv/k?raw", &[], b"").unwrap();
             assert_eq!((answer.status, answer.text().as_str()), (200, "1"), "a read is repeated elsewhere");
             reads += 1;
         }
@@ -188,8 +189,7 @@ fn writes_on_a_host_get_their_answer_while_servers_restart() {
     };
     let writers: Vec<_> = (0..8).map(|_| write(over.clone())).collect();
     for number in [0, 1, 2, 0, 1, 2] {
-        let mut server = cluster.agents.remove(&number).unwrap();
-        server.signal("TERM");
+        let mut server = cluster.stop(number);
         // As in Consul, the status is 1 if the server does not leave.
         assert_eq!(server.wait(), Some(1), "{}", server.log());
         cluster.start(number);
@@ -203,11 +203,8 @@ fn writes_on_a_host_get_their_answer_while_servers_restart() {
 fn new_rights_wake_all_equal_queries_of_a_host() {
     let acl =
         r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
-    let (gossip, data) = (free_port(), tempfile::TempDir::new().unwrap());
-    let server = Agent::start(&["-dev", acl, &format!("-serf-lan-port={gossip}")]);
-    let (join, data) = (format!("-retry-join=127.0.0.1:{gossip}"), format!("-data-dir={}", data.path().display()));
-    let host = Agent::spawn(&[acl, "-node=host", "-bind=127.0.0.1", &join, &data]);
-    host.wait_for_leader();
+    let cluster = Cluster::dev(&[acl]);
+    let (server, host) = (&cluster[0], cluster.host("host", &[]));
     wait_until("a key", || server.put("/v1/kv/k?token=root", "").status == 200);
     let token =
         server.put("/v1/acl/token?token=root", r#"{"SecretID": "20000000-0000-4000-8000-000000000002"}"#).json();
@@ -236,14 +233,10 @@ fn a_host_charges_a_stream_to_its_client_until_that_has_read_it() {
     assert!(lines.next().unwrap().contains("200"));
     // More than a connection can buffer.
     (0..24).for_each(|key| assert!(put(cluster.http(0), &key.to_string(), &"v".repeat(500_000))));
-    let charged = || {
-        let metrics = host.get("/v1/agent/metrics?format=prometheus").text();
-        let series = r#"quorate_budget_used{resource="answer_bytes"} "#;
-        metrics.lines().find_map(|line| line.strip_prefix(series)).unwrap().parse::<f64>().unwrap()
-    };
-    wait_until("the charge", || charged() >= 1e6);
+    let charged = || host.client("").budget_used("answer_bytes");
+    wait_until("the charge", || charged() >= 1_000_000);
     assert_eq!(lines.by_ref().filter(|line| line.len() > 500_000).take(24).count(), 24);
-    wait_until("the end of the charge", || charged() == 0.0);
+    wait_until("the end of the charge", || charged() == 0);
 }
 
 #[test]
@@ -271,7 +264,7 @@ fn a_query_is_never_answered_with_what_was_read_before_it_came() {
 fn a_host_runs_commands_and_knows_how_far_it_is() {
     let cluster = Cluster::found();
     let host = cluster.host("web1", &["-hcl=disable_remote_exec=false"]);
-    let server = &cluster.agents[&0];
+    let server = &cluster[0];
     let done = server.run(&["exec", "-wait=2s", "echo hello"]);
     assert_eq!(stdout(&done).lines().next(), Some("    web1: hello"), "{}", host.log());
 

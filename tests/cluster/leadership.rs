@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use crate::support::cluster::Cluster;
+use crate::support::Cluster;
 
 #[test]
 fn servers_report_one_leader_for_each_term_while_the_leadership_moves() {
     let cluster = Cluster::found();
     let leaders = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
-        let transfer = || cluster.agents[&0].request("POST", "/v1/operator/raft/transfer-leader", b"").status;
+        let transfer = || cluster[0].request("POST", "/v1/operator/raft/transfer-leader", b"").status;
         let transfers = Arc::new(scope.spawn(move || (0..300).for_each(|_| _ = transfer())));
         for agent in cluster.agents.values().cycle().take(6) {
             let transfers = transfers.clone();

@@ -1,8 +1,7 @@
 //! Servers are added, replaced, moved and removed while clients write and read. There is no downtime.
 
-use crate::support::cluster::Cluster;
 use crate::support::witness::Witness;
-use crate::support::{free_port, stderr, stdout, wait_until};
+use crate::support::{Cluster, free_port, stderr, stdout, wait_until};
 
 #[test]
 fn servers_are_added_replaced_moved_and_removed_under_load() {
@@ -20,16 +19,16 @@ fn servers_are_added_replaced_moved_and_removed_under_load() {
     cluster.kill(lost);
     cluster.add();
     witness.use_servers(cluster.all());
-    let address = format!("127.0.0.1:{}", cluster.ports[lost].1);
+    let address = cluster.address(lost);
     wait_until("the lost one to be struck off", || !cluster.peers().contains(&address));
     witness.wait_for(100);
 
     // Move a server with its data to another address: first a follower, then the leader.
     for moving in [cluster.follower(), cluster.leader()] {
         cluster.kill(moving);
-        cluster.ports[moving].1 = free_port();
+        cluster.ports[moving].server = free_port();
         cluster.start(moving);
-        let address = format!("127.0.0.1:{}", cluster.ports[moving].1);
+        let address = cluster.address(moving);
         wait_until("its new address to be known", || cluster.peers().contains(&address));
         assert_eq!(cluster.peers().len(), 4, "the old address is gone");
         witness.wait_for(100);
@@ -52,25 +51,22 @@ fn servers_are_added_replaced_moved_and_removed_under_load() {
 fn a_server_that_left_joins_again_only_if_it_is_told_to() {
     let mut cluster = Cluster::found();
     let leaving = cluster.leader();
-    let others = format!("-retry-join=127.0.0.1:{}", cluster.ports[(leaving + 1) % 3].2);
-    let (leaves, soon) = ("-hcl=leave_on_terminate = true", "-retry-interval=1s");
+    let others = format!("-retry-join=127.0.0.1:{}", cluster.ports[(leaving + 1) % 3].lan);
+    let leaves = "-hcl=leave_on_terminate = true";
     cluster.kill(leaving);
-    cluster.start_with(leaving, &[leaves, soon]);
+    cluster.start_with(leaving, &[leaves]);
     cluster.wait_for_leader();
     for told in ["-rejoin", &others] {
-        let mut agent = cluster.agents.remove(&leaving).unwrap();
-        agent.signal("TERM");
+        let mut agent = cluster.stop(leaving);
         assert_eq!(agent.wait(), Some(0), "{}", agent.log());
         wait_until("two voters", || cluster.peers().len() == 2);
 
-        cluster.start_with(leaving, &[leaves, soon]);
-        wait_until("its reason to stay out", || {
-            cluster.agents[&leaving].log().contains("does not join again by itself")
-        });
+        cluster.start_with(leaving, &[leaves]);
+        wait_until("its reason to stay out", || cluster[leaving].log().contains("does not join again by itself"));
         cluster.kill(leaving);
         assert_eq!(cluster.peers().len(), 2);
 
-        cluster.start_with(leaving, &[leaves, soon, told]);
+        cluster.start_with(leaving, &[leaves, told]);
         wait_until("three voters", || cluster.peers().len() == 3);
         cluster.wait_for_leader();
     }
@@ -81,20 +77,18 @@ fn a_server_that_left_joins_again_only_if_it_is_told_to() {
 fn a_single_server_that_comes_back_elsewhere_can_be_joined_there() {
     let mut cluster = Cluster::alone();
     cluster.kill(0);
-    cluster.ports[0].1 = free_port();
+    cluster.ports[0].server = free_port();
     // No other server can answer, so it must not wait for one.
     cluster.start_with(0, &["-bootstrap", "-retry-interval=1h"]);
     cluster.wait_for_leader();
-    let address = format!("127.0.0.1:{}", cluster.ports[0].1);
-    let shows = |path: &str, what: &str| cluster.agents[&0].get(path).text().contains(what);
+    let address = cluster.address(0);
+    let shows = |path: &str, what: &str| cluster[0].get(path).text().contains(what);
     wait_until("its new address in what it shows", || {
         shows("/v1/status/leader", &address)
             && shows("/v1/operator/raft/configuration", &address)
-            && shows("/v1/catalog/service/consul", &format!("\"ServicePort\":{}", cluster.ports[0].1))
+            && shows("/v1/catalog/service/consul", &format!("\"ServicePort\":{}", cluster.ports[0].server))
     });
-    cluster.ports.push((free_port(), free_port(), free_port()));
-    let first = format!("-retry-join=127.0.0.1:{}", cluster.ports[0].2);
-    cluster.start_with(1, &[&first]);
+    cluster.start_another(&[]);
     wait_until("two voters", || cluster.peers().len() == 2);
 }
 
@@ -119,6 +113,6 @@ fn servers_say_which_version_each_of_them_runs() {
 /// Runs `operator raft remove-peer` for the server `id` on the server `asked`.
 fn remove(cluster: &Cluster, asked: usize, id: usize) {
     let id = format!("-id={}", cluster.id(id));
-    let removed = cluster.agents[&asked].run(&["operator", "raft", "remove-peer", &id]);
+    let removed = cluster[asked].run(&["operator", "raft", "remove-peer", &id]);
     assert!(removed.status.success(), "{}", stderr(&removed));
 }

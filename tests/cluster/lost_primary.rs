@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
-use crate::support::{program, stderr};
+use crate::support::cluster::{ROOT, TOKEN_REPLICATION, root_as};
+use crate::support::{Client, Cluster, Token, program, retry, stderr, wait_for};
 
 const PAGES: &str =
     concat!(include_str!("../../docs/operate/recovery.md"), include_str!("../../docs/operate/without-join-tokens.md"));
@@ -21,7 +21,7 @@ struct Steps<'a> {
 }
 
 impl<'a> Steps<'a> {
-    fn of(heading: &str, dir: &'a Path, two: &Datacenter) -> Steps<'a> {
+    fn of(heading: &str, dir: &'a Path, two: &Cluster) -> Steps<'a> {
         let section = PAGES.split_once(&format!("\n### {heading}\n")).unwrap().1.split("\n#").next().unwrap();
         let mut left = VecDeque::<String>::new();
         for line in section.lines() {
@@ -63,8 +63,8 @@ impl<'a> Steps<'a> {
     }
 
     #[track_caller]
-    fn configure(&mut self, words: &str, datacenter: &mut Datacenter) {
-        datacenter.files.push(self.next(words, Some("hcl")));
+    fn configure(&mut self, words: &str, datacenter: &mut Cluster) {
+        datacenter.flags.push(format!("-hcl={}", self.next(words, Some("hcl"))));
     }
 
     #[track_caller]
@@ -87,7 +87,7 @@ impl<'a> Steps<'a> {
 }
 
 #[track_caller]
-fn wait_for_failed_servers(two: &Datacenter) {
+fn wait_for_failed_servers(two: &Cluster) {
     let failed = |line: &&str| line.contains(".dc1 ") && line.contains(" failed ");
     wait_for("three failed servers", 3, || {
         two.client().run("members -wan").unwrap_or_default().lines().filter(failed).count()
@@ -97,11 +97,13 @@ fn wait_for_failed_servers(two: &Datacenter) {
 /// Changes tokens and intentions through each datacenter, and the keys of which it is the source. Every server must
 /// follow. Each of the `old` tokens must work everywhere until it is deleted.
 #[track_caller]
-fn check(round: &str, sources: &[(&Datacenter, &[&str])], old: &mut Vec<Token>) {
-    let all = Vec::from_iter(sources.iter().flat_map(|(datacenter, _)| datacenter.all()));
+fn check(round: &str, sources: &[(&Cluster, &[&str])], old: &mut Vec<Token>) {
+    let all = Vec::from_iter(sources.iter().flat_map(|(datacenter, _)| datacenter.clients()));
     for (datacenter, prefixes) in sources {
-        let (client, what) = (datacenter.client(), format!("{round}, through {}", datacenter.name));
-        let (new, old, service) = (client.create_token(), old.pop().unwrap(), format!("{round}-{}", datacenter.name));
+        let client = datacenter.client();
+        let name = client.get("/v1/agent/self")["Config"]["Datacenter"].as_str().unwrap().to_owned();
+        let what = format!("{round}, through {name}");
+        let (new, old, service) = (client.create_token(), old.pop().unwrap(), format!("{round}-{name}"));
         let write_all = |gone: Option<&str>| {
             for prefix in *prefixes {
                 client.put(&format!("/v1/kv/{prefix}kept"), &what);
@@ -137,8 +139,8 @@ fn check(round: &str, sources: &[(&Datacenter, &[&str])], old: &mut Vec<Token>) 
 
 /// dc1 is the primary and the source of `global/`. dc2 is the source of `west/`.
 struct Federation {
-    one: Datacenter,
-    two: Datacenter,
+    one: Cluster,
+    two: Cluster,
     /// Tokens from before the loss.
     old: Vec<Token>,
     /// Has the program, and `backup.snap` of dc1.
@@ -146,10 +148,10 @@ struct Federation {
 }
 
 fn federation() -> Federation {
-    let prefixes = r#"replication { prefixes = { "global/" = "dc1", "west/" = "dc2" } }"#;
+    let prefixes = r#"-hcl=replication { prefixes = { "global/" = "dc1", "west/" = "dc2" } }"#;
     let replication = root_as("replication");
-    let one = Datacenter::primary(3, &[prefixes, &replication]);
-    let two = one.secondary(3, &[prefixes, &replication, "acl { enable_token_replication = true }"]);
+    let one = Cluster::primary(3, &[prefixes, &replication]);
+    let two = one.secondary(3, &[prefixes, &replication, TOKEN_REPLICATION]);
     let mut old = Vec::from_iter((0..10).map(|_| one.client().create_token()));
     one.client().put("/v1/kv/own", "of dc1");
     one.client().intend("db", "allow");
@@ -187,7 +189,7 @@ fn rebuild(Federation { one, two, old, dir }: &mut Federation) {
 
     check("rebuilt", &[(one, &["global/"]), (two, &["west/"])], old);
     wait_for("its own key", "of dc1", || one.client().value("own"));
-    for server in two.all() {
+    for server in two.clients() {
         wait_for("the end of the late token", 403, || server.write_status(&late.secret));
         wait_for("the end of the late key", "status 404", || server.value("global/late"));
         assert!(server.allows("db"));
@@ -197,7 +199,7 @@ fn rebuild(Federation { one, two, old, dir }: &mut Federation) {
 fn promote(Federation { one, two, old, dir }: &mut Federation) {
     let mut steps = Steps::of("Promote a secondary", dir.path(), two);
     steps.by_hand("Make sure that the servers of dc1 are down");
-    one.kill_servers();
+    one.kill_all();
     steps.run("In dc2, save a backup", &two.client());
     steps.configure("On all servers of dc2", two);
     steps.by_hand("Restart these servers one at a time");
@@ -213,7 +215,7 @@ fn bring_back(Federation { one, two, old, dir }: &mut Federation) {
     two.client().delete_token(&deleted);
     two.client().intend("db", "deny");
 
-    let files = one.files.clone();
+    let flags = one.flags.clone();
     for (round, has_data) in [("with-data", true), ("empty", false)] {
         let mut steps = Steps::of("Bring the former primary back", dir.path(), two);
         if has_data {
@@ -223,7 +225,7 @@ fn bring_back(Federation { one, two, old, dir }: &mut Federation) {
             wait_for_failed_servers(two);
             steps.run("remove its old servers in dc2", &two.client());
         }
-        one.files = files.clone();
+        one.flags = flags.clone();
         steps.configure("On all servers of dc1", one);
         steps.by_hand("Start the servers of dc1");
         one.start_servers();
@@ -239,7 +241,7 @@ fn bring_back(Federation { one, two, old, dir }: &mut Federation) {
 
         check(round, &[(two, &["global/", "west/"]), (one, &[])], old);
         wait_for("its own key", "of dc1", || one.client().value("own"));
-        for server in one.all().into_iter().chain(two.all()) {
+        for server in one.clients().into_iter().chain(two.clients()) {
             wait_for(round, (403, false), || (server.write_status(&deleted.secret), server.allows("db")));
         }
     }

@@ -30,9 +30,9 @@ mod waits;
 use std::net::SocketAddr;
 use std::thread;
 
-use support::cluster::{Cluster, get, put, stat};
+use support::cluster::{get, put, stat};
 use support::witness::Witness;
-use support::{free_port, request, wait_until};
+use support::{Cluster, request, wait_until};
 
 #[test]
 fn what_one_server_acknowledges_every_server_reads_at_once() {
@@ -44,16 +44,16 @@ fn what_one_server_acknowledges_every_server_reads_at_once() {
         assert!(put(cluster.http(through), "k", &value), "any server takes writes");
         // The stopped server has missed this write. It continues with a waiting read, which must return the write.
         let value = format!("{value} again");
-        cluster.agents[&follower].signal("STOP");
+        cluster[follower].signal("STOP");
         assert!(put(cluster.http(leader), "k", &value), "a majority is enough");
         let http = cluster.http(follower);
         let read = thread::spawn(move || get(http, "k"));
-        cluster.agents[&follower].signal("CONT");
+        cluster[follower].signal("CONT");
         assert_eq!(read.join().unwrap(), Some(value), "round {round}");
     }
-    let peers = cluster.agents[&follower].get("/v1/status/peers").json();
+    let peers = cluster[follower].get("/v1/status/peers").json();
     assert_eq!(peers.as_array().unwrap().len(), 3);
-    let read = cluster.agents[&follower].get("/v1/kv/k?stale");
+    let read = cluster[follower].get("/v1/kv/k?stale");
     assert_eq!(read.header("X-Consul-KnownLeader"), Some("true"));
     cluster.wait_for_one_truth();
 }
@@ -140,7 +140,7 @@ fn any_server_says_who_is_alive() {
     let mut cluster = Cluster::found();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let members = |cluster: &Cluster, from: usize, flag: &str| {
-        let output = cluster.agents[&from].run(&["members", flag]);
+        let output = cluster[from].run(&["members", flag]);
         (support::stdout(&output), output.status.code())
     };
     let third = (0..3).find(|number| ![leader, follower].contains(number)).unwrap();
@@ -157,11 +157,11 @@ fn any_server_says_who_is_alive() {
         assert!(row(third).contains("failed  server") && row(leader).contains("alive   server"), "{text}");
         assert_eq!((text.lines().next().unwrap().split_whitespace().last(), code), (Some("Segment"), Some(0)));
     }
-    let list = cluster.agents[&follower].get("/v1/agent/members").json();
+    let list = cluster[follower].get("/v1/agent/members").json();
     let names: Vec<&str> = list.as_array().unwrap().iter().map(|member| member["Name"].as_str().unwrap()).collect();
     assert_eq!(names, ["s0", "s1", "s2"]);
     assert_eq!(list[third]["Status"], 4);
-    let info = support::stdout(&cluster.agents[&follower].run(&["info"]));
+    let info = support::stdout(&cluster[follower].run(&["info"]));
     assert!(info.contains("consul:\n") && info.contains("\n\tleader = false\n"), "{info}");
 }
 
@@ -177,20 +177,17 @@ fn a_new_server_joins_by_snapshot_and_a_stopped_leader_hands_over() {
     wait_until("a checkpoint that lets the log go", || {
         (0..3).all(|n| stat(cluster.http(n), "raft", "log_bytes").parse::<u64>().is_ok_and(|bytes| bytes < 50_000_000))
     });
-    cluster.ports.push((free_port(), free_port(), free_port()));
-    cluster.start(3);
+    cluster.start_another(&[]);
     wait_until("four voters", || {
         let peers = request(cluster.http(3), "GET", "/v1/status/peers", &[], b"");
         peers.is_ok_and(|peers| peers.json().as_array().is_some_and(|peers| peers.len() == 4))
     });
     wait_until("the data at the new server", || get(cluster.http(3), "big/0").as_deref() == Some(&*value));
-    assert!(cluster.agents[&3].log().contains("receiving a snapshot"));
+    assert!(cluster[3].log().contains("receiving a snapshot"));
     cluster.wait_for_one_truth();
 
     let leader = cluster.leader();
-    let mut stopped = cluster.agents.remove(&leader).unwrap();
-    stopped.signal("TERM");
-    stopped.wait();
+    let stopped = cluster.stop(leader);
     assert!(stopped.log().contains("handing over the lead"), "{}", stopped.log());
     assert!(!stopped.log().contains("could not hand over"), "{}", stopped.log());
     let other = *cluster.agents.keys().next().unwrap();
@@ -201,7 +198,7 @@ fn a_new_server_joins_by_snapshot_and_a_stopped_leader_hands_over() {
 fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
     let mut cluster = Cluster::found();
     let (leader, follower) = (cluster.leader(), cluster.follower());
-    let agent = &cluster.agents[&follower];
+    let agent = &cluster[follower];
     let peers = support::stdout(&agent.run(&["operator", "raft", "list-peers"]));
     assert_eq!(peers.lines().count(), 4, "{peers}");
     assert_eq!(peers.lines().filter(|line| line.contains("  leader  ")).count(), 1, "{peers}");
@@ -222,16 +219,16 @@ fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
 
     let third = (0..3).find(|number| *number != leader && *number != follower).unwrap();
     cluster.kill(third);
-    let removed = cluster.agents[&leader].run(&["operator", "raft", "remove-peer", &format!("-id={}", id(third))]);
+    let removed = cluster[leader].run(&["operator", "raft", "remove-peer", &format!("-id={}", id(third))]);
     assert_eq!(
         support::stdout(&removed),
         format!("Removed peer with id \"{}\"\n", id(third)),
         "{}",
         support::stderr(&removed)
     );
-    assert_eq!(cluster.agents[&leader].get("/v1/status/peers").json().as_array().unwrap().len(), 2);
+    assert_eq!(cluster[leader].get("/v1/status/peers").json().as_array().unwrap().len(), 2);
     assert!(put(cluster.http(leader), "k", "1"));
-    assert_eq!(cluster.agents[&leader].request("DELETE", "/v1/operator/raft/peer", b"").status, 400);
+    assert_eq!(cluster[leader].request("DELETE", "/v1/operator/raft/peer", b"").status, 400);
 }
 
 #[test]

@@ -2,16 +2,18 @@
 
 use serde_json::json;
 
-use crate::support::datacenter::{Datacenter, retry, wait_for};
+use crate::support::cluster::ROOT;
+use crate::support::{Cluster, wait_for};
 
 #[test]
 fn maintenance_semaphores_and_the_services_of_a_restarted_agent_go_on_at_the_quota() {
-    let mut dc = Datacenter::primary(1, &[]);
-    let (server, host) = (dc.client(), dc.start("host"));
+    let dc = Cluster::primary(1, &[]);
+    let mut agent = dc.host("host", &[]);
+    let (server, host) = (dc.client(), agent.client(ROOT));
     let instances = |query: &str| server.get(&format!("/v1/health/service/web{query}")).as_array().unwrap().len();
     host.put("/v1/agent/service/register", json!({"Name": "web", "Port": 80}));
     wait_for("the service", 1, || instances("?passing"));
-    retry("the quota", || server.run("operator cluster set -quota-bytes=100000"));
+    server.must_run("operator cluster set -quota-bytes=100000");
     let is_full = |key: &u32| server.send("PUT", &format!("/v1/kv/filler/{key}"), [7; 60_000]).text().contains("quota");
     assert!((0..4).any(|key| is_full(&key)));
 
@@ -24,9 +26,9 @@ fn maintenance_semaphores_and_the_services_of_a_restarted_agent_go_on_at_the_quo
         }
     }
 
-    dc.stop("host");
+    agent.stop();
     wait_for("the agent to leave the catalog", 0, || instances(""));
-    dc.start("host");
+    agent.restart();
     wait_for("its service to be back", 1, || instances("?passing"));
     assert!(is_full(&4), "the quota has held all the time");
 }

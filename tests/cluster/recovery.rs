@@ -4,8 +4,8 @@ use std::fs;
 use std::process::Output;
 
 use crate::forgotten::{copy, refusal};
-use crate::support::cluster::{Cluster, get, put};
-use crate::support::{Agent, quorate, stderr, stdout, wait_until};
+use crate::support::cluster::{get, local, put};
+use crate::support::{Agent, Cluster, quorate, stderr, stdout, wait_until};
 
 fn recover(cluster: &Cluster, number: usize, more: &[&str]) -> Output {
     let dir = format!("-data-dir={}", cluster.data(number).display());
@@ -42,7 +42,7 @@ fn a_survivor_that_missed_a_lock_continues_alone_and_the_lost_servers_stay_out()
     let survivor = cluster.follower();
     assert!(stderr(&recover(&cluster, survivor, &[])).contains("in use by another quorate process"));
     cluster.kill(survivor);
-    let old_fence = lock(&cluster.agents[&cluster.leader()], "missed").unwrap();
+    let old_fence = lock(&cluster[cluster.leader()], "missed").unwrap();
     let lost = cluster.kill_all();
 
     let report = succeeds(recover(&cluster, survivor, &[]));
@@ -81,14 +81,12 @@ fn three_copies_of_different_ages_continue_with_the_newest() {
     for (number, value) in [(2, "oldest"), (0, "older"), (1, "newest")] {
         wait_until("a write", || put(cluster.http(number), "k", value));
         cluster.wait_for_one_truth();
-        let mut agent = cluster.agents.remove(&number).unwrap();
-        agent.signal("TERM");
-        agent.wait();
+        cluster.stop(number);
         copy(&cluster.data(number), &cluster.data(number).with_extension("copy"));
         cluster.start(number);
     }
     wait_until("a write", || put(cluster.http(0), "k", "in no copy"));
-    let index = cluster.agents[&0].get("/v1/kv/k").index();
+    let index = cluster[0].get("/v1/kv/k").index();
     for number in cluster.kill_all() {
         fs::remove_dir_all(cluster.data(number)).unwrap();
         fs::rename(cluster.data(number).with_extension("copy"), cluster.data(number)).unwrap();
@@ -106,7 +104,7 @@ fn three_copies_of_different_ages_continue_with_the_newest() {
     fs::create_dir(raft.join("checkpoint")).unwrap();
     cluster.start(0);
     cluster.start_with(2, &["-bootstrap"]);
-    let missing = format!("the server at 127.0.0.1:{} does not take part", cluster.ports[1].1);
+    let missing = format!("the server at {} does not take part", cluster.address(1));
     wait_until("the older two to wait", || cluster.agents.values().all(|agent| agent.log().contains(&missing)));
     cluster.start(1);
     cluster.wait_for_leader();
@@ -124,7 +122,7 @@ fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
     assert!(put(cluster.http(0), "k", "kept"));
     cluster.wait_for_one_truth();
     cluster.kill(0);
-    let (path, address) = (cluster.data(0).join("raft/peers.json"), format!("127.0.0.1:{}", cluster.ports[0].1));
+    let (path, address) = (cluster.data(0).join("raft/peers.json"), cluster.address(0));
     let right = serde_json::json!([{"id": cluster.id(0), "address": address, "non_voter": false}]);
     for (text, cause) in
         [(serde_json::json!([address]), "It must look like"), (right, "is not in peers.json, but runs")]
@@ -142,8 +140,7 @@ fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
     // Another survivor has set its data aside, and then crashed.
     let raft = cluster.data(1).join("raft");
     ["wal", "checkpoint"].iter().for_each(|name| fs::remove_dir_all(raft.join(name)).unwrap());
-    let peer =
-        |n: usize| serde_json::json!({"id": cluster.id(n), "address": format!("127.0.0.1:{}", cluster.ports[n].1)});
+    let peer = |n: usize| serde_json::json!({"id": cluster.id(n), "address": cluster.address(n)});
     fs::write(raft.join("peers.json"), serde_json::json!([peer(0), peer(1)]).to_string()).unwrap();
     fs::copy(cluster.data(0).join("cluster-id"), raft.join("recovered-cluster-id")).unwrap();
     cluster.start(1);
@@ -184,7 +181,7 @@ fn a_restarted_agent_does_not_return_to_the_lost_servers() {
     cluster.wait_for_leader();
     let read = |dir: std::path::PathBuf, file| fs::read_to_string(dir.join(file)).unwrap_or_default();
     let recovered = read(cluster.data(0), "cluster-id");
-    let dir = cluster.data(0).with_file_name("host");
+    let dir = cluster.dir().join("host");
     wait_until("the agent to follow", || read(dir.clone(), "last-cluster-id").trim() == recovered.trim());
     host.kill();
     cluster.kill(0);
@@ -192,8 +189,7 @@ fn a_restarted_agent_does_not_return_to_the_lost_servers() {
     cluster.start(1);
     cluster.start(2);
     cluster.wait_for_leader();
-    let args = ["-bind=127.0.0.1", "-node=host", &format!("-data-dir={}", dir.display()), &cluster.joins()[1]];
-    let host = Agent::spawn(&args);
+    let host = cluster.spawn("host", &[&format!("-retry-join={}", local(cluster.ports[1].lan))]);
     wait_until("a refusal", || host.log().contains("erase the lost servers"));
     assert_eq!(host.get("/v1/agent/members").json().as_array().unwrap().len(), 1);
 }

@@ -8,7 +8,8 @@ use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use serde_json::{Value, json};
 
-use crate::support::datacenter::{Client, Datacenter, retry, wait_for};
+use crate::support::cluster::ROOT;
+use crate::support::{Client, Cluster, retry, wait_for};
 
 const SEMAPHORE_FLAGS: u64 = 0xe0f6_9a2b_aa41_4de0;
 
@@ -25,7 +26,7 @@ fn take_slot(client: &Client, prefix: &str, session: &str) -> bool {
 
 #[test]
 fn a_restore_gives_away_no_slot_while_its_holder_may_rely_on_it() {
-    let dc = Datacenter::primary(1, &[]);
+    let dc = Cluster::primary(1, &[]);
     let client = dc.client();
     let early = client.create_session("");
     assert!(take_slot(&client, "in-backup", &early));
@@ -53,7 +54,7 @@ fn a_restore_gives_away_no_slot_while_its_holder_may_rely_on_it() {
 
 #[test]
 fn a_second_rebuild_from_one_backup_repeats_no_fence() {
-    let mut dc = Datacenter::primary(1, &[]);
+    let mut dc = Cluster::primary(1, &[]);
     let client = dc.client();
     let backup = client.backup();
     let fences = [20, 0].map(|writes| {
@@ -87,8 +88,9 @@ fn verify(chain: &[CertificateDer<'_>], root: &Value) -> Result<(), String> {
 
 #[test]
 fn a_leaf_is_trusted_with_any_root_of_two_rotations_and_follows_a_rebuild() {
-    let mut dc = Datacenter::primary(1, &[]);
-    let (server, host) = (dc.client(), dc.start("host"));
+    let mut dc = Cluster::primary(1, &[]);
+    let agent = dc.host("host", &[]);
+    let (server, host) = (dc.client(), agent.client(ROOT));
     let leaf_of = |root: &Value| {
         retry("a leaf of the active root", || {
             let chain = certificates(&host.get("/v1/agent/connect/ca/leaf/web")["CertPEM"]);

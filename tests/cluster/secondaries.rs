@@ -5,15 +5,15 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::json;
 
-use crate::support::datacenter::{Client, Datacenter, ROOT, Token, retry, root_as, wait_for};
+use crate::support::cluster::{ROOT, TOKEN_REPLICATION, root_as};
+use crate::support::{Client, Cluster, Token, retry, wait_for};
 
-const TOKEN_REPLICATION: &str = "acl { enable_token_replication = true }";
-const GLOBAL: &str = r#"replication { prefixes = { "global/" = "dc1" } }"#;
+const GLOBAL: &str = r#"-hcl=replication { prefixes = { "global/" = "dc1" } }"#;
 
 /// dc2 has a copy of a token, of the key `global/a`, and of a denial. The mesh allows by default.
-fn federation() -> (Datacenter, Datacenter, Token) {
-    let allow = r#"default_intention_policy = "allow""#;
-    let one = Datacenter::primary(1, &[allow]);
+fn federation() -> (Cluster, Cluster, Token) {
+    let allow = r#"-hcl=default_intention_policy = "allow""#;
+    let one = Cluster::primary(1, &[allow]);
     let two = one.secondary(1, &[allow, GLOBAL, TOKEN_REPLICATION, &root_as("replication")]);
     let token = one.client().create_token();
     one.client().put("/v1/kv/global/a", "kept");
@@ -34,10 +34,10 @@ fn a_restore_beside_an_empty_source_erases_nothing_until_the_operator_says_so() 
     let (client, backup) = (two.client(), two.client().backup());
     one.lose_servers();
     wait_for("the failure", true, || client.run("members -wan").unwrap().contains(" failed "));
-    client.run("force-leave -wan s1.dc1").unwrap();
+    client.run("force-leave -wan s0.dc1").unwrap();
     one.start_servers();
     one.wait_until_ready();
-    retry("the join", || client.run(&format!("join -wan {}", one.wan_address())));
+    client.must_run(&format!("join -wan {}", one.wan_address()));
     client.put("/v1/kv/probe?dc=dc1", "");
 
     client.restore(&backup);
@@ -52,7 +52,7 @@ fn a_restore_beside_an_empty_source_erases_nothing_until_the_operator_says_so() 
     });
     assert_eq!(has_copy(&client, &token), [true; 4]);
 
-    two.files.push("replication { overwrite = true }".into());
+    two.flags.push("-hcl=replication { overwrite = true }".into());
     two.restart_servers();
     wait_for("the empty copy", [false, false, false, true], || has_copy(&client, &token));
 }
@@ -61,11 +61,11 @@ fn a_restore_beside_an_empty_source_erases_nothing_until_the_operator_says_so() 
 fn a_secondary_that_is_restored_or_rebuilt_in_a_cut_decides_as_before_and_follows_afterwards() {
     let (mut one, mut two, token) = federation();
     let (primary, client, backup) = (one.client(), two.client(), two.client().backup());
-    one.kill_servers();
+    one.kill_all();
     client.restore(&backup);
     assert_eq!(has_copy(&client, &token), [true; 4], "restored");
 
-    two.files.push(root_as("initial_management"));
+    two.flags.push(root_as("initial_management"));
     two.rebuild();
     client.restore(&backup);
     assert_eq!(has_copy(&client, &token), [true; 4], "rebuilt");
@@ -77,6 +77,7 @@ fn a_secondary_that_is_restored_or_rebuilt_in_a_cut_decides_as_before_and_follow
     primary.intend("cache", "deny");
     wait_for("the changes", [false; 4], || has_copy(&client, &token));
     assert_eq!(client.value("global/a"), "changed");
+    wait_for("the metric", true, || client.metric("quorate_replication_lag_seconds{").is_some());
 }
 
 #[test]
@@ -148,7 +149,7 @@ fn log_in(client: &Client) -> String {
 
 #[test]
 fn a_promotion_of_a_secondary_with_digests_loses_no_secret_and_no_login_outlives_its_method() {
-    let mut one = Datacenter::primary(1, &[]);
+    let mut one = Cluster::primary(1, &[]);
     let mut two = one.secondary(1, &[&root_as("replication")]);
     let (former, promoted) = (one.client(), two.client());
     let (token, login) = (former.create_token(), log_in(&former));
@@ -157,8 +158,8 @@ fn a_promotion_of_a_secondary_with_digests_loses_no_secret_and_no_login_outlives
     wait_for("the login", [200; 2], logged_in);
 
     for datacenter in [&mut two, &mut one] {
-        datacenter.files.extend([
-            r#"primary_datacenter = "dc2""#.into(),
+        datacenter.flags.extend([
+            r#"-hcl=primary_datacenter = "dc2""#.into(),
             TOKEN_REPLICATION.into(),
             root_as("replication"),
         ]);
@@ -178,8 +179,8 @@ fn a_promotion_of_a_secondary_with_digests_loses_no_secret_and_no_login_outlives
 
 #[test]
 fn a_secondary_without_a_replication_token_asks_the_primary() {
-    let one = Datacenter::primary(1, &[]);
-    let two = one.secondary(1, &[r#"acl { token_ttl = "1s" }"#]);
+    let one = Cluster::primary(1, &[]);
+    let two = one.secondary(1, &[r#"-hcl=acl { token_ttl = "1s" }"#]);
     let (primary, client) = (one.client(), two.client());
     primary.put("/v1/acl/policy", json!({"Name": "web", "Rules": r#"key_prefix "web/" { policy = "write" }"#}));
     let token = primary.put("/v1/acl/token", json!({"Policies": [{"Name": "web"}]}));
@@ -194,17 +195,18 @@ fn a_secondary_without_a_replication_token_asks_the_primary() {
 
 #[test]
 fn a_lock_from_another_datacenter_survives_the_server_that_answered() {
-    let mut one = Datacenter::primary(1, &[]);
+    let mut one = Cluster::primary(1, &[]);
     let two = one.secondary(1, &[&root_as("replication")]);
     let holder = two.client();
     let session = holder.create_session("?dc=dc1");
     assert_eq!(holder.put(&format!("/v1/kv/job?dc=dc1&acquire={session}"), ""), true);
 
-    let new = one.start("s2");
+    one.start_another(&[]);
+    let new = one.at(1);
     wait_for("its vote", 2, || one.client().get("/v1/status/peers").as_array().unwrap().len());
-    wait_for("dc2 to know it", true, || holder.run("members -wan").unwrap().contains("s2.dc1"));
+    wait_for("dc2 to know it", true, || holder.run("members -wan").unwrap().contains("s1.dc1"));
     one.client().run("leave").unwrap();
-    wait_for("s1 to leave the catalog", true, || new.get("/v1/catalog/node/s1").is_null());
+    wait_for("s0 to leave the catalog", true, || new.get("/v1/catalog/node/s0").is_null());
 
     assert_eq!(new.get("/v1/kv/job")[0]["Session"], session);
     assert_eq!(holder.put(&format!("/v1/session/renew/{session}?dc=dc1"), "")[0]["ID"], session);

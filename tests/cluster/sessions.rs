@@ -4,9 +4,9 @@
 use std::net::SocketAddr;
 use std::thread;
 
-use super::Cluster;
+use crate::support::cluster::local;
 use crate::support::grpc::{Grpc, framed};
-use crate::support::{Response, free_port, request, wait_until};
+use crate::support::{Cluster, Response, free_port, request, wait_until};
 
 /// Much longer than an election, even on a busy machine.
 const TTL: &str = "10s";
@@ -89,7 +89,7 @@ fn no_holder_loses_its_lock_because_the_leader_is_killed() {
     }
     let before: Vec<_> = keys.iter().map(|key| holder(cluster.http(leader), key)).collect();
     cluster.kill(leader);
-    let left: Vec<SocketAddr> = cluster.agents.values().map(|agent| agent.http).collect();
+    let left: Vec<SocketAddr> = cluster.all();
     // Longer than all leases of the killed leader.
     let holders: Vec<_> = sessions
         .iter()
@@ -181,9 +181,9 @@ fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_
     let (follower, port) = (cluster.follower(), free_port());
     cluster.kill(follower);
     cluster.start_with(follower, &[&format!("-hcl=ports {{ etcd = {port} }}")]);
-    let read = || cluster.agents[&follower].get("/v1/kv/none").status == 404;
+    let read = || cluster[follower].get("/v1/kv/none").status == 404;
     wait_until("the follower", read);
-    let etcd = SocketAddr::from(([127, 0, 0, 1], port));
+    let etcd = local(port);
     wait_until("a lease", || Grpc::open(etcd, "").call("Lease/LeaseGrant", &[8, 120, 16, 7]).is_some());
     let mut greedy = Grpc::open(etcd, "");
     let renewals = framed(&[8, 7]).repeat(64);
@@ -199,7 +199,7 @@ fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_
 #[test]
 fn a_follower_does_not_call_a_transaction_refused_whose_answer_is_too_large() {
     let cluster = Cluster::found();
-    let follower = &cluster.agents[&cluster.follower()];
+    let follower = &cluster[cluster.follower()];
     let service = serde_json::json!({"Service": "large", "Tags": ["t".repeat(200 << 10)]});
     let registration = serde_json::json!({"Node": "n", "Address": "10.0.0.1", "Service": service}).to_string();
     wait_until("the service", || follower.put("/v1/catalog/register", &registration).status == 200);

@@ -4,10 +4,9 @@ use std::net::SocketAddr;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use super::Cluster;
-use super::{put, stat};
+use crate::support::cluster::{put, stat};
 use crate::support::records::Records;
-use crate::support::{Connection, HANG, Response, request, stderr, wait_until};
+use crate::support::{Cluster, Connection, HANG, Response, request, stderr, wait_until};
 
 fn ask(http: SocketAddr, path: &str) -> Response {
     request(http, "GET", path, &[], b"").unwrap_or_else(|e| panic!("GET {path}: {e}"))
@@ -69,7 +68,7 @@ fn b8_a_table_that_is_imported_at_one_server_is_read_cheaply_at_all() {
     let rows: Vec<_> = (0..3000)
         .map(|row| serde_json::json!({"key": format!("tables/{:02}/{row:05}", row % 20), "flags": 0, "value": "MSwyLDM="}))
         .collect();
-    let agent = &cluster.agents[&number];
+    let agent = &cluster[number];
     let imported = agent.run_with(&["kv", "import", "-"], &serde_json::to_vec(&rows).unwrap());
     assert!(imported.status.success(), "{}", stderr(&imported));
 

@@ -6,15 +6,14 @@ use std::fs::File;
 use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::thread;
-use std::time::{Duration, Instant};
 
-use crate::support::{HANG, program, wait_until};
+use crate::support::{Process, program, wait_until};
 
 /// A running `quorate lock`. Dropping it kills the command, and then the supervisor stops the child.
 pub struct Holder {
-    command: Child,
+    command: Process,
     said: PathBuf,
 }
 
@@ -28,7 +27,7 @@ impl Holder {
     pub fn start_by(mut command: Command, log: &Log, http: SocketAddr, flags: &[&str], script: &str) -> Holder {
         let number = log.number();
         let said = log.dir.path().join(format!("said-{number}"));
-        let command = command
+        command
             .args([&["lock", "-verbose"], flags, &["job", script]].concat())
             .env("CONSUL_HTTP_ADDR", http.to_string())
             .env("SHELL", "/bin/sh")
@@ -37,10 +36,8 @@ impl Holder {
             .env("DIR", log.dir.path())
             .stdin(Stdio::null())
             .stdout(File::options().append(true).create(true).open(log.path()).unwrap())
-            .stderr(File::create(&said).unwrap())
-            .spawn()
-            .unwrap();
-        Holder { command, said }
+            .stderr(File::create(&said).unwrap());
+        Holder { command: Process::spawn(&mut command), said }
     }
 
     /// The text on standard error so far.
@@ -55,19 +52,12 @@ impl Holder {
 
     /// Waits for the end, and returns the exit code.
     pub fn wait(&mut self) -> Option<i32> {
-        let start = Instant::now();
-        loop {
-            if let Some(status) = self.command.try_wait().unwrap() {
-                return status.code();
-            }
-            assert!(start.elapsed() < HANG, "it does not end:\n{}", self.said());
-            thread::sleep(Duration::from_millis(10));
-        }
+        self.command.wait()
     }
 
     /// The process id of the command.
     pub fn pid(&self) -> u32 {
-        self.command.id()
+        self.command.pid()
     }
 
     /// The process id of the supervisor.
@@ -94,8 +84,6 @@ impl Drop for Holder {
         if thread::panicking() {
             eprintln!("--- quorate lock said:\n{}", self.said());
         }
-        let _ = self.command.kill();
-        let _ = self.command.wait();
     }
 }
 

@@ -1,20 +1,17 @@
 //! A cluster at its default quota of 2 GiB, with data that does not compress. It needs 10 GB of disk and 8 GB of memory.
 
-use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{fs, thread};
 
-use super::durable;
-use super::support::{Agent, Connection, noise, program, stderr, stdout};
+use super::support::{Agent, Connection, durable, noise, program, stderr, stdout};
 
 const VALUE: usize = 500_000;
 
 /// The default quota is a third of the memory.
 fn start(dir: &Path) -> Agent {
-    let flags = durable(dir);
-    Agent::start(&Vec::from_iter(flags.iter().map(String::as_str).chain([r#"-hcl=limits { memory = "6GiB" }"#])))
+    Agent::start(&[durable(dir), vec![r#"-hcl=limits { memory = "6GiB" }"#]].concat())
 }
 
 /// A size in the status of a process, in bytes. `None` once it has ended.

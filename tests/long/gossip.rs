@@ -5,8 +5,7 @@ use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
-use super::support::{Agent, free_port, program, stdout, wait_until};
-use crate::support::cluster::Cluster;
+use crate::support::{Agent, Cluster, program, stdout, wait_until};
 
 /// The firewall knows the packets of the isolated agent by this group, because all agents have one address.
 const GROUP: u32 = 4242;
@@ -39,30 +38,19 @@ fn heal() {
     nft("flush chain inet faults out");
 }
 
-/// An agent that can be cut off from all others.
-struct Victim {
-    agent: Agent,
-    ports: [u16; 2],
-    _dir: tempfile::TempDir,
+/// Starts an agent that can be cut off from all others.
+fn start_victim(cluster: &Cluster, more: &[&str]) -> Agent {
+    let mut command = Command::new(program());
+    command.gid(GROUP);
+    let victim = cluster.spawn_by(command, "victim", &[&[&*cluster.join()], more].concat());
+    victim.wait_for_leader();
+    victim
 }
 
-impl Victim {
-    fn start(cluster: &Cluster, more: &[&str]) -> Victim {
-        let (dir, [http, lan, rpc]) = (tempfile::tempdir().unwrap(), [(); 3].map(|()| free_port()));
-        let mut args: Vec<String> =
-            ["agent", "-bind=127.0.0.1", "-node=victim"].iter().chain(more).map(|arg| arg.to_string()).collect();
-        args.extend([format!("-http-port={http}"), format!("-serf-lan-port={lan}"), format!("-server-port={rpc}")]);
-        args.extend(cluster.joins().into_iter().chain([format!("-data-dir={}", dir.path().display())]));
-        let mut command = Command::new(program());
-        command.gid(GROUP);
-        let agent = Agent::spawn_by(command, &args, http);
-        agent.wait_for_leader();
-        Victim { agent, ports: [lan, rpc], _dir: dir }
-    }
-
-    fn isolate(&self) {
-        drop_packets(&format!("meta skgid {GROUP} th sport != {}", self.agent.http.port()));
-        self.ports.iter().for_each(|port| drop_packets(&format!("th dport {port}")));
+fn isolate(victim: &Agent) {
+    drop_packets(&format!("meta skgid {GROUP} th sport != {}", victim.http.port()));
+    for name in ["serf-lan", "serf-wan", "server"] {
+        drop_packets(&format!("th dport {}", victim.port(name)));
     }
 }
 
@@ -87,16 +75,16 @@ fn sessions(agent: &Agent) -> usize {
 fn a_host_that_was_cut_off_ends_no_session_of_another_host() {
     in_namespace(|| {
         let cluster = Cluster::alone();
-        let (hosts, victim) = (hosts(&cluster), Victim::start(&cluster, &[]));
+        let (hosts, victim) = (hosts(&cluster), start_victim(&cluster, &[]));
         for secs in [8, 11, 15] {
-            victim.isolate();
+            isolate(&victim);
             thread::sleep(Duration::from_secs(secs));
-            wait_until("it to miss somebody", || alive(&victim.agent) < 6);
+            wait_until("it to miss somebody", || alive(&victim) < 6);
             heal();
-            wait_until("all to be alive", || hosts.iter().chain([&victim.agent]).all(|agent| alive(agent) == 6));
+            wait_until("all to be alive", || hosts.iter().chain([&victim]).all(|agent| alive(agent) == 6));
             // Suspicions from the outage run out.
             thread::sleep(Duration::from_secs(6));
-            assert_eq!(sessions(&cluster.agents[&0]), 4, "after {secs} s");
+            assert_eq!(sessions(&cluster[0]), 4, "after {secs} s");
         }
     });
 }
@@ -106,25 +94,25 @@ fn a_server_that_was_cut_off_and_then_leads_ends_no_session() {
     in_namespace(|| {
         let cluster = Cluster::found_with(&["-hcl=autopilot { cleanup_dead_servers = false }"]);
         let _hosts = hosts(&cluster);
-        let victim = Victim::start(&cluster, &["-server", "-hcl=gossip_lan { suspicion_mult = 10 }"]);
+        let victim = start_victim(&cluster, &["-server", "-hcl=gossip_lan { suspicion_mult = 10 }"]);
         wait_until("it to vote", || cluster.peers().len() == 4);
-        let id = victim.agent.get("/v1/agent/self").json()["Config"]["NodeID"].as_str().unwrap().to_string();
-        victim.isolate();
-        wait_until("it to miss everybody", || alive(&victim.agent) == 1);
+        let id = victim.get("/v1/agent/self").json()["Config"]["NodeID"].as_str().unwrap().to_string();
+        isolate(&victim);
+        wait_until("it to miss everybody", || alive(&victim) == 1);
         // Raft heals first, so it is elected before it has corrected its list.
-        for port in cluster.ports.iter().map(|(_, rpc, _)| *rpc).chain([victim.ports[1]]) {
+        for port in cluster.ports.iter().map(|ports| ports.server).chain([victim.port("server")]) {
             ["sport", "dport"]
                 .iter()
                 .for_each(|end| nft(&format!("insert rule inet faults out tcp {end} {port} accept")));
         }
         wait_until("it to lead", || {
-            cluster.agents[&0].request("POST", &format!("/v1/operator/raft/transfer-leader?id={id}"), b"");
-            crate::support::cluster::stat(victim.agent.http, "consul", "leader") == "true"
+            cluster[0].request("POST", &format!("/v1/operator/raft/transfer-leader?id={id}"), b"");
+            crate::support::cluster::stat(victim.http, "consul", "leader") == "true"
         });
         thread::sleep(Duration::from_secs(1));
         heal();
-        wait_until("all to be alive", || alive(&victim.agent) == 8);
-        assert_eq!(sessions(&victim.agent), 4);
+        wait_until("all to be alive", || alive(&victim) == 8);
+        assert_eq!(sessions(&victim), 4);
     });
 }
 
@@ -132,7 +120,7 @@ fn a_server_that_was_cut_off_and_then_leads_ends_no_session() {
 fn without_udp_only_a_dead_host_fails() {
     in_namespace(|| {
         let cluster = Cluster::alone();
-        let (server, mut hosts) = (&cluster.agents[&0], hosts(&cluster));
+        let (server, mut hosts) = (&cluster[0], hosts(&cluster));
         drop_packets("meta l4proto udp");
         thread::sleep(Duration::from_secs(25));
         assert_eq!(sessions(server), 4);

@@ -20,14 +20,10 @@ use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use support::{Agent, Connection, disk_use, program, wait_until};
-
-fn durable(dir: &Path) -> Vec<String> {
-    ["-server", "-bootstrap", "-data-dir", dir.to_str().unwrap()].map(String::from).to_vec()
-}
+use support::{Agent, Connection, disk_use, durable, program, wait_until};
 
 fn start(dir: &Path) -> Agent {
-    Agent::start(&durable(dir).iter().map(String::as_str).collect::<Vec<_>>())
+    Agent::start(&durable(dir))
 }
 
 fn bench(agent: &Agent, args: &[&str]) -> Child {
@@ -52,15 +48,11 @@ fn report(bench: Child) -> serde_json::Value {
 fn fifty_kills_under_load_lose_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let mut agent = start(dir.path());
-    let port = agent.http.port();
     let load = bench(&agent, &["-check", "-clients=32", "-duration=100s"]);
-    let mut args = vec!["agent".to_string(), format!("-http-port={port}")];
-    args.extend(durable(dir.path()));
     for round in 0..50u64 {
         // Each round kills the server at a different moment of the segment, the checkpoint and the batch.
         thread::sleep(Duration::from_millis(300 + (round * 37) % 900));
-        agent.kill();
-        agent = Agent::spawn_on(&args, port);
+        agent.restart();
         agent.wait_for_leader();
     }
     let report = report(load);

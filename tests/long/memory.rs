@@ -194,14 +194,13 @@ fn the_largest_calls_of_etcd_fit_into_one_gib() {
 }
 
 fn survives(flood: fn(&Server)) {
-    let (dir, [http, etcd]) = (tempfile::tempdir().unwrap(), [(); 2].map(|()| free_port()));
-    let mut args = vec!["agent".into(), "-bind=127.0.0.1".into(), format!("-http-port={http}")];
-    args.extend(crate::durable(dir.path()));
-    args.push(format!("-hcl=ports {{ etcd = {etcd} serf_wan = -1 }} performance {{ worker_threads = 8 }}"));
-    args.push(r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#.into());
+    let (dir, etcd) = (tempfile::tempdir().unwrap(), free_port());
+    let settings = format!("-hcl=ports {{ etcd = {etcd} serf_wan = -1 }} performance {{ worker_threads = 8 }}");
+    let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+    let flags = ["-server", "-bootstrap", "-bind=127.0.0.1", "-data-dir", dir.path().to_str().unwrap(), &settings, acl];
     let mut capped = Command::new("prlimit");
     capped.arg(format!("--data={}", 1 << 30)).arg(program());
-    let server = Server { agent: Agent::spawn_by(capped, &args, http), etcd: ([127, 0, 0, 1], etcd).into() };
+    let server = Server { agent: Agent::spawn_by(capped, &flags), etcd: ([127, 0, 0, 1], etcd).into() };
     server.agent.wait_for_leader();
     let own = json!({"SecretID": "6ba7b810-9dad-11d1-80b4-00c04fd430c8", "Policies": [{"Name": "global-management"}]});
     let manage = |method, path, body: String| {

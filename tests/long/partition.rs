@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::holder::{Holder, Log, wait_for_end_of, writes};
-use super::support::{Agent, program, wait_until};
+use crate::support::{Agent, program, wait_until};
 
 const TTL: &str = "-ttl=3s";
 
@@ -15,7 +15,7 @@ const TTL: &str = "-ttl=3s";
 struct Bridge(String);
 
 /// A namespace that is connected to a bridge. Dropping it removes it.
-struct Host {
+struct Namespace {
     name: String,
     bridge: String,
 }
@@ -35,8 +35,8 @@ impl Bridge {
         bridge
     }
 
-    fn host(&self, number: u8) -> Host {
-        let host = Host { name: format!("qh{}-{number}", std::process::id()), bridge: self.0.clone() };
+    fn host(&self, number: u8) -> Namespace {
+        let host = Namespace { name: format!("qh{}-{number}", std::process::id()), bridge: self.0.clone() };
         let name = &host.name;
         ip(&format!("netns add {name}"));
         ip(&format!("link add {name} type veth peer name eth0 netns {name}"));
@@ -48,7 +48,7 @@ impl Bridge {
     }
 }
 
-impl Host {
+impl Namespace {
     fn plug(&self) {
         ip(&format!("link set {} master {}", self.name, self.bridge));
     }
@@ -70,7 +70,7 @@ impl Drop for Bridge {
     }
 }
 
-impl Drop for Host {
+impl Drop for Namespace {
     fn drop(&mut self) {
         let _ = Command::new("ip").args(["link", "del", &self.name]).status();
         let _ = Command::new("ip").args(["netns", "del", &self.name]).status();

@@ -5,9 +5,9 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::report;
-use super::support::{program, wait_until};
-use crate::support::cluster::{Cluster, get, stat};
+use crate::support::cluster::{get, stat};
 use crate::support::witness::{Pace, Witness};
+use crate::support::{Cluster, program, wait_until};
 
 #[test]
 fn leaders_killed_twenty_times_and_all_servers_five_times_lose_nothing() {
@@ -79,9 +79,8 @@ fn a_follower_that_was_away_catches_up_by_snapshot_while_writes_go_on() {
     cluster.kill(away);
     // Three times as much log as the leader keeps for a follower, and at least one checkpoint.
     load("-clients=64", "-keys=100000", "-count=300000", "-reads=0");
-    let live: Vec<_> = cluster.agents.values().map(|agent| agent.http).collect();
 
-    let witness = Witness::start(live, 16);
+    let witness = Witness::start(cluster.all(), 16);
     witness.wait_for(1000);
     let paces = |from: Instant| witness.pace(from, Instant::now());
     let before = Instant::now();
@@ -90,7 +89,7 @@ fn a_follower_that_was_away_catches_up_by_snapshot_while_writes_go_on() {
 
     let began = Instant::now();
     cluster.start(away);
-    wait_until("a snapshot to be sent", || cluster.agents[&away].log().contains("receiving a snapshot"));
+    wait_until("a snapshot to be sent", || cluster[away].log().contains("receiving a snapshot"));
     // Waits first, because the follower cannot answer before it has the data.
     wait_until_long("the follower to have caught up", || get(cluster.http(away), "witness/0/0").is_some());
     let during = paces(began);
@@ -125,7 +124,7 @@ fn three_servers_at_full_speed() {
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let third = (0..3).find(|number| ![leader, follower].contains(number)).unwrap();
     // The process of the leader comes first, whichever server gets the load.
-    let pids = [leader, follower, third].map(|number| format!("-pid={}", cluster.agents[&number].pid()));
+    let pids = [leader, follower, third].map(|number| format!("-pid={}", cluster[number].pid()));
     println!("| what | clients | rate/s | p50 | p99 | CPU per operation: leader, follower, other, load generator |");
     for (reads, on, number) in
         [(0, "leader", leader), (0, "follower", follower), (100, "leader", leader), (100, "follower", follower)]

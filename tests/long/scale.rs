@@ -2,19 +2,18 @@
 //! one of which flaps.
 
 use std::collections::VecDeque;
-use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-use super::support::{Agent, wait_until};
-use super::{durable, resident};
-use crate::support::cluster::{Cluster, stat};
+use super::resident;
+use crate::support::cluster::stat;
+use crate::support::{Agent, Cluster, durable, wait_until};
 
 /// The number of blocking queries.
 const QUERIES: usize = 10_000;
@@ -95,8 +94,8 @@ fn block_on<F: Future>(future: F) -> F::Output {
 fn ten_thousand_queries_wait_cheaply_wake_together_and_are_free_when_hung_up_on() {
     let dir = tempfile::tempdir().unwrap();
     let mut args = durable(dir.path());
-    args.push("-hcl=limits { http_max_conns_per_client = 16384 }".into());
-    let agent = Agent::start(&args.iter().map(String::as_str).collect::<Vec<_>>());
+    args.push("-hcl=limits { http_max_conns_per_client = 16384 }");
+    let agent = Agent::start(&args);
     agent.put("/v1/kv/watched", "0");
     let before = resident(&agent);
     let blocked = || stat(agent.http, "state", "blocked_queries").parse::<usize>().unwrap_or(0);
@@ -150,8 +149,8 @@ fn ten_thousand_queries_wait_cheaply_wake_together_and_are_free_when_hung_up_on(
 fn of_a_thousand_watchers_only_those_of_the_service_that_flaps_wake() {
     let dir = tempfile::tempdir().unwrap();
     let mut args = durable(dir.path());
-    args.push("-hcl=limits { http_max_conns_per_client = 16384 }".into());
-    let agent = Agent::start(&args.iter().map(String::as_str).collect::<Vec<_>>());
+    args.push("-hcl=limits { http_max_conns_per_client = 16384 }");
+    let agent = Agent::start(&args);
     let instance = |number: usize, status: &str| {
         let node = number % NODES;
         format!(
@@ -259,7 +258,7 @@ fn a_hundred_thousand_sessions_are_renewed_and_none_ends_early_while_leaders_are
     println!("{SESSIONS} sessions made in {:?}", began.elapsed());
 
     let leader = cluster.leader();
-    let cpu = |number: usize| cpu(cluster.agents[&number].pid());
+    let cpu = |number: usize| cpu(cluster[number].pid());
     // The first renewals come right after the sessions were created.
     thread::sleep(TTL / 2);
     let before: Vec<Duration> = (0..3).map(cpu).collect();
@@ -274,7 +273,7 @@ fn a_hundred_thousand_sessions_are_renewed_and_none_ends_early_while_leaders_are
         share(leader) * 1e6 / rate,
         share((leader + 1) % 3),
         share((leader + 2) % 3),
-        resident(&cluster.agents[&leader]) / 1000,
+        resident(&cluster[leader]) / 1000,
     );
     for _ in 0..ELECTIONS {
         let leader = cluster.leader();

@@ -1,21 +1,16 @@
 //! `ulimit -d` and `ulimit -v` count memory that is only reserved. A server must not use them up with that.
 
-use std::process::Command;
-
 use tempfile::TempDir;
 
-use crate::support::{Agent, free_port, noise, program, wait_until};
+use crate::support::{Agent, noise, program_after, wait_until};
 
 const MIB: u64 = 1024;
 
 fn limited_server(flag: &str, mebibytes: u64) -> (Agent, TempDir) {
-    let kibibytes = mebibytes * MIB;
-    let (dir, http) = (tempfile::tempdir().unwrap(), free_port());
-    let own = [format!("-data-dir={}", dir.path().display()), format!("-http-port={http}")];
-    let common = ["agent", "-server", "-bootstrap", "-bind=127.0.0.1", "-hcl=history { bytes = 0 }"];
-    let mut limited = Command::new("sh");
-    limited.args(["-c", &format!("ulimit {flag} {kibibytes}; exec \"$0\" \"$@\"")]).arg(program());
-    let agent = Agent::spawn_by(limited, &[&common.map(String::from)[..], &own].concat(), http);
+    let dir = tempfile::tempdir().unwrap();
+    let data = format!("-data-dir={}", dir.path().display());
+    let flags = ["-server", "-bootstrap", "-bind=127.0.0.1", "-hcl=history { bytes = 0 }", &data];
+    let agent = Agent::spawn_by(program_after(&format!("ulimit {flag} {}", mebibytes * MIB)), &flags);
     agent.wait_for_leader();
     (agent, dir)
 }

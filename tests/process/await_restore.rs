@@ -1,24 +1,14 @@
 //! A cluster that waits for its data, and the comparison with a backup.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::SocketAddr;
 
+use domain::base::iana::Rcode;
 use serde_json::json;
 
 use super::etcd::ACL;
-use crate::support::{Agent, HANG, free_port, request, stderr, stdout, wait_until};
+use crate::support::{Agent, Cluster, free_port, request, resolve, stderr, stdout, wait_until};
 
 const SKIP: [&str; 4] = ["operator", "cluster", "set", "-await-restore=false"];
-const SERVFAIL: u8 = 2;
-
-fn rcode(port: u16) -> u8 {
-    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(HANG)).unwrap();
-    let query = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x03web\x07service\x06consul\0\0\x01\0\x01";
-    socket.send_to(query, ("127.0.0.1", port)).unwrap();
-    let mut response = [0; 512];
-    socket.recv(&mut response).unwrap();
-    response[3] & 15
-}
 
 fn filled() -> Agent {
     let agent = Agent::start(&["-dev"]);
@@ -33,30 +23,25 @@ fn filled() -> Agent {
 
 #[test]
 fn one_directory_of_consul_makes_all_nodes_wait_also_after_a_restart() {
-    let dir = tempfile::tempdir().unwrap();
-    // Three servers and a client agent. The server with the middle id is not the founder.
-    std::fs::create_dir_all(dir.path().join("1/raft.consul")).unwrap();
-    let ports = [(); 4].map(|()| [(); 3].map(|()| free_port()));
-    let start = || {
-        let nodes = [0, 1, 2, 3].map(|node: usize| {
-            let [dns, gossip, server] = ports[node];
-            let flags = format!(
-                "-node=n{node} -node-id=20000000-0000-4000-8000-00000000000{node} -data-dir={}/{node} -bind=127.0.0.1 \
-                 -dns-port={dns} -serf-lan-port={gossip} -server-port={server} -retry-join=127.0.0.1:{} \
-                 -retry-interval=1s -hcl=performance{{raft_multiplier=1}} {}",
-                dir.path().display(),
-                ports[(node + 1) % 3][1],
-                if node < 3 { "-server -bootstrap-expect=3" } else { "" },
-            );
-            Agent::spawn(&Vec::from_iter(flags.split_whitespace()))
-        });
-        nodes.iter().for_each(Agent::wait_for_leader);
-        nodes
+    let mut cluster = Cluster::new(3, &["-hcl=performance { raft_multiplier = 1 }"]);
+    // The server with the middle id is not the founder.
+    std::fs::create_dir_all(cluster.data(1).join("raft.consul")).unwrap();
+    for number in 0..3 {
+        let id = format!("-node-id=20000000-0000-4000-8000-00000000000{number}");
+        cluster.start_with(number, &[&cluster.join(), "-bootstrap-expect=3", &id]);
+    }
+    let mut host = cluster.host("host", &[]);
+    let restart = |cluster: &mut Cluster, host: &mut Agent| {
+        cluster.wait_for_leader();
+        let mut nodes = Vec::from_iter(cluster.agents.values_mut().chain([host]));
+        nodes.iter_mut().for_each(|node| node.kill());
+        nodes.iter_mut().for_each(|node| node.restart());
+        nodes.iter().for_each(|node| node.wait_for_leader());
     };
+    let rcode = |node: &Agent| resolve(node.port("dns"), "web.service.consul").0;
     let reads = ["kv/a", "kv/a?stale", "catalog/services?cached", "health/service/web?index=1&wait=1s", "snapshot"];
-    drop(start());
-    let nodes = start();
-    for (node, [dns, ..]) in nodes.iter().zip(ports) {
+    restart(&mut cluster, &mut host);
+    for node in cluster.agents.values().chain([&host]) {
         for read in reads {
             let response = node.get(&format!("/v1/{read}"));
             assert!(
@@ -65,18 +50,18 @@ fn one_directory_of_consul_makes_all_nodes_wait_also_after_a_restart() {
                 response.text()
             );
         }
-        assert_eq!((node.put("/v1/kv/lost", "v").status, rcode(dns)), (503, SERVFAIL));
+        assert_eq!((node.put("/v1/kv/lost", "v").status, rcode(node)), (503, Rcode::SERVFAIL));
         assert_eq!([node.get("/v1/agent/self").status, node.get("/v1/status/ready").status], [200, 503]);
     }
-    assert_eq!(nodes[3].put("/v1/agent/service/register", r#"{"Name": "early"}"#).status, 200);
-    assert_eq!(nodes[3].put("/v1/snapshot", filled().get("/v1/snapshot").body).status, 200);
-    for (node, [dns, ..]) in nodes.iter().zip(ports) {
+    assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "early"}"#).status, 200);
+    assert_eq!(host.put("/v1/snapshot", filled().get("/v1/snapshot").body).status, 200);
+    for node in cluster.agents.values().chain([&host]) {
         assert_eq!(reads.map(|read| node.get(&format!("/v1/{read}")).status), [200; 5]);
-        assert_eq!(rcode(dns), 0);
+        assert_eq!(rcode(node), Rcode::NOERROR);
     }
-    wait_until("the agent's service", || nodes[0].get("/v1/catalog/service/early").json()[0].is_object());
-    drop(nodes);
-    assert_eq!(start()[1].get("/v1/kv/a?raw").text(), "v");
+    wait_until("the agent's service", || cluster[0].get("/v1/catalog/service/early").json()[0].is_object());
+    restart(&mut cluster, &mut host);
+    assert_eq!(cluster[1].get("/v1/kv/a?raw").text(), "v");
 }
 
 #[test]

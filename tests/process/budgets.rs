@@ -12,10 +12,7 @@ use crate::support::{raw_request, request, wait_until};
 const MIB: usize = 1 << 20;
 
 fn metric(etcd: &Etcd, name: &str, resource: &str) -> usize {
-    let path = "/v1/agent/metrics?format=prometheus";
-    let text = request(etcd.agent.http, "GET", path, &[("X-Consul-Token", "root")], b"").unwrap().text();
-    let series = format!("quorate_budget_{name}{{resource=\"{resource}\"}} ");
-    text.lines().find_map(|line| line.strip_prefix(&series)).unwrap().parse::<f64>().unwrap() as usize
+    etcd.agent.client("root").metric(&format!("quorate_budget_{name}{{resource={resource:?}}}")).unwrap() as usize
 }
 
 fn put(key: &[u8], size: usize) -> Vec<u8> {

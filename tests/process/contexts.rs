@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::Value;
 
-use crate::support::{Agent, free_port, program, stderr, stdout, wait_until, web_server};
+use crate::support::{Cluster, free_port, program, stderr, stdout, wait_until, web_server};
 
 /// Runs the program for a user with this home directory, and only these other variables.
 pub fn run_at(home: &Path, variables: &[(&str, &str)], args: &[&str]) -> Output {
@@ -21,13 +21,8 @@ fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
     let path = |name: &str| dir.path().join(name).display().to_string();
     let run = |args: &[&str]| run_at(dir.path(), &[], args);
     let port = free_port();
-    let ports = format!("-hcl=ports {{ https = {port}, etcd = -1, zookeeper = -1, serf_wan = -1 }}");
-    let server_port = format!("-server-port={}", free_port());
-    let _agent = Agent::spawn(&["-init", "-bind=127.0.0.1", "-data-dir", &path("d"), &ports, &server_port]);
-    wait_until("admin.env", || dir.path().join("d/admin.env").exists());
-    let admin = fs::read_to_string(path("d/admin.env")).unwrap();
-    let token =
-        admin.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).unwrap().trim_matches('\'');
+    let cluster = Cluster::init(&[&format!("-https-port={port}")]);
+    let (data, token) = (cluster.data(0), cluster.token.as_str());
 
     let address = format!("-http-addr=https://127.0.0.1:{port}");
     let variables = [("CONSUL_HTTP_TOKEN", token), ("CONSUL_CACERT", "tests/process/certificates/ca.crt")];
@@ -37,7 +32,7 @@ fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
     assert_eq!(modes.map(|mode| mode & 0o777), [0o700, 0o600]);
     let untrusted = stderr(&run(&["status", "-context=prod"]));
     assert!(untrusted.ends_with("run: quorate context add -ca-file=FILE prod\n"), "{untrusted}");
-    fs::copy(path("d/tls/ca.pem"), path("copy.pem")).unwrap();
+    fs::copy(data.join("tls/ca.pem"), path("copy.pem")).unwrap();
     assert!(run(&["context", "add", "-ca-file", &path("copy.pem"), "prod"]).status.success());
     fs::remove_file(path("copy.pem")).unwrap();
 
@@ -48,7 +43,7 @@ fn a_context_reaches_a_cluster_with_its_ca_and_its_token() {
         output.status.success()
     });
     assert_eq!(status["Certificates"]["Name"], "host certificate");
-    let backup = Path::new(&path("d/backups")).join(status["Backup"]["Name"].as_str().unwrap());
+    let backup = data.join("backups").join(status["Backup"]["Name"].as_str().unwrap());
     assert_eq!(status["Backup"]["Size"], fs::metadata(backup).unwrap().len());
 
     let program = program().display().to_string();

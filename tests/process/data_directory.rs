@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-use crate::support::{Agent, free_port, wait_until};
+use crate::support::{Agent, Cluster, wait_until};
 
 /// A server that writes a checkpoint soon after each write.
 fn args(dir: &Path) -> Vec<String> {
@@ -163,17 +163,13 @@ fn a_client_agent_becomes_a_server_and_then_needs_its_log() {
 
 #[test]
 fn a_restart_makes_the_keys_and_backups_of_a_managed_host_private() {
-    let dir = tempfile::tempdir().unwrap();
-    let data_dir = format!("-data-dir={}", dir.path().display());
-    let server_port = format!("-server-port={}", free_port());
-    let ports = "-hcl=ports { https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }";
-    let args = ["-init", "-node=founder", "-bind=127.0.0.1", &data_dir, &server_port, ports];
-    let paths = [".", "admin.env", "tls/node.pem", "backups"].map(|name| dir.path().join(name));
-    let mut agent = Agent::spawn(&args);
+    let mut cluster = Cluster::init(&[]);
+    let (data, agent) = (cluster.data(0), cluster.agents.get_mut(&0).unwrap());
+    let paths = [".", "admin.env", "tls/node.pem", "backups"].map(|name| data.join(name));
     wait_until("the files", || paths.iter().all(|path| path.exists()));
     agent.kill();
-    assert!(Command::new("chmod").args(["-R", "a+rX"]).arg(dir.path()).status().unwrap().success());
-    let _agent = Agent::spawn(&args);
+    assert!(Command::new("chmod").args(["-R", "a+rX"]).arg(&data).status().unwrap().success());
+    agent.restart();
     let modes = || paths.each_ref().map(|path| fs::metadata(path).unwrap().permissions().mode() & 0o777);
     wait_until("private files", || modes() == [0o700, 0o600, 0o600, 0o700]);
 }

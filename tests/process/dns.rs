@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream, UdpSocket};
-use std::path::Path;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,7 +10,7 @@ use domain::base::name::ParsedName;
 use domain::base::{Message, MessageBuilder, Name};
 use domain::rdata::{A, Ptr, Srv};
 
-use crate::support::{Agent, free_port, quorate, stderr, stdout, wait_until};
+use crate::support::{Agent, Cluster, free_port, quorate, stderr, stdout, wait_until};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -142,23 +141,19 @@ fn an_address_that_cannot_be_used_is_named_with_its_setting() {
 }
 
 /// Starts a server, and a client agent with these flags. Also returns the DNS port of the client agent.
-fn server_and_host(dir: &Path, both: &[&str], flags: &[&str]) -> (Agent, Agent, u16) {
-    let (lan, port) = (free_port(), free_port());
-    let server = Agent::start(&[&["-dev", "-node=s", &format!("-serf-lan-port={lan}")], both].concat());
-    let (data, join) = (format!("-data-dir={}", dir.display()), format!("-retry-join=127.0.0.1:{lan}"));
-    let own = ["-bind=127.0.0.1", "-node=h", "-retry-interval=1s", &data, &join, &format!("-dns-port={port}")];
-    let host = Agent::start(&[&own, both, flags].concat());
-    // An agent that knows no server yet sends reverse lookups to its recursors at once.
-    wait_until("the client agent to reach its server", || host.get("/v1/status/leader").status == 200);
-    (server, host, port)
+fn server_and_host(both: &[&str], flags: &[&str]) -> (Cluster, Agent, u16) {
+    let cluster = Cluster::dev(both);
+    // It waits for the server. Without one, it would send reverse lookups to its recursors at once.
+    let host = cluster.host("h", flags);
+    let port = host.port("dns");
+    (cluster, host, port)
 }
 
 #[test]
 fn the_long_settings_of_a_client_agent_count_for_every_question() {
-    let dir = tempfile::tempdir().unwrap();
     let ttls = r#"-hcl=dns_config { service_ttl { a = "1s", b = "2s", c = "3s", d = "4s", consul = "77s" } }"#;
-    let (server, _host, port) = server_and_host(dir.path(), &[], &[ttls]);
-    wait_until("the server's service", || server.get("/v1/catalog/service/consul").json() != serde_json::json!([]));
+    let (cluster, _host, port) = server_and_host(&[], &[ttls]);
+    wait_until("the server's service", || cluster[0].get("/v1/catalog/service/consul").json() != serde_json::json!([]));
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     socket.set_read_timeout(Some(crate::support::HANG)).unwrap();
     let question = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x06consul\x07service\x06consul\0\0\x01\0\x01";
@@ -174,11 +169,11 @@ fn the_long_settings_of_a_client_agent_count_for_every_question() {
 
 #[test]
 fn a_client_agent_needs_no_server_for_the_names_of_recursors() {
-    let (dir, far) = (tempfile::tempdir().unwrap(), free_port());
+    let far = free_port();
     let lab = Agent::start(&["-dev", "-domain=lab", &format!("-dns-port={far}")]);
     register(&lab, 1);
-    let (server, _host, port) = server_and_host(dir.path(), &[], &[&format!("-recursor=127.0.0.1:{far}")]);
-    register(&server, 1);
+    let (cluster, _host, port) = server_and_host(&[], &[&format!("-recursor=127.0.0.1:{far}")]);
+    register(&cluster[0], 1);
     let owner = || {
         let reply = ask(port, "1.0.0.10.in-addr.arpa", Rtype::PTR);
         let record = reply.answer().unwrap().limit_to::<Ptr<ParsedName<_>>>().next();
@@ -187,7 +182,7 @@ fn a_client_agent_needs_no_server_for_the_names_of_recursors() {
     assert_eq!(owner().as_deref(), Some("m1.node.dc1.consul"));
     assert_eq!(addresses(&ask(port, "m1.node.consul", Rtype::A)).len(), 1);
     for outage in ["STOP", "KILL"] {
-        server.signal(outage);
+        cluster[0].signal(outage);
         assert_eq!(addresses(&ask(port, "m1.node.lab", Rtype::A)), [Ipv4Addr::new(10, 0, 0, 1)]);
         assert_eq!(owner().as_deref(), Some("m1.node.dc1.lab"));
     }
@@ -196,18 +191,17 @@ fn a_client_agent_needs_no_server_for_the_names_of_recursors() {
 
 #[test]
 fn the_cache_answers_without_a_server_but_only_for_its_token() {
-    let dir = tempfile::tempdir().unwrap();
     let acl = r#"-hcl=acl { enabled = true default_policy = "allow" tokens { agent_recovery = "recovery" } }"#;
-    let (mut server, host, port) = server_and_host(dir.path(), &[acl], &["-hcl=dns_config { use_cache = true }"]);
+    let (mut cluster, host, port) = server_and_host(&[acl], &["-hcl=dns_config { use_cache = true }"]);
     for count in [1, 2] {
-        register(&server, count);
+        register(&cluster[0], count);
         assert_eq!(addresses(&ask(port, "web.service.consul", Rtype::A)).len(), usize::from(count));
     }
-    server.signal("STOP");
+    cluster[0].signal("STOP");
     let cached = ask(port, "WeB.service.consul", Rtype::A);
     assert_eq!(addresses(&cached).len(), 2);
     assert_eq!(cached.sole_question().unwrap().qname().to_string(), "WeB.service.consul");
-    server.kill();
+    cluster.kill(0);
     assert_eq!(host.put("/v1/agent/reload?token=recovery", "").status, 200);
     assert_eq!(addresses(&ask(port, "web.service.consul", Rtype::A)).len(), 2);
     assert_eq!(ask(port, "m1.node.consul", Rtype::A).header().rcode(), Rcode::SERVFAIL);
@@ -218,18 +212,17 @@ fn the_cache_answers_without_a_server_but_only_for_its_token() {
 #[test]
 fn the_answer_to_a_prepared_query_is_reused_up_to_cache_max_age() {
     for (max_age, with_server, without) in [("1h", 1, 1), ("1ns", 2, 0)] {
-        let dir = tempfile::tempdir().unwrap();
         let cache = format!(r#"-hcl=dns_config {{ use_cache = true cache_max_age = "{max_age}" }}"#);
-        let (mut server, _host, port) = server_and_host(dir.path(), &[], &[&cache]);
+        let (mut cluster, _host, port) = server_and_host(&[], &[&cache]);
         let query = br#"{"Name": "web", "Service": {"Service": "web"}}"#;
-        assert_eq!(server.request("POST", "/v1/query", query).status, 200);
+        assert_eq!(cluster[0].request("POST", "/v1/query", query).status, 200);
         let found =
             || ["web.query.consul", "web.service.consul"].map(|name| addresses(&ask(port, name, Rtype::A)).len());
-        register(&server, 1);
+        register(&cluster[0], 1);
         assert_eq!(found(), [1, 1]);
-        register(&server, 2);
+        register(&cluster[0], 2);
         assert_eq!(found(), [with_server, 2], "{max_age}");
-        server.kill();
+        cluster.kill(0);
         assert_eq!(found(), [without, 2], "{max_age}");
     }
 }

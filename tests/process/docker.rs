@@ -7,7 +7,7 @@ use std::process::Command;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::support::{Agent, HANG, free_port, program, wait_until};
+use crate::support::{Agent, HANG, program, wait_until};
 
 #[test]
 fn args_reach_the_daemon_unchanged_and_only_a_script_gets_a_shell() {
@@ -18,14 +18,13 @@ fn args_reach_the_daemon_unchanged_and_only_a_script_gets_a_shell() {
         (json!({"Shell": "/bin/bash", "Script": "exit 2"}), json!(["/bin/bash", "-c", "exit 2"])),
         (json!({"Script": "exit 2"}), json!(["/bin/sh", "-c", "exit 2"])),
     ] {
-        let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
+        let dir = tempfile::tempdir().unwrap();
         let socket = dir.path().join("daemon");
         let daemon = UnixListener::bind(&socket).unwrap();
         daemon.set_nonblocking(true).unwrap();
         let mut start = Command::new(program());
         start.env("DOCKER_HOST", format!("unix://{}", socket.display()));
-        let flags = ["agent", "-dev", "-enable-script-checks", &format!("-http-port={port}")].map(String::from);
-        let agent = Agent::spawn_by(start, &flags, port);
+        let agent = Agent::spawn_by(start, &["-dev", "-enable-script-checks"]);
         agent.wait_for_leader();
         for (name, value) in [("Name", "c"), ("DockerContainerID", "web"), ("Interval", "1s")] {
             check[name] = value.into();

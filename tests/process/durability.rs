@@ -8,23 +8,16 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
-use crate::support::{Agent, Connection, program, value_of};
-
-fn durable(dir: &Path) -> Vec<String> {
-    ["-server", "-bootstrap", "-data-dir", dir.to_str().unwrap()].map(String::from).to_vec()
-}
+use crate::support::{Agent, Connection, durable, program, value_of};
 
 fn start(dir: &Path) -> Agent {
-    Agent::start(&durable(dir).iter().map(String::as_str).collect::<Vec<_>>())
+    Agent::start(&durable(dir))
 }
 
 #[test]
 fn nothing_acknowledged_is_lost_when_the_server_is_killed_under_load() {
     let dir = tempfile::tempdir().unwrap();
     let mut agent = start(dir.path());
-    let port = agent.http.port();
-    let mut args = vec!["agent".to_string(), format!("-http-port={port}")];
-    args.extend(durable(dir.path()));
     let (mut kills, mut acknowledged) = (0, 0);
     // On a slow machine, one run of the load ends before the fourth kill.
     for _ in 0..8 {
@@ -45,9 +38,8 @@ fn nothing_acknowledged_is_lost_when_the_server_is_killed_under_load() {
             if ended {
                 break;
             }
-            agent.kill();
+            agent.restart();
             kills += 1;
-            agent = Agent::spawn_on(&args, port);
             agent.wait_for_leader();
         }
         let output = bench.wait_with_output().unwrap();
@@ -129,7 +121,7 @@ fn damage_before_the_last_write_is_refused_with_a_sentence() {
     let at = bytes.windows(8).position(|window| window == b"value 20").unwrap();
     bytes[at] ^= 1;
     fs::write(&path, bytes).unwrap();
-    let mut agent = Agent::spawn(&durable(dir.path()).iter().map(String::as_str).collect::<Vec<_>>());
+    let mut agent = Agent::spawn(&durable(dir.path()));
     assert_eq!(agent.wait(), Some(1));
     let log = agent.log();
     let name = path.file_name().unwrap().to_str().unwrap();
@@ -145,7 +137,7 @@ fn a_lost_segment_is_refused_with_a_sentence() {
     if next.exists() {
         fs::remove_file(next).unwrap();
     }
-    let mut agent = Agent::spawn(&durable(dir.path()).iter().map(String::as_str).collect::<Vec<_>>());
+    let mut agent = Agent::spawn(&durable(dir.path()));
     assert_eq!(agent.wait(), Some(1), "{}", agent.log());
     let log = agent.log();
     assert!(log.contains("raft/wal") && !log.contains("panicked"), "{log}");
@@ -155,7 +147,7 @@ fn a_lost_segment_is_refused_with_a_sentence() {
 fn a_second_process_on_the_directory_is_refused_and_the_first_goes_on() {
     let dir = tempfile::tempdir().unwrap();
     let agent = start(dir.path());
-    let mut second = Agent::spawn(&durable(dir.path()).iter().map(String::as_str).collect::<Vec<_>>());
+    let mut second = Agent::spawn(&durable(dir.path()));
     assert_eq!(second.wait(), Some(1));
     let log = second.log();
     assert!(log.contains("in use") && log.contains(dir.path().to_str().unwrap()), "{log}");
@@ -166,7 +158,7 @@ fn a_second_process_on_the_directory_is_refused_and_the_first_goes_on() {
 fn a_node_id_that_does_not_belong_to_the_data_is_refused() {
     let dir = written();
     fs::write(dir.path().join("node-id"), "not an id").unwrap();
-    let mut agent = Agent::spawn(&durable(dir.path()).iter().map(String::as_str).collect::<Vec<_>>());
+    let mut agent = Agent::spawn(&durable(dir.path()));
     assert_eq!(agent.wait(), Some(1));
     assert!(agent.log().contains("node-id"), "{}", agent.log());
 }

@@ -5,7 +5,7 @@ use std::process::Output;
 
 use tempfile::TempDir;
 
-use crate::support::{Agent, noise, quorate, stderr, stdout, wait_until};
+use crate::support::{Agent, Cluster, admin_token, noise, quorate, stderr, stdout, wait_until};
 
 /// Test keys from `age-keygen`.
 pub const RECIPIENTS: [&str; 2] = [
@@ -108,20 +108,13 @@ fn a_lost_cluster_is_rebuilt_from_a_scheduled_one() {
     let dir = files.path("backups");
     fs::create_dir(&dir).unwrap();
     let schedule = format!(r#"-hcl=backup {{ dir = "{dir}", interval = "1s", recipients = ["{}"] }}"#, RECIPIENTS[0]);
-    let spawn = |data: &str, flags: &[&str]| {
-        let ports = "-hcl=ports { https = -1, etcd = -1, zookeeper = -1, serf_wan = -1 }";
-        Agent::spawn(&[&["-bind=127.0.0.1", ports, "-data-dir", &files.path(data)], flags].concat())
-    };
-    let token_of = |data: &str| {
-        let env = || fs::read_to_string(files.path(&format!("{data}/admin.env"))).unwrap_or_default();
-        wait_until("admin.env", || !env().is_empty());
-        env().split("CONSUL_HTTP_TOKEN='").nth(1).unwrap().split('\'').next().unwrap().to_owned()
-    };
+    let site = Cluster::new(0, &[]);
+    let token_of = |name: &str| admin_token(&site.dir().join(name));
     let backups = || {
         let paths = fs::read_dir(&dir).unwrap().map(|file| file.unwrap().path().to_str().unwrap().to_owned());
         Vec::from_iter(paths.filter(|path| !path.ends_with(".unverified")))
     };
-    let mut lost = spawn("lost", &["-init", &schedule]);
+    let mut lost = site.spawn("lost", &["-init", &schedule]);
     assert_eq!(lost.put(&format!("/v1/kv/k?token={}", token_of("lost")), "v").status, 200);
     let earlier = backups().len();
     wait_until("a backup that began after the write", || backups().len() >= earlier + 2);
@@ -135,10 +128,10 @@ fn a_lost_cluster_is_rebuilt_from_a_scheduled_one() {
         (["-init", schedule.as_str()], "has the backups of an earlier one"),
         (["-init-from", newest.as_str()], "with -init-identity"),
     ] {
-        let mut refused = spawn("new", &flags);
+        let mut refused = site.spawn("new", &flags);
         assert!(refused.wait() != Some(0) && refused.log().contains(words), "{}", refused.log());
     }
-    let new = spawn("new", &["-init-from", &newest, "-init-identity", &key]);
+    let new = site.spawn("new", &["-init-from", &newest, "-init-identity", &key]);
     let token = token_of("new");
     succeeds(new.run(&["snapshot", "restore", "-token", &token, "-identity", &key, &newest]));
     assert_eq!(new.get(&format!("/v1/kv/k?raw&token={token}")).text(), "v");

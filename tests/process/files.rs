@@ -6,7 +6,8 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Agent, free_port, program, quorate, stderr, stdout, wait_until, web_server};
+use crate::support::cluster::local;
+use crate::support::{Agent, Cluster, program, program_after, quorate, stderr, stdout, wait_until, web_server};
 
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
@@ -142,10 +143,9 @@ fn checks_get_along_with_odd_servers_and_a_proxy() {
         {"id": "far", "http": "http://far.invalid/up", "interval": "1s"},
         {"id": "slow", "args": ["sh", "-c", "echo half; sleep 60"], "timeout": "1s", "interval": "10s"},
     ]});
-    let (mut command, port) = (Command::new(program()), free_port());
+    let mut command = Command::new(program());
     command.env("HTTP_PROXY", format!("http://{server}")).env("NO_PROXY", "").env("no_proxy", "");
-    let args = ["agent".into(), "-dev".into(), format!("-http-port={port}"), format!("-hcl={checks}")];
-    let agent = Agent::spawn_by(command, &args, port);
+    let agent = Agent::spawn_by(command, &["-dev", &format!("-hcl={checks}")]);
     agent.wait_for_leader();
     for (id, wanted, parts) in [
         ("post", "passing", &["POST / ", "Content-Length: 0", "X-myAPI: 1"][..]),
@@ -166,10 +166,9 @@ fn handlers_get_the_umask_and_the_shell_of_the_operator_and_the_data_stays_priva
     let handler = format!("echo $OURS > {}", path("seen").display());
     let settings = json!({"pid_file": path("pid"), "data_dir": path("data"), "server": true, "bootstrap": true,
         "bind_addr": "127.0.0.1", "watches": [{"type": "key", "key": "a", "handler": handler}]});
-    let (mut command, port) = (Command::new("sh"), free_port());
-    command.args(["-c", "umask 022; exec \"$0\" \"$@\""]).arg(program()).env("SHELL", path("shell"));
-    let _agent =
-        Agent::spawn_by(command, &["agent".into(), format!("-http-port={port}"), format!("-hcl={settings}")], port);
+    let mut command = program_after("umask 022");
+    command.env("SHELL", path("shell"));
+    let _agent = Agent::spawn_by(command, &[format!("-hcl={settings}")]);
     wait_until("the handler", || std::fs::read_to_string(path("seen")).is_ok_and(|seen| seen == "yes\n"));
     // Watches start before the agent writes this file.
     wait_until("the pid file", || path("pid").exists());
@@ -179,15 +178,12 @@ fn handlers_get_the_umask_and_the_shell_of_the_operator_and_the_data_stays_priva
 
 #[test]
 fn a_command_finds_the_agents_to_join() {
-    let port = free_port();
-    let server = Agent::start(&["-dev", "-node=server", &format!("-serf-lan-port={port}")]);
-    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::dev(&[]);
     let bind = r#"-bind={{ GetAllInterfaces | include "network" "127.0.0.0/8" | limit 1 | attr `address` }}"#;
-    let (data, join) =
-        (format!("-data-dir={}", dir.path().display()), format!("-retry-join=exec=echo 127.0.0.1:{port}"));
-    let _client = Agent::start(&["-node=my host", bind, &data, &join]);
+    let join = format!("-retry-join=exec=echo {}", local(cluster.ports[0].lan));
+    let _client = cluster.spawn("my host", &[bind, &join]);
     wait_until("the client's node", || {
-        server.get("/v1/catalog/node/my%20host").json()["Node"]["Address"] == "127.0.0.1"
+        cluster[0].get("/v1/catalog/node/my%20host").json()["Node"]["Address"] == "127.0.0.1"
     });
 }
 

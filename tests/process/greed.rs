@@ -2,7 +2,6 @@
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
@@ -14,7 +13,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use crate::process::telemetry::figures;
-use crate::support::{Agent, Connection, free_port, program, request, wait_until};
+use crate::support::{Agent, Connection, free_port, program_after, request, wait_until};
 
 /// Random bytes, which cannot be compressed.
 fn noise(length: usize) -> Vec<u8> {
@@ -35,22 +34,18 @@ fn whoever_takes_all_connections_leaves_the_log_its_files() {
     // This test itself needs many open files.
     real::process::raise_open_files().unwrap();
     let dir = tempfile::tempdir().unwrap();
-    let [http, server, gossip] = [(); 3].map(|()| free_port());
+    let [server, gossip] = [(); 2].map(|()| free_port());
     let args = [
-        "agent",
         "-server",
         "-bootstrap",
         "-bind=127.0.0.1",
         &format!("-data-dir={}", dir.path().display()),
-        &format!("-http-port={http}"),
         &format!("-server-port={server}"),
         &format!("-serf-lan-port={gossip}"),
         "-hcl=limits = { http_max_conns_per_client = 10000 }",
         "-hcl=raft_logstore = { wal = { segment_size_mb = 8 } }",
     ];
-    let mut few_files = Command::new("sh");
-    few_files.args(["-c", "ulimit -n 1024; exec \"$0\" \"$@\""]).arg(program());
-    let agent = Agent::spawn_by(few_files, &args.map(String::from), http);
+    let agent = Agent::spawn_by(program_after("ulimit -n 1024"), &args);
     agent.wait_for_leader();
 
     let mut writer = Connection::open(agent.http).unwrap();

@@ -12,7 +12,7 @@ use std::{fs, thread};
 use quorate_world::tls::issue::{Wanted, authority};
 use serde_json::json;
 
-use crate::support::{Agent, HANG, free_port, program, stderr, stdout, value_of, wait_until};
+use crate::support::{Agent, Cluster, HANG, free_port, program, stderr, stdout, value_of, wait_until};
 
 /// A directory with an authority, and with certificates for a server and for people.
 fn certificates() -> tempfile::TempDir {
@@ -283,7 +283,7 @@ fn watches_and_remote_commands_need_no_http_port_and_get_no_more_rights() {
         let config_file = file(&format!("{name}.json"));
         fs::write(&config_file, config.to_string()).unwrap();
         let serf = format!("-serf-lan-port={}", if server { gossip } else { 0 });
-        Agent::spawn_on(&["agent".into(), format!("-config-file={config_file}"), serf], port)
+        Agent::spawn_on(Command::new(program()), &[format!("-config-file={config_file}"), serf], port)
     };
     let command = |agent: &Agent, args: &[&str]| {
         let variables = [
@@ -321,8 +321,7 @@ fn watches_and_remote_commands_need_no_http_port_and_get_no_more_rights() {
         printed.contains("s1: here") && printed.contains("c1: here")
     });
     // The open queries of the watches do not hold up the end.
-    client.signal("TERM");
-    assert_eq!(client.wait(), Some(0));
+    assert_eq!(client.stop(), Some(0));
 }
 
 #[test]
@@ -346,11 +345,8 @@ fn a_reload_without_an_authority_is_refused_and_opens_nothing() {
 
 #[test]
 fn an_agent_that_verifies_the_names_of_servers_speaks_to_none_without_tls() {
-    let (dir, gossip) = (certificates(), free_port());
-    let _server = Agent::start(&["-dev", &format!("-serf-lan-port={gossip}")]);
+    let (dir, cluster) = (certificates(), Cluster::dev(&[]));
     let hcl = format!("-hcl=ca_file = {:?} verify_server_hostname = true", dir.path().join(CA));
-    let (data, join) = (format!("-data-dir={}", path(dir.path(), "data")), format!("-retry-join=127.0.0.1:{gossip}"));
-    let client =
-        Agent::spawn(&["-bind=127.0.0.1", "-node=c1", "-serf-lan-port=0", "-log-level=debug", &data, &join, &hcl]);
+    let client = cluster.spawn_host("c1", &["-log-level=debug", &hcl]);
     wait_until("the refusal", || client.log().contains("it does not encrypt"));
 }

@@ -2,39 +2,24 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
-use crate::support::{Agent, free_port, program, stderr, wait_until};
+use crate::support::{Agent, Cluster, Process, free_port, program, stderr, wait_until};
 
 struct Mesh {
-    server: Agent,
+    proxies: Vec<Process>,
     host: Agent,
-    proxies: Vec<Child>,
-    _data: TempDir,
-}
-
-impl Drop for Mesh {
-    fn drop(&mut self) {
-        for proxy in &mut self.proxies {
-            let _ = proxy.kill().and_then(|()| proxy.wait());
-        }
-    }
+    cluster: Cluster,
 }
 
 impl Mesh {
     fn start() -> Mesh {
-        let (gossip, data) = (free_port(), TempDir::new().unwrap());
         let acl = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" agent = "root" } }"#;
-        let server = Agent::start(&["-dev", acl, &format!("-serf-lan-port={gossip}")]);
-        let settings = json!({"data_dir": data.path(), "node_name": "host", "bind_addr": "127.0.0.1",
-            "retry_join": [format!("127.0.0.1:{gossip}")]});
-        let host = Agent::spawn(&[acl, &format!("-hcl={settings}")]);
-        host.wait_for_leader();
-        Mesh { server, host, proxies: Vec::new(), _data: data }
+        let cluster = Cluster::dev(&[acl]);
+        Mesh { proxies: Vec::new(), host: cluster.host("host", &[]), cluster }
     }
 
     fn run(&self, command: &str, rest: &[&str]) {
@@ -60,17 +45,10 @@ impl Mesh {
         );
         assert_eq!(self.host.put(&format!("/v1/agent/service/register?token={secret}"), body.to_string()).status, 200);
         let mut proxy = Command::new(program());
-        proxy.args([
-            "connect",
-            "proxy",
-            "-sidecar-for",
-            name,
-            "-token",
-            secret,
-            "-http-addr",
-            &self.host.http.to_string(),
-        ]);
-        self.proxies.push(proxy.stdout(Stdio::null()).spawn().unwrap());
+        proxy
+            .args(["connect", "proxy", "-sidecar-for", name, "-token", secret])
+            .arg(format!("-http-addr={}", self.host.http));
+        self.proxies.push(Process::spawn(proxy.stdout(Stdio::null())));
         token
     }
 
@@ -136,10 +114,10 @@ fn a_connection_lasts_while_an_intention_allows_it_and_outlives_roots_and_server
 
     let open = connect(local).unwrap();
     let path = format!("/v1/acl/token/{}?token=root", db["AccessorID"].as_str().unwrap());
-    assert_eq!(mesh.server.request("DELETE", &path, b"").status, 200);
+    assert_eq!(mesh.cluster[0].request("DELETE", &path, b"").status, 200);
     wait_until("a proxy without a token denies", || !echoes(&open));
     assert_eq!(
-        mesh.server
+        mesh.cluster[0]
             .put(
                 "/v1/acl/token?token=root",
                 json!({"SecretID": db["SecretID"], "ServiceIdentities": db["ServiceIdentities"]}).to_string()
@@ -148,7 +126,7 @@ fn a_connection_lasts_while_an_intention_allows_it_and_outlives_roots_and_server
         200
     );
     wait_until("a connection", || connect(local).is_some());
-    mesh.server.kill();
+    mesh.cluster.kill(0);
     assert!(connect(local).is_some(), "proxies go on without servers");
 }
 
@@ -252,7 +230,7 @@ fn upstreams_go_on_through_new_settings_and_without_servers_or_agent() {
     mesh.run("intention create", &["web", "db"]);
     wait_until("connections", || connect(by_name).is_some() && connect(by_query).is_some());
 
-    mesh.server.kill();
+    mesh.cluster.kill(0);
     upstreams[0]["Config"] = json!({"limits": {"max_connections": 1000}, "connect_timeout_ms": null});
     upstreams.push(json!({"DestinationName": "db", "LocalBindPort": added}));
     let sidecar = json!({"Port": free_port(), "Proxy": {"Upstreams": upstreams}});
@@ -273,7 +251,7 @@ fn a_proxy_without_an_address_listens_on_all_and_stays_registered() {
     let mut proxy = Command::new(program());
     proxy.args(["connect", "proxy", "-service=db", "-service-addr=:1", "-register", "-token=root"]);
     proxy.args([format!("-listen=:{port}"), format!("-http-addr={}", mesh.host.http)]);
-    mesh.proxies.push(proxy.stdout(Stdio::null()).spawn().unwrap());
+    mesh.proxies.push(Process::spawn(proxy.stdout(Stdio::null())));
     let is_registered = || mesh.host.get("/v1/agent/service/db-proxy?token=root").status == 200;
     wait_until("the registration", is_registered);
     assert!(TcpStream::connect(("127.0.0.1", port)).is_ok());
@@ -298,12 +276,12 @@ fn every_request_for_a_certificate_needs_the_right_and_its_key_stays_on_the_agen
     assert_eq!(leaf_for(), 403, "the agent does not rely on the rights that it has cached");
     let sign = |token: &str| {
         let body = json!({"Service": "web", "PublicKey": "AAAA"}).to_string();
-        mesh.server.request("POST", &format!("/v1/connect/ca/sign?token={token}"), body.as_bytes()).status
+        mesh.cluster[0].request("POST", &format!("/v1/connect/ca/sign?token={token}"), body.as_bytes()).status
     };
     assert_eq!([sign(&secret("db")), sign("root")], [403, 400]);
     assert_eq!(mesh.host.get("/v1/agent/connect/ca/leaf/web%2Fx?token=root").status, 400);
 
-    let backup = mesh.server.get("/v1/snapshot?token=root").body;
+    let backup = mesh.cluster[0].get("/v1/snapshot?token=root").body;
     let mut content = Vec::new();
     flate2::read::GzDecoder::new(&backup[..]).read_to_end(&mut content).unwrap();
     let has = |text: &str| content.windows(text.len()).any(|part| part == text.as_bytes());

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use serde_json::json;
 
-use crate::support::{Agent, free_port, program, wait_until};
+use crate::support::{Agent, program, wait_until};
 
 /// The children of all threads of a process.
 fn children(pid: &str) -> Vec<String> {
@@ -20,9 +20,7 @@ fn children(pid: &str) -> Vec<String> {
 fn as_process_1_it_reaps_orphans_and_keeps_the_exit_codes_of_its_checks() {
     let mut container = Command::new("unshare");
     container.args(["--pid", "--fork", "--mount-proc", "--kill-child"]).arg(program());
-    let port = free_port();
-    let args = ["agent", "-dev", "-enable-script-checks", &format!("-http-port={port}")].map(String::from);
-    let agent = Agent::spawn_by(container, &args, port);
+    let agent = Agent::spawn_by(container, &["-dev", "-enable-script-checks"]);
     agent.wait_for_leader();
     let first = children(&agent.pid().to_string()).remove(0);
 

@@ -4,15 +4,15 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
+use crate::support::cluster::{DENY, root_as};
 use crate::support::records::Records;
-use crate::support::{Agent, HANG, Response, free_port, request, wait_until};
+use crate::support::{Agent, Cluster, HANG, Response, request, wait_until};
 
 const ROOT: &str = "ABCDEF00-0000-4000-8000-000000000001";
-const ACL: &str = r#"-hcl=acl { enabled = true default_policy = "deny" }"#;
 
 fn start(more: &[&str]) -> Agent {
     let root = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
-    let agent = Agent::start(&[&["-dev", "-node=n1", ACL, &root], more].concat());
+    let agent = Agent::start(&[&["-dev", "-node=n1", DENY, &root], more].concat());
     wait_until("the first token", || get(&agent, ROOT, "acl/token/self").status == 200);
     agent
 }
@@ -74,12 +74,11 @@ fn no_deny_rule_is_dropped() {
 
 #[test]
 fn a_token_that_is_not_ascii_does_not_get_the_default_rights() {
-    let (gossip, dir) = (free_port(), tempfile::tempdir().unwrap());
-    let default = format!("-hcl=acl {{ tokens {{ default = {ROOT:?} }} }}");
-    let server = start(&[&default, &format!("-serf-lan-port={gossip}"), &format!("-server-port={}", free_port())]);
-    let (join, data) = (format!("-retry-join=127.0.0.1:{gossip}"), format!("-data-dir={}", dir.path().display()));
-    let client = Agent::start(&["-node=n2", "-bind=127.0.0.1", "-retry-interval=1s", &join, &data, ACL, &default]);
-    for agent in [&server, &client] {
+    let mut cluster = Cluster::dev(&[DENY, &root_as("default"), &root_as("initial_management")]);
+    cluster.client().get("/v1/acl/token/self");
+    cluster.flags.pop();
+    let client = cluster.host("n2", &[]);
+    for agent in [&cluster[0], &client] {
         for path in ["/v1/acl/tokens", "/v1/agent/self"] {
             assert_eq!(agent.get(path).status, 200);
             for header in
@@ -93,7 +92,7 @@ fn a_token_that_is_not_ascii_does_not_get_the_default_rights() {
 
 #[test]
 fn a_secret_works_as_it_was_written() {
-    let agent = Agent::start(&["-dev", ACL]);
+    let agent = Agent::start(&["-dev", DENY]);
     let body = json!({"BootstrapSecret": ROOT});
     wait_until("the bootstrap", || send(&agent, "", "PUT", "acl/bootstrap", &body).status == 200);
     for secret in ["ABCDEF00-0000-4000-8000-000000000002", "abcdef00000040008000000000000003"] {
@@ -179,9 +178,9 @@ fn tokens_are_selected_by_their_service() {
 #[test]
 fn only_the_primary_datacenter_bootstraps() {
     for setting in [r#"-hcl=primary_datacenter = "dc2""#, r#"-hcl=acl_datacenter = "dc2""#] {
-        assert_refused(&Agent::start(&["-dev", ACL, setting]).put("/v1/acl/bootstrap", ""), "primary datacenter dc2");
+        assert_refused(&Agent::start(&["-dev", DENY, setting]).put("/v1/acl/bootstrap", ""), "primary datacenter dc2");
     }
-    let primary = Agent::start(&["-dev", ACL, r#"-hcl=primary_datacenter = "DC1""#]);
+    let primary = Agent::start(&["-dev", DENY, r#"-hcl=primary_datacenter = "DC1""#]);
     wait_until("the bootstrap", || primary.put("/v1/acl/bootstrap", "").status == 200);
 }
 

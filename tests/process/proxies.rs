@@ -7,7 +7,7 @@ use std::process::Command;
 use quorate_agent::config::JoinToken;
 
 use super::etcd::Etcd;
-use crate::support::{Agent, HANG, free_port, program, request, stderr, wait_until, web_server};
+use crate::support::{Cluster, HANG, program, stderr, web_server};
 
 #[test]
 fn every_endless_response_tells_nginx_not_to_buffer_it() {
@@ -46,22 +46,12 @@ fn a_command_gives_a_proxy_its_password_beside_the_token() {
 
 #[test]
 fn only_the_join_token_of_another_datacenter_has_the_wan_address() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
-    let data = format!("-data-dir={}", dir.path().display());
-    let ports = format!("-hcl=ports {{ https = -1, etcd = -1, zookeeper = -1, serf_wan = {} }}", free_port());
-    let server_port = format!("-server-port={port}");
-    let agent = Agent::start(&["-init", "-bind=127.0.0.1", "-advertise-wan=127.0.3.1", &data, &ports, &server_port]);
-    let file = dir.path().join("admin.env");
-    wait_until("admin.env", || file.exists());
-    let admin = std::fs::read_to_string(file).unwrap();
-    let secret = admin.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).unwrap();
-    let headers = [("X-Consul-Token", secret.trim_matches('\''))];
-    let create = |query: &str| {
-        request(agent.http, "PUT", &format!("/v1/operator/join-token{query}"), &headers, br#"{"Server": true}"#)
-            .unwrap()
+    let cluster = Cluster::init(&["-advertise-wan=127.0.3.1"]);
+    let (client, port) = (cluster.client(), cluster.ports[0].server);
+    let addresses = |query: &str| {
+        let created = client.put(&format!("/v1/operator/join-token{query}"), r#"{"Server": true}"#);
+        created["Token"].as_str().unwrap().parse::<JoinToken>().unwrap().addresses
     };
-    wait_until("the roll of servers", || create("?for-datacenter=dc2").status == 200);
-    let addresses = |query| create(query).json()["Token"].as_str().unwrap().parse::<JoinToken>().unwrap().addresses;
     assert_eq!(addresses(""), [format!("127.0.0.1:{port}")]);
     assert_eq!(addresses("?for-datacenter=dc2"), [format!("127.0.3.1:{port}"), format!("127.0.0.1:{port}")]);
 }

@@ -4,45 +4,28 @@ use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::process::{Command, Output, Stdio};
 
-use tempfile::TempDir;
+use crate::support::{Cluster, free_port, program, stderr, wait_until};
 
-use crate::support::{Agent, free_port, program, stderr, wait_until};
-
-struct Cluster {
-    _agent: Agent,
-    dir: TempDir,
-    port: u16,
-    token: String,
+fn start() -> Cluster {
+    let cluster = Cluster::init(&[&format!("-https-port={}", free_port())]);
+    wait_until("the administrator's token", || accepts(&cluster, &cluster.token));
+    cluster
 }
 
-impl Cluster {
-    fn start() -> Cluster {
-        let (dir, port) = (tempfile::tempdir().unwrap(), free_port());
-        let ports = format!("-hcl=ports {{ https = {port}, etcd = -1, zookeeper = -1, serf_wan = -1 }}");
-        let (data, server_port) = (dir.path().join("d"), format!("-server-port={}", free_port()));
-        let agent =
-            Agent::spawn(&["-init", "-bind=127.0.0.1", "-data-dir", data.to_str().unwrap(), &ports, &server_port]);
-        wait_until("admin.env", || data.join("admin.env").exists());
-        let token = token_in(&fs::read_to_string(data.join("admin.env")).unwrap());
-        let cluster = Cluster { _agent: agent, dir, port, token };
-        wait_until("the administrator's token", || cluster.accepts(&cluster.token));
-        cluster
-    }
+/// A command that reaches the cluster by HTTPS.
+fn command(cluster: &Cluster, args: &[&str]) -> Command {
+    let mut command = Command::new(program());
+    let address = format!("-http-addr=https://127.0.0.1:{}", cluster[0].port("https"));
+    command.args(args).args([&address, "-ca-file=s0/tls/ca.pem"]).env_clear().current_dir(cluster.dir());
+    command
+}
 
-    fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(program());
-        command.args(args).args([&format!("-http-addr=https://127.0.0.1:{}", self.port), "-ca-file=d/tls/ca.pem"]);
-        command.env_clear().current_dir(&self.dir);
-        command
-    }
+fn accepts(cluster: &Cluster, token: &str) -> bool {
+    command(cluster, &["acl", "token", "read", "-self", "-token", token]).output().unwrap().status.success()
+}
 
-    fn accepts(&self, token: &str) -> bool {
-        self.command(&["acl", "token", "read", "-self", "-token", token]).output().unwrap().status.success()
-    }
-
-    fn rotate_into(&self, file: &str) -> Output {
-        self.command(&["rotate", "admin", "-token", &self.token, "-env-file", file]).output().unwrap()
-    }
+fn rotate_into(cluster: &Cluster, file: &str) -> Output {
+    command(cluster, &["rotate", "admin", "-token", &cluster.token, "-env-file", file]).output().unwrap()
 }
 
 fn token_in(text: &str) -> String {
@@ -51,8 +34,8 @@ fn token_in(text: &str) -> String {
 
 #[test]
 fn a_file_keeps_its_form_its_link_and_its_readers() {
-    let mut cluster = Cluster::start();
-    let (real, link) = (cluster.dir.path().join("real"), cluster.dir.path().join("link"));
+    let mut cluster = start();
+    let (real, link) = (cluster.dir().join("real"), cluster.dir().join("link"));
     symlink("real", &link).unwrap();
     for (before, after) in [
         ("# Mine\nexport CONSUL_HTTP_TOKEN='@' # admin\nexport CONSUL_HTTP_TOKEN_FILE=f", None),
@@ -65,7 +48,7 @@ fn a_file_keeps_its_form_its_link_and_its_readers() {
         fs::write(&real, before.replace('@', &cluster.token)).unwrap();
         fs::set_permissions(&real, Permissions::from_mode(0o640)).unwrap();
         let inode = fs::metadata(&real).unwrap().ino();
-        let output = cluster.rotate_into("link");
+        let output = rotate_into(&cluster, "link");
         assert!(output.status.success(), "{output:?}");
         let (text, metadata) = (fs::read_to_string(&real).unwrap(), fs::metadata(&real).unwrap());
         let old = std::mem::replace(&mut cluster.token, token_in(&text));
@@ -73,24 +56,25 @@ fn a_file_keeps_its_form_its_link_and_its_readers() {
         // The readers of a file without the old token do not get the new one.
         let mode = if after.is_none() { 0o640 } else { 0o600 };
         assert_eq!((link.is_symlink(), metadata.ino(), metadata.mode() & 0o777), (true, inode, mode), "{before}");
-        assert!(cluster.accepts(&cluster.token) && !cluster.accepts(&old));
+        assert!(accepts(&cluster, &cluster.token) && !accepts(&cluster, &old));
     }
 
     fs::write(&real, format!("{}\n", cluster.token)).unwrap();
-    let output = cluster.command(&["rotate", "admin", "-token-file=link"]).output().unwrap();
+    let output = command(&cluster, &["rotate", "admin", "-token-file=link"]).output().unwrap();
     assert!(stderr(&output).contains("The file link has the new token"), "{output:?}");
-    assert!(cluster.accepts(fs::read_to_string(&real).unwrap().trim()) && !cluster.accepts(&cluster.token));
+    assert!(accepts(&cluster, fs::read_to_string(&real).unwrap().trim()) && !accepts(&cluster, &cluster.token));
     // The file may have been for a restored copy of this cluster.
     let kept = format!("link.before-{}", token_in(&stderr(&output)));
-    assert_eq!(fs::read_to_string(cluster.dir.path().join(kept)).unwrap().trim(), cluster.token);
+    assert_eq!(fs::read_to_string(cluster.dir().join(kept)).unwrap().trim(), cluster.token);
 }
 
 #[test]
 fn a_context_stops_trusting_a_stolen_ca() {
-    let cluster = Cluster::start();
-    let (contexts, token) = (cluster.dir.path().join("contexts.json"), format!("-token={}", cluster.token));
-    let add =
-        |name| cluster.command(&["context", "add", &token, name]).env("QUORATE_CONTEXTS", &contexts).output().unwrap();
+    let cluster = start();
+    let (contexts, token) = (cluster.dir().join("contexts.json"), format!("-token={}", cluster.token));
+    let add = |name| {
+        command(&cluster, &["context", "add", &token, name]).env("QUORATE_CONTEXTS", &contexts).output().unwrap()
+    };
     assert!(add("prod").status.success());
     let saved = || {
         let text = fs::read_to_string(&contexts).unwrap();
@@ -114,18 +98,18 @@ fn a_context_stops_trusting_a_stolen_ca() {
 
 #[test]
 fn the_old_token_stays_unless_the_new_one_is_safe() {
-    let cluster = Cluster::start();
-    let path = |name: &str| cluster.dir.path().join(name);
+    let cluster = start();
+    let path = |name: &str| cluster.dir().join(name);
     let foreign = "export CONSUL_HTTP_TOKEN='11111111-2222-3333-4444-555555555555'\n";
     fs::write(path("foreign.env"), foreign).unwrap();
     symlink("nowhere", path("dangling")).unwrap();
     for (file, words) in [
         ("foreign.env", "a token that this cluster does not know"),
         ("dangling", "a link to no file"),
-        ("d", "no regular file"),
+        ("s0", "no regular file"),
         ("missing/admin.env", "the old token stays valid"),
     ] {
-        let output = cluster.rotate_into(file);
+        let output = rotate_into(&cluster, file);
         assert!(!output.status.success() && stderr(&output).contains(words), "{output:?}");
     }
     assert_eq!(fs::read_to_string(path("foreign.env")).unwrap(), foreign);
@@ -134,8 +118,8 @@ fn the_old_token_stays_unless_the_new_one_is_safe() {
     drop(reader);
     let full_disk = File::options().write(true).open("/dev/full").ok().map(Stdio::from);
     for stdout in [closed_pipe.into()].into_iter().chain(full_disk) {
-        let output = cluster.command(&["rotate", "admin", "-token", &cluster.token]).stdout(stdout).output().unwrap();
+        let output = command(&cluster, &["rotate", "admin", "-token", &cluster.token]).stdout(stdout).output().unwrap();
         assert!(!output.status.success() && stderr(&output).contains("the old one stays valid"), "{output:?}");
     }
-    assert!(cluster.accepts(&cluster.token));
+    assert!(accepts(&cluster, &cluster.token));
 }

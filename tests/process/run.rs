@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use crate::support::{Agent, free_port, program, quorate, stdout, wait_until};
+use crate::support::{Agent, free_port, program, program_after, quorate, stdout, wait_until};
 
 #[test]
 fn a1_dev_is_one_node_in_memory_with_a_banner() {
@@ -53,8 +53,7 @@ fn a5_consuls_configuration_file_starts_it_and_old_keys_are_warned_about() {
     );
     let file = dir.path().join("base.json");
     std::fs::write(&file, config).unwrap();
-    let args = ["agent", "-config-file", file.to_str().unwrap()].map(String::from);
-    let agent = Agent::spawn_on(&args, port);
+    let agent = Agent::spawn_on(Command::new(program()), &["-config-file", file.to_str().unwrap()], port);
     agent.wait_for_leader();
     let own = agent.get("/v1/agent/self").json();
     assert_eq!(own["Config"]["Datacenter"], "east");
@@ -97,10 +96,7 @@ fn an_interrupt_ends_it_in_order() {
 /// The usual limit of open files is lower than the number of connections that a server needs.
 #[test]
 fn it_opens_as_many_files_as_the_system_allows() {
-    let mut few_files = Command::new("sh");
-    few_files.args(["-c", "ulimit -Sn 256; ulimit -Hn 1000; exec \"$0\" \"$@\""]).arg(program());
-    let port = free_port();
-    let agent = Agent::spawn_by(few_files, &["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
+    let agent = Agent::spawn_by(program_after("ulimit -Sn 256; ulimit -Hn 1000"), &["-dev"]);
     let limits = format!("/proc/{}/limits", agent.pid());
     wait_until("the limit to be raised", || {
         let text = std::fs::read_to_string(&limits).unwrap();

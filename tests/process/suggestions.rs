@@ -12,8 +12,8 @@ use quorate_world::world::problems::Cures;
 use regex::Regex;
 
 use super::encrypted_backups::{RECIPIENTS, SECRETS};
-use crate::support::datacenter::{Datacenter, ROOT, retry, wait_for};
-use crate::support::{Agent, free_port, program, quorate, stderr, stdout, wait_until};
+use crate::support::cluster::{ROOT, local};
+use crate::support::{Cluster, free_port, program, quorate, retry, stderr, stdout, wait_for};
 
 /// What a message says, a line for the shell that adds real arguments, and a part of its output. They run in this order.
 const ROWS: &[(&str, &str, &str)] = &[
@@ -37,7 +37,7 @@ const ROWS: &[(&str, &str, &str)] = &[
         "connect proxy -service=web -upstream=db:$PORT >log 2>&1 & until_log 'the proxy is ready'",
         "ready",
     ),
-    ("join", "join $S2_GOSSIP", "Successfully joined"),
+    ("join", "join $S1_GOSSIP", "Successfully joined"),
     ("join-token prepare", "join-token prepare -address=127.0.0.1 secrets", "hosts can join until"),
     ("join-token disable", "join-token disable", "has no join tokens"),
     ("keygen", "keygen", "="),
@@ -46,20 +46,20 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("kv status", "kv status old/", "No host reports"),
     ("kv rollback", "kv rollback -to=$REVISION old/ && quorate kv get old/a", "first"),
     ("lock", "lock job echo held", "held"),
-    ("members", "members", "s2"),
+    ("members", "members", "s1"),
     ("members -status=failed", "members -status=failed; echo exit $?", "exit 2"),
     ("reload", "reload", "reload"),
     ("catalog services", "catalog services", "consul"),
     ("services health", "services health", "passing"),
     ("services health -stale", "services health -stale", "passing"),
     ("operator autopilot state", "operator autopilot state", "Healthy"),
-    ("members -wan", "members -wan", "s1.dc1"),
+    ("members -wan", "members -wan", "s0.dc1"),
     ("operator cluster set -await-restore=false", "operator cluster set -await-restore=false", "updated"),
     ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
     ("operator cluster set -lock-delay=0s", "operator cluster set -lock-delay=0s", "updated"),
     ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
     ("operator unfollow", "operator unfollow dc9 2>&1 | cat", "answered 4"),
-    ("operator unfollow -data-dir", "operator unfollow -data-dir=$S3_DATA 2>&1 | cat", "Error"),
+    ("operator unfollow -data-dir", "operator unfollow -data-dir=$S2_DATA 2>&1 | cat", "Error"),
     ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
@@ -72,12 +72,12 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("tls cert create -server", "tls cert create -server", "dc1-server-consul-0.pem"),
     ("txn -help", "txn -help", "Verb"),
     ("watch", "watch -type=key -key=probe", "probe"),
-    ("operator raft list-peers", "operator raft list-peers", "s3"),
-    ("operator raft remove-peer", "operator raft remove-peer -id=$(cat $S3_DATA/node-id)", "Removed peer"),
+    ("operator raft list-peers", "operator raft list-peers", "s2"),
+    ("operator raft remove-peer", "operator raft remove-peer -id=$(cat $S2_DATA/node-id)", "Removed peer"),
     // `cures.rs` removes a server with it.
     ("operator raft remove-peer -address", "operator raft remove-peer -address=127.0.0.1:1 2>&1 | cat", "127.0.0.1:1"),
-    ("force-leave", "force-leave s3", ""),
-    ("operator raft recover", "operator raft recover -data-dir=$S3_DATA", "Held locks"),
+    ("force-leave", "force-leave s2", ""),
+    ("operator raft recover", "operator raft recover -data-dir=$S2_DATA", "Held locks"),
 ];
 
 /// The same for a cluster of `-init`.
@@ -261,12 +261,12 @@ fn each_command_of_a_message_has_a_row_and_each_example_names_real_flags() {
 
 #[test]
 fn each_suggested_command_works() {
-    let mut dc = Datacenter::primary(3, &["autopilot { cleanup_dead_servers = false }"]);
+    let mut dc = Cluster::primary(3, &["-hcl=autopilot { cleanup_dead_servers = false }"]);
     let (client, dir) = (dc.client(), tempfile::tempdir().unwrap());
     std::os::unix::fs::symlink(program(), dir.path().join("quorate")).unwrap();
     fs::write(dir.path().join("identity"), SECRETS[0]).unwrap();
     let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap());
-    let (gossip, data, port) = (dc.lan_address("s2"), dc.data("s3"), free_port().to_string());
+    let (gossip, data, port) = (local(dc.ports[1].lan).to_string(), dc.data(2), free_port().to_string());
     wait_for("a root", true, || client.get("/v1/connect/ca/roots")["Roots"][0].is_object());
     client.put("/v1/acl/policy", r#"{"Name": "etcd"}"#);
     client.must("PUT", "/v1/kv/old/a", "first");
@@ -274,7 +274,7 @@ fn each_suggested_command_works() {
     client.must("PUT", "/v1/kv/old/a", "second");
     for (said, line, expected) in ROWS {
         if *said == "operator raft remove-peer" {
-            dc.stop("s3");
+            dc.stop(2);
             wait_for("a leader", 200, || client.write_status(ROOT));
         }
         // Some commands wait for the cluster version, or for healthy followers.
@@ -282,7 +282,7 @@ fn each_suggested_command_works() {
             let mut shell = Command::new("/bin/sh");
             shell.args(["-c", &format!("{UNTIL_LOG}\nquorate {line}")]).current_dir(&dir).env("PATH", &path);
             shell.env("REVISION", &revision).env("RECIPIENT", RECIPIENTS[0]);
-            let output = client.output_of(shell.env("S2_GOSSIP", &gossip).env("S3_DATA", &data).env("PORT", &port));
+            let output = client.output_of(shell.env("S1_GOSSIP", &gossip).env("S2_DATA", &data).env("PORT", &port));
             if output.status.success() { Ok(stdout(&output)) } else { Err(stderr(&output)) }
         });
         assert!(output.contains(expected), "quorate {line}: {output}");
@@ -291,12 +291,8 @@ fn each_suggested_command_works() {
 
 #[test]
 fn each_suggested_command_works_in_a_cluster_of_init() {
-    let dir = tempfile::tempdir().unwrap();
-    let data_dir = format!("-data-dir={}", dir.path().display());
-    let server_port = format!("-server-port={}", free_port());
-    let ports = format!("-hcl=ports {{ https = -1, etcd = -1, zookeeper = -1, serf_wan = {} }}", free_port());
-    let _agent = Agent::spawn(&["-init", "-node=founder", "-bind=127.0.0.1", &data_dir, &server_port, &ports]);
-    wait_until("admin.env", || dir.path().join("admin.env").exists());
+    let cluster = Cluster::init(&["-node=founder"]);
+    let dir = cluster.data(0);
     for rows in INIT_ROWS.chunk_by(|a, b| a.1 == b.1) {
         let line = rows[0].1;
         let script = format!(r#". ./admin.env && export QUORATE_CONTEXTS="$PWD/contexts.json" && "$0" {line}"#);

@@ -37,9 +37,7 @@ impl Manager {
     }
 
     fn start_by(&self, command: Command) -> Agent {
-        let (port, file) = (free_port(), self.path("agent.hcl"));
-        let args = ["agent".into(), format!("-http-port={port}"), format!("-config-file={}", file.display())];
-        Agent::spawn_by(command, &args, port)
+        Agent::spawn_by(command, &[format!("-config-file={}", self.path("agent.hcl").display())])
     }
 
     fn start(&self, settings: &str) -> Agent {
@@ -164,8 +162,7 @@ fn only_the_journal_gets_priorities() {
     manager.configure("log_levle = 1");
     agent.signal("HUP");
     wait_until("the error of the reload", || has_line("<3>", "[ERROR]"));
-    agent.signal("TERM");
-    agent.wait();
+    agent.stop();
     assert!(has_line("<4>", "statsite_address") && has_line("<6>", "[INFO]"));
     assert!(fs::read_to_string(copy).unwrap().lines().all(|line| line.starts_with('2')), "log_file has no priorities");
 

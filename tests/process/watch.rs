@@ -4,15 +4,15 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, program, stderr, stdout, value_of, wait_until};
+use crate::support::{Agent, Process, durable, program, stderr, stdout, value_of, wait_until};
 
 /// A running watch. Its handler writes to the same standard output.
 struct Watch {
-    child: Child,
+    process: Process,
     dir: tempfile::TempDir,
 }
 
@@ -20,17 +20,17 @@ impl Watch {
     fn start(agent: &Agent, args: &[&str]) -> Watch {
         let dir = tempfile::tempdir().unwrap();
         let file = |name: &str| File::create(dir.path().join(name)).unwrap();
-        let child = Command::new(program())
-            .args(["watch", &format!("-http-addr={}", agent.http)])
-            .args(args)
-            .env("SHELL", "/bin/sh")
-            .current_dir(dir.path())
-            .stdin(Stdio::null())
-            .stdout(file("out"))
-            .stderr(file("err"))
-            .spawn()
-            .unwrap();
-        Watch { child, dir }
+        let process = Process::spawn(
+            Command::new(program())
+                .args(["watch", &format!("-http-addr={}", agent.http)])
+                .args(args)
+                .env("SHELL", "/bin/sh")
+                .current_dir(dir.path())
+                .stdin(Stdio::null())
+                .stdout(file("out"))
+                .stderr(file("err")),
+        );
+        Watch { process, dir }
     }
 
     fn dir(&self) -> &Path {
@@ -60,16 +60,6 @@ impl Watch {
     fn json(&self, count: usize) -> Value {
         serde_json::from_str(&self.line(count)).unwrap()
     }
-
-    /// Waits for the end, and returns the exit code.
-    fn end(&mut self) -> Option<i32> {
-        let mut status = None;
-        wait_until("the end of the watch", || {
-            status = self.child.try_wait().unwrap();
-            status.is_some()
-        });
-        status.unwrap().code()
-    }
 }
 
 impl Drop for Watch {
@@ -77,8 +67,6 @@ impl Drop for Watch {
         if std::thread::panicking() {
             eprintln!("--- the watch said:\n{}{}", self.said("out"), self.said("err"));
         }
-        let _ = self.child.kill();
-        self.child.wait().unwrap();
     }
 }
 
@@ -219,7 +207,7 @@ fn a_command_that_fails_ends_the_watch() {
         (&["-type=key", "-key=k", "-shell=false", "/none"], "Error! cannot run /none: No such file or directory"),
     ] {
         let mut watch = Watch::start(&agent, args);
-        assert_eq!(watch.end(), Some(1), "{args:?}");
+        assert_eq!(watch.process.wait(), Some(1), "{args:?}");
         assert!(watch.said("err").contains(says), "{args:?}: {}", watch.said("err"));
     }
     // The watch also ends if a later run fails.
@@ -227,7 +215,7 @@ fn a_command_that_fails_ends_the_watch() {
         Watch::start(&agent, &["-type=key", "-key=k", "-shell", PRINT, ";", "test ! -e seen && touch seen"]);
     watch.line(1);
     agent.put("/v1/kv/k", "x");
-    assert_eq!(watch.end(), Some(1));
+    assert_eq!(watch.process.wait(), Some(1));
     assert_eq!(watch.lines().len(), 2);
 }
 
@@ -269,7 +257,7 @@ fn a_result_is_posted_to_a_url() {
     assert_eq!(answer("204"), ("post /hook http/1.1".into(), json, index, b"one".to_vec()));
     agent.put("/v1/kv/k", "two");
     assert_eq!(answer("500").3, b"two");
-    assert_eq!(watch.end(), Some(1));
+    assert_eq!(watch.process.wait(), Some(1));
     assert!(watch.said("err").contains("answered 500"), "{}", watch.said("err"));
 }
 
@@ -293,11 +281,7 @@ fn what_the_agent_refuses_or_does_not_serve_is_said() {
 #[test]
 fn events_are_followed_through_the_death_of_the_server() {
     let dir = tempfile::tempdir().unwrap();
-    let durable = ["-server", "-bootstrap", "-data-dir", dir.path().to_str().unwrap()];
-    let mut agent = Agent::start(&durable);
-    let port = agent.http.port();
-    let mut args = vec!["agent".to_string(), format!("-http-port={port}")];
-    args.extend(durable.map(String::from));
+    let mut agent = Agent::start(&durable(dir.path()));
     let watch = Watch::start(&agent, &["-type=events", "-prefix=k", "-prev"]);
     wait_until("the stream", || watch.said("out").contains("bookmark"));
     let changes = || {
@@ -309,8 +293,7 @@ fn events_are_followed_through_the_death_of_the_server() {
         for part in 0..5 {
             assert_eq!(agent.put("/v1/kv/k", format!("{n} {part}")).text(), "true");
         }
-        agent.kill();
-        agent = Agent::spawn_on(&args, port);
+        agent.restart();
         agent.wait_for_leader();
     }
     assert_eq!(agent.request("DELETE", "/v1/kv/k", b"").text(), "true");

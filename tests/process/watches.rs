@@ -19,9 +19,7 @@ impl Configured {
         let watches = watches(dir.path(), port);
         fs::write(dir.path().join("a.json"), json!({ "watches": watches }).to_string()).unwrap();
         let config = format!("-config-file={}", dir.path().join("a.json").display());
-        let args = ["agent".into(), "-dev".into(), format!("-http-port={port}"), config];
-        let agent = Agent::spawn_on(&args, port);
-        agent.wait_for_leader();
+        let agent = Agent::start(&["-dev", &format!("-http-port={port}"), &config]);
         Configured { agent, dir }
     }
 

@@ -459,11 +459,6 @@ fn the_unread_replies_of_syncs_and_writes_count_in_the_share_of_their_client() {
         });
         // It ends with the server.
         std::thread::spawn(move || while greedy.stream.write_all(&request.0).is_ok() {});
-        wait_until("the replies to be counted", || {
-            let metrics = server.agent.get("/v1/agent/metrics?format=prometheus").text();
-            let used =
-                metrics.lines().find_map(|line| line.strip_prefix("quorate_budget_used{resource=\"answer_bytes\"} "));
-            used.unwrap().parse::<f64>().unwrap() > 70_000.0
-        });
+        wait_until("the replies to be counted", || server.agent.client("").budget_used("answer_bytes") > 70_000);
     }
 }

@@ -1,9 +1,9 @@
 //! The commands that import from etcd and ZooKeeper.
 
 use std::io::{BufRead, BufReader};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
-use super::{Agent, program, stderr, stdout, wait_until};
+use super::{Agent, Process, program, stderr, stdout};
 
 /// The import of one source into an agent.
 pub struct Importer<'a> {
@@ -12,8 +12,6 @@ pub struct Importer<'a> {
     /// With the flags that select the data.
     pub source: String,
 }
-
-pub struct Follower(Child);
 
 impl Importer<'_> {
     pub fn command(&self, flags: &str) -> Command {
@@ -40,24 +38,10 @@ impl Importer<'_> {
     }
 
     /// Returns when the copy is complete.
-    pub fn follow(&self) -> Follower {
-        let mut follower = Follower(self.command("-follow").stdout(Stdio::piped()).spawn().unwrap());
+    pub fn follow(&self) -> Process {
+        let mut follower = Process::spawn(self.command("-follow").stdout(Stdio::piped()));
         let line = BufReader::new(follower.0.stdout.as_mut().unwrap()).lines().next().unwrap().unwrap();
         assert!(line.contains(", lag "), "{line}");
         follower
-    }
-}
-
-impl Follower {
-    pub fn exit_code(mut self) -> Option<i32> {
-        wait_until("the end of the follower", || self.0.try_wait().unwrap().is_some());
-        self.0.wait().unwrap().code()
-    }
-}
-
-impl Drop for Follower {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }

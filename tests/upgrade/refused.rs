@@ -46,33 +46,27 @@ pub struct RefusedWrites {
 
 impl RefusedWrites {
     /// Sends new writes through each agent. Then repeats every write so far, each through another agent than last time.
-    /// `from` is the format of the release.
-    pub fn send_and_repeat(&mut self, agents: &[SocketAddr], from: u64) {
-        agents.iter().for_each(|agent| self.send_new(*agent, from));
+    pub fn send_and_repeat(&mut self, agents: &[SocketAddr]) {
+        agents.iter().for_each(|agent| self.send_new(*agent));
         self.rounds += 1;
         for (write, first) in &self.sent {
             let repeated = write.send(agents[(write.sequence + self.rounds) % agents.len()]);
-            // The HTTP API of earlier releases words some responses differently.
-            assert!(from < 9 || repeated == *first, "{}: first {first}, then {repeated}", write.path);
+            assert_eq!(repeated, *first, "{}", write.path);
         }
     }
 
-    fn send_new(&mut self, agent: SocketAddr, from: u64) {
+    fn send_new(&mut self, agent: SocketAddr) {
         let key = format!("refused/{}", self.sent.len());
         let txn = |verb| {
             format!(r#"[{{"KV": {{"Verb": "{verb}", "Key": "{key}"}}}}, {{"KV": {{"Verb": "set", "Key": "{key}"}}}}]"#)
         };
-        let mut writes = vec![
+        let writes = [
             (format!("/v1/kv/{key}?acquire={WRITER}"), String::new(), 500, "invalid session"),
             ("/v1/txn".into(), txn("get"), 409, "doesn't exist"),
+            ("/v1/txn".into(), txn("lock"), 409, "missing session"),
+            ("/v1/acl/policy".into(), r#"{"Name": "global-management"}"#.into(), 500, "already exists"),
+            ("/v1/folder/content/witness/".into(), r#"{"Base": 1}"#.into(), 409, "has changed since revision 1"),
         ];
-        if from >= 9 {
-            writes.extend([
-                ("/v1/txn".into(), txn("lock"), 409, "missing session"),
-                ("/v1/acl/policy".into(), r#"{"Name": "global-management"}"#.into(), 500, "already exists"),
-                ("/v1/folder/content/witness/".into(), r#"{"Base": 1}"#.into(), 409, "has changed since revision 1"),
-            ]);
-        }
         for (path, body, status, phrase) in writes {
             let write = Write { sequence: self.sent.len() + 1, path, body, status, phrase };
             let first = write.send(agent);

@@ -16,9 +16,8 @@ use quorate_state::state::STATE_FORMAT;
 use serde_json::Value;
 
 use refused::RefusedWrites;
-use support::cluster::Cluster;
 use support::witness::Witness;
-use support::{Agent, free_port, program, request, stderr, wait_until};
+use support::{Agent, Client, Cluster, program, request, stderr, wait_until};
 
 const FLAGS: &[&str] = &[
     "-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=",
@@ -28,16 +27,18 @@ const FLAGS: &[&str] = &[
     // A server that was away needs a snapshot.
     r#"-hcl=raft_snapshot_interval = "1s", raft_trailing_logs = 10"#,
 ];
-const ENFORCE: &[&str] = &["operator", "cluster", "set", "-enforce-agent-tokens=true"];
 
 fn release() -> PathBuf {
     std::env::var_os("QUORATE_RELEASE").expect("run tests/upgrade/run").into()
 }
 
-/// The cluster version that a server reports. Release 6d5a829 has no route for it.
-fn version(server: &Agent) -> u64 {
-    let status = server.get("/v1/operator/cluster");
-    if status.status == 200 { status.json()["Version"].as_u64().unwrap() } else { 7 }
+fn version(client: &Client) -> u64 {
+    client.get("/v1/operator/cluster")["Version"].as_u64().unwrap()
+}
+
+/// An operator's command works during the upgrade.
+fn change_a_setting(agent: &Agent) {
+    assert_eq!(stderr(&agent.run(&["operator", "cluster", "set", "-enforce-agent-tokens=true"])), "");
 }
 
 struct Upgrade {
@@ -66,7 +67,7 @@ impl Upgrade {
         let (witness, locks) = (Witness::start(cluster.all(), 2), hosts[0].get("/v1/kv/locks/?recurse").json());
         let mut upgrade = Upgrade { cluster, hosts, witness, refused: RefusedWrites::default(), locks, from: 0 };
         upgrade.witness.wait_for(200);
-        upgrade.from = version(&upgrade.cluster.agents[&0]);
+        upgrade.from = version(&upgrade.cluster[0].client(""));
         upgrade.check();
         upgrade
     }
@@ -81,7 +82,7 @@ impl Upgrade {
         let agents = Vec::from_iter(self.hosts.iter().map(|host| host.http).chain(self.cluster.all()));
         self.witness.use_servers(agents.clone());
         self.witness.wait_for(200);
-        self.refused.send_and_repeat(&agents, self.from);
+        self.refused.send_and_repeat(&agents);
         self.witness.paused(|| self.cluster.wait_for_one_truth());
         for host in &self.hosts {
             assert_eq!(host.get("/v1/kv/locks/?recurse").json(), self.locks);
@@ -102,7 +103,7 @@ impl Upgrade {
     }
 
     fn restart_server(&mut self, number: usize, program: PathBuf) {
-        stop(&mut self.cluster.agents.remove(&number).unwrap());
+        self.cluster.stop(number);
         self.witness.wait_for(300);
         self.cluster.program = program;
         self.cluster.start(number);
@@ -114,38 +115,33 @@ impl Upgrade {
     }
 
     fn upgrade_host(&mut self, number: usize) {
-        stop(&mut self.hosts[number]);
-        self.cluster.program = program();
-        self.hosts[number] = self.cluster.host(&format!("h{number}"), &[]);
+        self.hosts[number].stop();
+        self.hosts[number].restart_as(program());
+        self.hosts[number].wait_for_leader();
         self.check();
     }
 
     fn lead(&self, number: usize) {
         let transfer = ["operator", "raft", "transfer-leader", &format!("-id={}", self.cluster.id(number))];
         wait_until("the transfer", || {
-            self.cluster.leader() == number || self.cluster.agents[&number].run(&transfer).status.success()
+            self.cluster.leader() == number || self.cluster[number].run(&transfer).status.success()
         });
     }
 
     fn wait_for_version(&self) {
-        let status = || self.cluster.agents[&0].get("/v1/operator/cluster").json();
+        let status = || self.cluster[0].get("/v1/operator/cluster").json();
         wait_until("the new cluster version", || status()["Version"] == STATE_FORMAT);
-        assert_eq!(status()["EnforceAgentTokens"], self.from >= 8, "the default of the release stays");
+        assert_eq!(status()["EnforceAgentTokens"], true, "the setting of the release stays");
     }
 
     fn finish(mut self) -> Cluster {
         self.wait_for_version();
-        assert_eq!(stderr(&self.hosts[0].run(ENFORCE)), "");
+        change_a_setting(&self.hosts[0]);
         self.check();
         println!("{}", self.witness.finish());
         self.cluster.wait_for_one_truth();
         self.cluster
     }
-}
-
-fn stop(agent: &mut Agent) {
-    agent.signal("TERM");
-    agent.wait();
 }
 
 #[test]
@@ -155,26 +151,17 @@ fn servers_first_with_a_rollback_on_the_way() {
     for leader in [1, 0] {
         upgrade.lead(leader);
         upgrade.check();
-        let refusal = stderr(&upgrade.cluster.agents[&0].run(ENFORCE));
-        assert!(
-            if upgrade.from < 8 { refusal.contains("upgrade all servers") } else { refusal.is_empty() },
-            "{refusal}"
-        );
+        change_a_setting(&upgrade.cluster[0]);
     }
     let new = Agent::start(&["-dev"]);
-    wait_until("its version", || version(&new) == u64::from(STATE_FORMAT));
+    wait_until("its version", || version(&new.client("")) == u64::from(STATE_FORMAT));
     assert_eq!(new.put("/v1/kv/new", "value").status, 200);
     let backup = new.get("/v1/snapshot").body;
     if upgrade.raises_the_version() {
-        let refusal = upgrade.cluster.agents[&0].put("/v1/snapshot", backup).text();
+        let refusal = upgrade.cluster[0].put("/v1/snapshot", backup).text();
         assert!(refusal.contains("upgrade all servers"), "{refusal}");
     } else {
-        let port = free_port();
-        let old = Agent::spawn_by(
-            Command::new(release()),
-            &["agent".into(), "-dev".into(), format!("-http-port={port}")],
-            port,
-        );
+        let old = Agent::spawn_by(Command::new(release()), &["-dev"]);
         old.wait_for_leader();
         assert_eq!(old.put("/v1/snapshot", backup).status, 200);
         assert_eq!(old.get("/v1/kv/new?raw").text(), "value");
@@ -184,7 +171,7 @@ fn servers_first_with_a_rollback_on_the_way() {
     upgrade.restart_server(1, program());
     wait_until("a snapshot from the new leader", || {
         upgrade.restart_server(1, release());
-        upgrade.cluster.agents[&1].log().contains("receiving a snapshot")
+        upgrade.cluster[1].log().contains("receiving a snapshot")
     });
     (1..3).for_each(|number| upgrade.restart_server(number, program()));
     upgrade.wait_for_version();
@@ -224,5 +211,5 @@ fn client_agents_first_and_an_old_server_afterwards() {
     drop(old);
     fs::remove_dir_all(cluster.data(2)).unwrap();
     cluster.start(2);
-    wait_until("the refusal", || cluster.agents[&2].log().contains(&refusal));
+    wait_until("the refusal", || cluster[2].log().contains(&refusal));
 }

@@ -4,7 +4,6 @@ use std::fs::{self, Permissions};
 use std::os::unix::fs::{PermissionsExt, symlink};
 use std::process::Command;
 
-use super::sync::Running;
 use super::{Desk, both, has};
 use crate::support::wait_until;
 
@@ -67,7 +66,7 @@ fn files_whose_command_has_not_ended_are_reverted_at_a_boot_without_a_cluster() 
     desk.kv("sync -once app out");
     desk.kv("put app/a untested");
     let sync = "sync -once -revert app out touch_began;_while_test_-e_began;_do_sleep_0.1;_done";
-    let running = Running::start(&desk, sync);
+    let running = desk.spawn(sync);
     wait_until("the command", || desk.read("began").is_some());
     drop(running);
     desk.agent.kill();
@@ -201,7 +200,7 @@ fn a_directory_that_is_removed_or_replaced_gets_its_files_and_its_lock_again() {
     let desk = Desk::new();
     desk.shell("mkdir first; ln -s first out");
     desk.kv("put app/a 0");
-    let _running = Running::start(&desk, "sync -only-current app out true");
+    let _running = desk.spawn("sync -only-current app out true");
     desk.kv("status -wait app");
     for change in ["mkdir second; ln -sfn second out", "rm out", "rm -r out", "mv out old", "rm -r .out.kv-sync"] {
         wait_until("the last write", || desk.read("out/..instance").is_some());

@@ -11,7 +11,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::support::{Agent, program, stderr, stdout, wait_until};
+use crate::support::{Agent, Process, program, stderr, stdout, wait_until};
 
 /// An agent, and a directory in which commands run.
 struct Desk {
@@ -43,6 +43,12 @@ impl Desk {
         command.arg("kv").args(line.split(' ').map(|word| word.replace('_', " "))).current_dir(self.dir.path());
         command.env("QUORATE_HTTP_ADDR", self.agent.http.to_string()).env("SHELL", "/bin/sh");
         command
+    }
+
+    /// Starts a command whose output goes to the file `log`.
+    fn spawn(&self, line: &str) -> Process {
+        let log = std::fs::File::create(self.path("log")).unwrap();
+        Process::spawn(self.command(line).stdout(log.try_clone().unwrap()).stderr(log))
     }
 
     /// Returns both outputs.

@@ -2,11 +2,11 @@
 
 use serde_json::{Value, json};
 
-use crate::support::datacenter::Datacenter;
+use crate::support::Cluster;
 
 #[test]
 fn a_host_reads_its_whole_folder_again_only_for_new_rights_or_a_new_rule() {
-    let datacenter = Datacenter::primary(1, &[]);
+    let datacenter = Cluster::primary(1, &[]);
     let root = datacenter.client();
     let policy =
         |prefix: &str| json!({"Name": "host", "Rules": format!("key_prefix {prefix:?} {{ policy = \"read\" }}")});
@@ -47,7 +47,7 @@ fn a_host_reads_its_whole_folder_again_only_for_new_rights_or_a_new_rule() {
 
 #[test]
 fn a_developer_cannot_avoid_a_review_with_a_canary() {
-    let datacenter = Datacenter::primary(1, &[]);
+    let datacenter = Cluster::primary(1, &[]);
     let root = datacenter.client();
     root.put("/v1/acl/policy", json!({"Name": "app", "Rules": "key_prefix \"app/\" { policy = \"write\" }"}));
     let token = root.put("/v1/acl/token", json!({"Policies": [{"Name": "app"}]}));

@@ -2,7 +2,6 @@
 
 use serde_json::json;
 
-use super::sync::Running;
 use super::{Desk, has};
 use crate::support::{Agent, wait_until};
 
@@ -76,14 +75,14 @@ fn a_failed_rollout_is_undone_and_the_change_of_a_colleague_stays() {
     desk.kv("put app/deleted good");
     desk.write("in/a", "bad");
     desk.write("in/added", "bad");
-    let mut push = Running::start(&desk, "push -prune -wait -rollback-on-failure in app");
+    let mut push = desk.spawn("push -prune -wait -rollback-on-failure in app");
     wait_until("the push", || desk.read("log").unwrap().contains("Waiting"));
     desk.kv("put app/other 1");
     let failed = desk.revision();
     report("why");
     wait_until("the rollback", || desk.read("log").unwrap().contains("Rolled back"));
     report("");
-    assert_eq!(push.0.wait().unwrap().code(), Some(2));
+    assert_eq!(push.wait(), Some(2));
     has(&desk.exits(2, &format!("status -revision={failed} app")), "h failed: why");
     desk.kv("status app");
 

@@ -1,11 +1,11 @@
 //! `quorate kv sync`: whole revisions, foreign files, outages, and kills.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
-use std::process::{Child, Command};
+use std::process::Command;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -14,23 +14,6 @@ use serde_json::json;
 
 use super::{Desk, has};
 use crate::support::{Agent, wait_until};
-
-/// Is killed when it is dropped. Its output is in the file `log`.
-pub struct Running(pub Child);
-
-impl Running {
-    pub fn start(desk: &Desk, line: &str) -> Running {
-        let log = File::create(desk.path("log")).unwrap();
-        Running(desk.command(line).stdout(log.try_clone().unwrap()).stderr(log).spawn().unwrap())
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 type Files = BTreeMap<String, String>;
 
@@ -95,8 +78,8 @@ fn a_sync_that_is_killed_at_any_point_leaves_one_whole_revision() {
         let (old, new) = (round(number - 1), round(number));
         push(&desk, &old, &new);
         let (mut seen, mut steps) = (layout(&out), 0);
-        let mut running = Running::start(&desk, "sync -once app out");
-        while steps < number && running.0.try_wait().unwrap().is_none() {
+        let mut running = desk.spawn("sync -once app out");
+        while steps < number && !running.has_ended() {
             let now = layout(&out);
             steps += usize::from(now != seen);
             seen = now;
@@ -193,7 +176,7 @@ fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
     for value in 0..30 {
         desk.agent.put("/v1/kv/app/a", value.to_string());
     }
-    let mut running = Running::start(&desk, "sync -host=h app out");
+    let mut running = desk.spawn("sync -host=h app out");
     desk.kv("status -wait app");
     has(&desk.exits(1, "sync -once app out"), "another kv sync");
     desk.kv("put app/b 2");
@@ -206,11 +189,10 @@ fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
     drop(running);
     has(&desk.exits(2, "sync -once app out"), "the files of revision");
     desk.exits(1, "sync -once app fresh");
-    running = Running::start(&desk, "sync -host=h app out");
+    running = desk.spawn("sync -host=h app out");
     logged(&desk, "the files stay");
 
-    let port = desk.agent.http.port();
-    desk.agent = Agent::spawn_on(&["agent".into(), "-dev".into(), format!("-http-port={port}")], port);
+    desk.agent.restart();
     logged(&desk, "the folder is empty");
     assert_eq!(visible(&desk.path("out")), good);
     desk.kv("put app/c 3");
@@ -218,8 +200,8 @@ fn the_last_files_stay_without_a_cluster_and_with_an_empty_one() {
     desk.kv("status -wait app");
     assert_eq!(visible(&desk.path("out")), Files::from([("c".into(), "3".into())]));
 
-    assert!(Command::new("kill").arg(running.0.id().to_string()).status().unwrap().success());
-    assert!(running.0.wait().unwrap().success());
+    running.signal("TERM");
+    assert_eq!(running.wait(), Some(0));
     has(&desk.kv("status app"), "No host reports");
 }
 
@@ -239,11 +221,11 @@ fn a_wait_fails_if_its_change_is_undone_and_not_for_another_one() {
     ];
     for (round, (change, code)) in changes.into_iter().enumerate() {
         desk.write("in/a", &round.to_string());
-        let mut push = Running::start(&desk, "push -wait in app");
+        let mut push = desk.spawn("push -wait in app");
         wait_until("the push", || desk.read("log").unwrap().contains("Waiting"));
         change();
         report(desk.revision());
-        assert_eq!(push.0.wait().unwrap().code(), Some(code), "{:?}", desk.read("log"));
+        assert_eq!(push.wait(), Some(code), "{:?}", desk.read("log"));
         assert_eq!(desk.read("log").unwrap().contains("\"app/a\" differs"), code == 1);
     }
     let future = json!({"Host": "h", "Revision": desk.revision() + 1_000}).to_string();
@@ -255,11 +237,11 @@ fn the_wait_of_a_repeated_push_fails_if_the_files_are_replaced() {
     let desk = Desk::new();
     desk.write("in/a", "1");
     desk.kv("push in app");
-    let mut push = Running::start(&desk, "push -wait in app");
+    let mut push = desk.spawn("push -wait in app");
     wait_until("the push", || desk.read("log").unwrap().contains("Waiting"));
     desk.kv("put app/a 2");
     desk.agent.put("/v1/folder/report/app/", json!({"Host": "h", "Revision": desk.revision()}).to_string());
-    assert_eq!(push.0.wait().unwrap().code(), Some(1), "{:?}", desk.read("log"));
+    assert_eq!(push.wait(), Some(1), "{:?}", desk.read("log"));
 }
 
 #[test]
@@ -279,7 +261,7 @@ fn a_sync_takes_a_new_token_from_its_file() {
     let desk = Desk { agent: Agent::start(&["-dev", acl]), dir: tempfile::tempdir().unwrap() };
     desk.kv("put -token=root app/a 1");
     desk.write("token", "expired");
-    let _running = Running::start(&desk, "sync -token-file=token app out");
+    let _running = desk.spawn("sync -token-file=token app out");
     wait_until("the refusal", || desk.read("log").unwrap().contains("403"));
 
     let rules = r#"key_prefix "app/" { policy = "read" } key "app/a" { policy = "deny" }"#;
@@ -304,7 +286,7 @@ fn a_host_that_began_as_a_canary_keeps_the_published_files() {
     desk.kv("put app/b published");
     desk.write("in/a", "1");
     desk.kv("push -draft=d -canary=Host_==_canary in app");
-    let _running = Running::start(&desk, "sync -host=canary app out");
+    let _running = desk.spawn("sync -host=canary app out");
     wait_until("the draft", || desk.read("out/a").is_some());
     assert_eq!(desk.agent.put("/v1/snapshot", backup).status, 200);
     wait_until("the refusal", || desk.read("log").unwrap().contains("the folder is empty"));
@@ -316,7 +298,7 @@ fn the_canary_of_a_first_draft_returns_to_an_empty_folder() {
     let desk = Desk::new();
     desk.agent.put("/v1/kv/app/", "");
     desk.write("in/a", "1");
-    let _running = Running::start(&desk, "sync -host=canary app out");
+    let _running = desk.spawn("sync -host=canary app out");
     desk.kv("push -draft=d -canary=Host_==_canary -wait in app");
     assert_eq!(desk.read("out/a").unwrap(), "1");
     desk.kv("draft discard app d");
@@ -396,6 +378,6 @@ fn a_wait_for_a_draft_counts_a_canary_that_still_has_an_older_one() {
     desk.kv("push -draft=old -canary=Host_==_slow in app");
     desk.kv("sync -once -host=slow app slow");
     desk.kv("sync -once -allow-empty -host=fast app fast");
-    let _running = Running::start(&desk, "sync -host=fast app fast");
+    let _running = desk.spawn("sync -host=fast app fast");
     has(&desk.exits(1, "push -draft=new -canary=Host_!=_none -wait -timeout=3s in app"), "of 2 canaries");
 }

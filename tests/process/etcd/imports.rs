@@ -20,21 +20,21 @@ fn a_copy_follows_read_only_until_its_cutover_and_can_be_copied_back() {
     let [source, target] = [(); 2].map(|()| Etcd::start(&[]));
     let import = importer(&source, &target, "-quiet-period=0s -prefix=a/");
     source.put("a/1", "old");
-    let first = import.follow();
+    let mut first = import.follow();
     assert!(is_read_only(&target.put("a/2", "")));
     assert!(is_read_only(&target.call("kv/deleterange", json!({"key": "AA==", "range_end": "AA=="}))));
     let mut watch = target.watch(&[json!({"create_request": {"key": STANDARD.encode("a/1")}})]);
     watch.next();
 
-    let second = import.follow();
-    assert_eq!(first.exit_code(), Some(1));
+    let mut second = import.follow();
+    assert_eq!(first.wait(), Some(1));
     for key in ["b", "a/1", "b"] {
         source.put(key, "new");
     }
     assert_eq!(watch.next().unwrap()["events"][0]["kv"], get(&source, "a/1"));
     import.fails("-copy-back", "no cutover");
     assert_eq!(import.succeeds("-cutover"), "The copy is writable, as of revision 5. The revision is now 7\n");
-    assert_eq!(second.exit_code(), Some(0));
+    assert_eq!(second.wait(), Some(0));
     assert_eq!(import.succeeds("-verify"), "No difference in 1 keys\n");
     assert!(get(&target, "b").is_null());
     importer(&source, &target, "-prefix=/a/").fails("-verify", "neither side has keys under \"/a/\"");
@@ -59,7 +59,7 @@ fn a_program_that_has_moved_is_not_disturbed_by_the_next_import() {
     let mut watch = target.watch(&[json!({"create_request": {"key": "AA==", "range_end": "AA=="}})]);
     watch.next();
     let mut next_revision = || watch.next().unwrap()["events"][0]["kv"]["mod_revision"].take();
-    let follower = import.follow();
+    let mut follower = import.follow();
     assert_eq!(next_revision(), "2");
     target.put("/own/2", "v");
     assert_eq!(next_revision(), "4");
@@ -68,7 +68,7 @@ fn a_program_that_has_moved_is_not_disturbed_by_the_next_import() {
     import.succeeds("-verify");
 
     source.put("/own/2", "conflict");
-    assert_eq!(follower.exit_code(), Some(1));
+    assert_eq!(follower.wait(), Some(1));
     import.succeeds("-cancel");
     assert_eq!((get(&target, "/new/1"), &get(&target, "/own/2")["value"]), (Value::Null, &json!("dg==")));
     import.fails("", "such as \"/own/2\"");

@@ -91,9 +91,7 @@ fn the_messages_of_a_range_stream_merge_to_the_range_of_one_revision() {
 
 /// The bytes of responses that are charged to clients.
 fn charged(etcd: &Etcd) -> f64 {
-    let metrics = etcd.agent.get("/v1/agent/metrics?format=prometheus").text();
-    let used = metrics.lines().find_map(|line| line.strip_prefix("quorate_budget_used{resource=\"answer_bytes\"} "));
-    used.unwrap().parse().unwrap()
+    etcd.agent.client("").budget_used("answer_bytes") as f64
 }
 
 #[test]

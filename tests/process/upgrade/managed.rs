@@ -7,7 +7,7 @@ use std::fs;
 use std::path::Path;
 
 use super::{CHECKPOINT, checkpoints, keep_in_place, unpack, versions_from};
-use crate::support::{Agent, Response, free_port, request, stdout, wait_until};
+use crate::support::{Agent, admin_token, free_port, stdout, wait_until};
 
 const ARCHIVE: &str = "managed.tar.gz";
 
@@ -17,32 +17,12 @@ pub(super) fn spawn(dir: &Path, flags: &[String]) -> Agent {
     Agent::spawn(&Vec::from_iter(common.into_iter().chain(flags.iter().map(String::as_str))))
 }
 
-pub(super) fn admin_token(server: &Path) -> String {
-    token_in(&server.join("admin.env"))
-}
-
-pub(super) fn token_in(env_file: &Path) -> String {
-    let exports = fs::read_to_string(env_file).unwrap();
-    let quoted = exports.lines().find_map(|line| line.strip_prefix("export CONSUL_HTTP_TOKEN=")).unwrap();
-    quoted.trim_matches('\'').into()
-}
-
-/// Waits until the request succeeds.
-pub(super) fn send(agent: &Agent, token: &str, method: &str, path: &str) -> Response {
-    let mut response = Response::default();
-    wait_until(path, || {
-        response = request(agent.http, method, path, &[("X-Consul-Token", token)], b"").unwrap_or_default();
-        response.status == 200
-    });
-    response
-}
-
 fn check_cluster(dir: &Path) {
     let server_dir = dir.join("server");
     keep_in_place(&server_dir);
     let (token, port) = (admin_token(&server_dir), free_port());
     let server = spawn(&server_dir, &[format!("-server-port={port}")]);
-    let get = |agent: &Agent, path: &str| send(agent, &token, "GET", path);
+    let get = |agent: &Agent, path: &str| agent.client(&token).must("GET", path, "");
     assert_eq!(get(&server, "/v1/catalog/service/web").json()[0]["Node"], "client");
 
     let client = spawn(&dir.join("client"), &[format!("-retry-join=127.0.0.1:{port}")]);
@@ -58,7 +38,7 @@ fn check_cluster(dir: &Path) {
         members.as_array().unwrap().iter().any(|member| member["Name"] == "client" && member["Status"] == 1)
     });
     // The check is stored as critical. Only an agent that still has the service and its token can change that.
-    send(&client, &token, "PUT", "/v1/agent/check/pass/service:web");
+    client.client(&token).put("/v1/agent/check/pass/service:web", "");
     wait_until("the check to pass", || get(&server, "/v1/health/service/web?passing").json()[0].is_object());
 
     let hosts = stdout(&server.run(&["join-token", "hosts", &format!("-token={token}")]));

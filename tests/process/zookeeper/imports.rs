@@ -15,19 +15,19 @@ fn an_ensemble_moves_beside_another_once_its_clients_have_left() {
         Importer { target: &target.agent, protocol: "zookeeper", source: format!("-quiet-period=0s {}", source.port) };
     new.create("/solr", open, 0).unwrap();
     old.create("/kafka", open, 0).unwrap();
-    let cancelled = import.follow();
+    let mut cancelled = import.follow();
     import.succeeds("-cancel");
-    assert_eq!(cancelled.exit_code(), Some(1));
+    assert_eq!(cancelled.wait(), Some(1));
     assert_eq!(new.set("/kafka"), Err(Code::NoNode as i32));
 
-    let follower = import.follow();
+    let mut follower = import.follow();
     assert_eq!((new.set("/kafka"), new.create("/solr/a", open, 0)), (Err(Code::NoAuth as i32), Ok(())));
     old.create("/kafka/n", open, 2).unwrap();
     old.create("/kafka/broker", open, 1).unwrap();
     import.fails("-cutover", "1 ephemeral nodes");
     old.call(opcode::CLOSE_SESSION, |out| out).unwrap();
     assert!(import.succeeds("-cutover -verify").starts_with("No difference in 3 nodes"));
-    assert_eq!(follower.exit_code(), Some(0));
+    assert_eq!(follower.wait(), Some(0));
 
     new.create("/kafka/n", open, 2).unwrap();
     assert!(new.zxid > old.zxid);

@@ -1,13 +1,12 @@
 //! The four-letter words, and probes at a full port.
 
 use std::net::{SocketAddr, TcpStream};
-use std::process::Command;
 
 use quorate_node::zookeeper::wire::{Hello, opcode};
 use quorate_state::state::zookeeper::{Acl, Grant};
 
 use super::{ACL, Server};
-use crate::support::{Agent, free_port, program, request, wait_until};
+use crate::support::{Agent, free_port, program_after, request, wait_until};
 
 const EPHEMERAL: i32 = 1;
 const ONLY_CREATE: i32 = 4;
@@ -72,14 +71,12 @@ fn a_cluster_that_waits_for_its_data_is_alive_but_opens_no_session() {
 
 #[test]
 fn full_ports_answer_probes_and_nothing_else() {
-    let [http, etcd, zookeeper] = [(); 3].map(|()| free_port());
-    let mut few_files = Command::new("sh");
-    few_files.args(["-c", "ulimit -n 256; exec \"$0\" \"$@\""]).arg(program());
-    let ports = format!("-hcl=ports {{ http = {http}, etcd = {etcd}, zookeeper = {zookeeper} }}");
+    let [etcd, zookeeper] = [(); 2].map(|()| free_port());
+    let ports = format!("-hcl=ports {{ etcd = {etcd}, zookeeper = {zookeeper} }}");
     // With `-dev`, the ports do not follow the limit of open files.
     let dir = tempfile::tempdir().unwrap();
-    let args = ["agent", "-server", "-bootstrap", "-bind=127.0.0.1", "-data-dir", dir.path().to_str().unwrap(), &ports];
-    let agent = Agent::spawn_by(few_files, &args.map(String::from), http);
+    let args = ["-server", "-bootstrap", "-bind=127.0.0.1", "-data-dir", dir.path().to_str().unwrap(), &ports];
+    let agent = Agent::spawn_by(program_after("ulimit -n 256"), &args);
     agent.wait_for_leader();
     let server = Server { agent, port: ([127, 0, 0, 1], zookeeper).into() };
     let _first = server.open();
