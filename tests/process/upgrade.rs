@@ -5,6 +5,7 @@ mod checkpoints;
 mod datacenters;
 mod drill;
 mod managed;
+mod servers;
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -73,9 +74,13 @@ fn kept(version: &str, ending: &str) -> PathBuf {
 
 fn unpack(version: &str, ending: &str) -> TempDir {
     let dir = tempfile::tempdir().unwrap();
-    let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, ending)).unwrap());
-    tar::Archive::new(unpacked).unpack(dir.path()).unwrap();
+    unpack_into(dir.path(), version, ending);
     dir
+}
+
+fn unpack_into(dir: &Path, version: &str, ending: &str) {
+    let unpacked = flate2::read::GzDecoder::new(File::open(kept(version, ending)).unwrap());
+    tar::Archive::new(unpacked).unpack(dir).unwrap();
 }
 
 /// An upgrade keeps the directory in place. With its mark the server would notice the copy, and raise all indexes.
@@ -119,14 +124,14 @@ fn check_overwritten_node(agent: &Agent, path: &str) {
 
 /// Repeats the writes that had request ids, and expects their first responses. The state forgets an id by log time, which
 /// has stood still since the data was made.
-fn repeat_writes(agent: &Agent, version: &str) {
-    for line in fs::read_to_string(kept(version, "writes")).unwrap().lines() {
+fn repeat_writes(agent: &Agent, writes: &Path) {
+    for line in fs::read_to_string(writes).unwrap().lines() {
         let write: Value = serde_json::from_str(line).unwrap();
         let path = format!("/v1/{}", write["path"].as_str().unwrap());
         let headers = [("X-Quorate-Request-Id", write["id"].as_str().unwrap())];
         let response = request(agent.http, "PUT", &path, &headers, write["body"].to_string().as_bytes()).unwrap();
-        assert_eq!(write["response"], response.text(), "{version} {path}");
-        assert_eq!(write["status"], response.status, "{version} {path}");
+        assert_eq!(write["response"], response.text(), "{writes:?} {path}");
+        assert_eq!(write["status"], response.status, "{writes:?} {path}");
     }
 }
 
@@ -188,7 +193,7 @@ fn check_data_directory(dir: &Path, version: &str, format: u8) {
         assert_eq!(agent.put("/v1/kv/replica/log", "x").status, 400, "it is still a replica");
     }
     if format >= 9 {
-        repeat_writes(&agent, version);
+        repeat_writes(&agent, &kept(version, "writes"));
     }
     if format >= 10 {
         check_user(&agent, etcd, "log");

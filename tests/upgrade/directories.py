@@ -1,21 +1,28 @@
 """The part of `make` that writes the directories of clusters of `-init`, and of servers in rare states.
 
-Arguments: the program, a directory to work in, and the beginning of the archives' paths.
+Arguments: the program, a directory to work in, and the beginning of the archives' paths. With `servers` after them, it
+writes only the directories of three servers.
 """
 
 import datetime
+import json
 import os
 import re
 import shutil
 import sys
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from urllib.error import HTTPError
 
+from clients import compact
 from harness import call, run, send, spawn, wait_until
 
 QUORATE, WORK, ARCHIVES = sys.argv[1], Path(sys.argv[2]), sys.argv[3]
-SETTINGS = 'limits { memory = "4GiB" }, raft_logstore { wal { segment_size_mb = 8 } }'
+WRITES_SERVERS = sys.argv[4:] == ["servers"]
+# The release of the three servers has no setting for its memory.
+SETTINGS = "raft_logstore { wal { segment_size_mb = 8 } }" + ("" if WRITES_SERVERS else ', limits { memory = "4GiB" }')
 # The test key of `tests/process/encrypted_backups.rs`.
 RECIPIENT = "age1snr76c7hx6sd8er8ut8dey2f3y3mr69qmjaax3svvcelcrhp6fuqyzf3np"
 IDENTITY = "AGE-SECRET-KEY-1T5A6PTCAWNC3MZTX6Z8EZPAAE3Z8DWY8ANSD23GNPRJ3AF0WT4KSNYS0X7"
@@ -248,8 +255,73 @@ def write_interrupted_restore() -> None:
     pack("restoring", "restoring")
 
 
-write_managed_cluster()
-write_two_datacenters()
-write_followed_drill()
-write_evicted_request_id()
-write_interrupted_restore()
+def write_three_servers() -> None:
+    """s0 has no checkpoint, that of s1 has the first half of the writes, and that of s2 has all of them."""
+    ports, zookeeper = [11600, 11610, 11620], 11603
+    joins = [f"-retry-join=127.0.0.1:{port + 2}" for port in ports]
+
+    def start(number: int, interval: str, *flags: str) -> Agent:
+        # No server shortens its log, so none gets the state of another.
+        log = f'-hcl=raft_snapshot_interval = "{interval}", raft_trailing_logs = 100000'
+        return Agent(f"s{number}", ports[number], "-server", "-bootstrap-expect=3", "-retry-interval=1s", *joins, log, *flags)
+
+    sessions = f'-hcl=ports {{ zookeeper = {zookeeper} }}, zookeeper {{ max_session_timeout = "24h" }}'
+    servers = [start(0, "1h", sessions), start(1, "1s"), start(2, "1s")]
+    first = servers[0]
+
+    def fill_quota(prefix: str) -> list[str]:
+        """Small keys show whether the quota counts their memory. Returns each write with its response, as format_9.py does."""
+        first.call("PUT", "operator/cluster", {"QuotaBytes": first.call("GET", "operator/cluster")["StoredBytes"] + 1_000})
+        writes, status = [], 200
+        while status == 200:
+            path, request_id = f"kv/{prefix}-quota/{len(writes)}", f"{uuid.uuid4()}/1/1/0"
+            try:
+                response = send("PUT", f"http://{first.address}/v1/{path}", 1, {"X-Quorate-Request-Id": request_id})[0].decode()
+            except HTTPError as error:
+                status, response = error.code, error.msg.split(": ", 1)[1]
+            writes.append(compact({"path": path, "body": 1, "id": request_id, "status": status, "response": response}))
+        if len(writes) < 2 or "quota" not in response:
+            sys.exit(f"expected writes up to the quota, got {writes}")
+        first.call("PUT", "operator/cluster", {"QuotaBytes": 0})
+        return writes
+
+    def write_half(prefix: str) -> list[str]:
+        wait_until("three healthy servers", lambda: first.call("GET", "operator/autopilot/health")["FailureTolerance"] == 1)
+        session = first.call("PUT", "session/create", {"TTL": "24h", "Checks": []})["ID"]
+        first.call("PUT", f"kv/{prefix}-lock?acquire={session}", b"holder")
+        writes = run(sys.executable, Path(__file__).with_name("format_9.py"), ports[0], zookeeper, prefix).splitlines()
+        writes += fill_quota(prefix)
+        applied = first.index("raft_applied")
+        wait_until("all servers to apply it", lambda: all(server.index("raft_applied") >= applied for server in servers))
+        return writes
+
+    wait_until("the nodes", lambda: len(first.call("GET", "health/service/consul?passing")) == 3)
+    writes = write_half("first")
+    servers[1].wait_for_checkpoint()
+    servers[1].kill()
+    servers[1] = start(1, "1h")
+    writes += write_half("second")
+    servers[2].wait_for_checkpoint()
+
+    paths = ["kv/?recurse", "session/list", "folder/rules"]
+    for half in "first", "second":
+        paths += [f"folder/{route}/{half}-folder/" for route in ("content", "log", "drafts")]
+        paths += [f"zookeeper/nodes?path=/{half}"]
+    (WORK / "answers.json").write_text(json.dumps({path: first.call("GET", path) for path in paths}))
+    (WORK / "writes").write_text("\n".join(writes))
+    checkpoints = [server.index("checkpoint") for server in servers]
+    for server in servers:
+        server.kill()
+    if not 0 == checkpoints[0] < checkpoints[1] < checkpoints[2]:
+        sys.exit(f"the checkpoints are at {checkpoints}: run it again")
+    pack("servers", "s0", "s1", "s2", "answers.json", "writes")
+
+
+if WRITES_SERVERS:
+    write_three_servers()
+else:
+    write_managed_cluster()
+    write_two_datacenters()
+    write_followed_drill()
+    write_evicted_request_id()
+    write_interrupted_restore()

@@ -1,0 +1,63 @@
+//! Three killed servers of an old release start with this program, and each replays another part of its log.
+//!
+//! `write_three_servers` in `tests/upgrade/directories.py` tells their story. They agree only if the replay follows the
+//! rules under which the release has applied those entries. They get new ports, and tell each other of them.
+
+use std::fs;
+
+use quorate_state::state::STATE_FORMAT;
+use serde_json::{Map, Value};
+
+use super::{keep_in_place, repeat_writes, still_says, unpack_into};
+use crate::support::{Cluster, wait_for};
+
+/// The release of format 9, after which the most rules have changed.
+const RELEASE: &str = "1e0523f";
+
+/// No server runs yet.
+fn stored_cluster() -> Cluster {
+    let cluster = Cluster::new(3, &[]);
+    unpack_into(cluster.dir(), RELEASE, "servers.tar.gz");
+    (0..3).for_each(|number| keep_in_place(&cluster.data(number)));
+    cluster
+}
+
+/// Each running server has the new cluster version, the data and the responses of the release, and the same digest.
+fn check(cluster: &Cluster) {
+    let answers: Map<String, Value> =
+        serde_json::from_slice(&fs::read(cluster.dir().join("answers.json")).unwrap()).unwrap();
+    for (number, server) in &cluster.agents {
+        let client = cluster.at(*number);
+        wait_for("the new cluster version", STATE_FORMAT, || client.get("/v1/operator/cluster")["Version"].take());
+        for (path, then) in &answers {
+            let now = client.get(&format!("/v1/{path}"));
+            assert!(still_says(&now, then), "s{number} {path}\nthen {then:#}\nnow {now:#}");
+        }
+        repeat_writes(server, &cluster.dir().join("writes"));
+    }
+    // It changes no key, so the answers stay true.
+    cluster.clients()[0].put("/v1/catalog/register", r#"{"Node": "new", "Address": "127.0.0.3"}"#);
+    cluster.wait_for_one_truth();
+    assert_eq!(cluster.peers().len(), 3);
+    for server in cluster.agents.values() {
+        assert!(!server.log().contains("receiving a snapshot"), "the state of another server would hide a difference");
+    }
+}
+
+#[test]
+fn three_servers_with_different_checkpoints_keep_every_write_and_agree() {
+    let mut cluster = stored_cluster();
+    cluster.start_servers();
+    check(&cluster);
+}
+
+#[test]
+fn a_dead_server_does_not_hold_the_version_back_and_agrees_when_it_returns() {
+    for dead in 0..3 {
+        let mut cluster = stored_cluster();
+        (0..3).filter(|number| *number != dead).for_each(|number| cluster.start(number));
+        check(&cluster);
+        cluster.start(dead);
+        check(&cluster);
+    }
+}
