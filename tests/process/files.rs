@@ -7,7 +7,9 @@ use std::process::Command;
 use serde_json::json;
 
 use crate::support::cluster::local;
-use crate::support::{Agent, Cluster, program, program_after, quorate, stderr, stdout, wait_until, web_server};
+use crate::support::{
+    Agent, Cluster, free_port, program, program_after, quorate, stderr, stdout, wait_until, web_server,
+};
 
 fn utf16(text: &str) -> Vec<u8> {
     format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
