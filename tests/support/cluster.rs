@@ -106,7 +106,7 @@ impl Cluster {
         cluster.start_servers();
         cluster.wait_for_leader();
         // Sessions need nodes in the catalog.
-        let nodes = || cluster.client().get("/v1/catalog/nodes").as_array().unwrap().len();
+        let nodes = || cluster[0].client("").get("/v1/catalog/nodes").as_array().unwrap().len();
         wait_for("the servers to be in the catalog", 3, nodes);
         cluster
     }
