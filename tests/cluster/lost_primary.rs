@@ -1,5 +1,5 @@
 //! The manual's steps for a lost primary datacenter, with three servers in each datacenter. The commands and the
-//! settings come from the pages. Only their example address and their word TOKEN are replaced.
+//! settings come from the pages. Only their example address, their word TOKEN and one server's name are replaced.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -45,6 +45,8 @@ impl<'a> Steps<'a> {
         assert_eq!(Vec::from_iter(blocks.iter().map(|block| block.0)), Vec::from_iter(language), "{step}");
         let block = blocks.first().map_or("", |block| block.1);
         let block = block.replace("198.51.100.7", &self.address).replace("TOKEN", ROOT);
+        // The pages number their servers from 1, and a cluster from 0.
+        let block = block.replace("s3.dc1", "s0.dc1");
         let is_foreign = |word: &str| word.parse::<std::net::Ipv4Addr>().is_ok_and(|address| !address.is_loopback());
         assert!(!block.split(|c: char| !c.is_ascii_digit() && c != '.').any(is_foreign), "another address: {block}");
         block
