@@ -247,10 +247,10 @@ fn a_file_from_windows_has_a_diff_and_its_leak_is_erased() {
     has(&desk.kv("erase app/a.yaml @leak"), "Old values erased: 1");
     has(&push("a.yaml", b"a: 1\r\nb: new\r\n"), "  encoding: UTF-16LE -> UTF-8\n0 added");
     has(&push("a.yaml", b"a: 1\r\nb: new\n"), "  -b: new\\r\n  +b: new\n");
-    has(&push("b.csv", b"K\xf6ln;1\n"), "  +K\\xf6ln;1\n");
+    has(&push("b.csv", b"K\xf6ln;1\n"), "  +K\u{fffd}f6ln;1\n");
     let diff = push("b.csv", b"K\xe4ln;1\n");
     has(&diff, "name the encoding in the rule");
-    has(&diff, "  -K\\xf6ln;1\n  +K\\xe4ln;1\n");
+    has(&diff, "  -K\u{fffd}f6ln;1\n  +K\u{fffd}e4ln;1\n");
 }
 
 #[test]

@@ -290,7 +290,7 @@ test('quick: differences decode a table in the encoding of its rule, and show th
   await push(folder, tables(100));
   await push(folder, tables(120), { Draft: 'prices' });
   await at(reviewer, `keys/${folder}?show=drafts&draft=prices`, async (page) => {
-    await page.sees('\\xb3\\xa4\\xbd\\xa3,100', '\\xb3\\xa4\\xbd\\xa3,120', '長劍,100', '長劍,120', 'Gr\\xf6\\xdfe,120');
+    await page.sees('\ufffdb3\ufffda4\ufffdbd\ufffda3,100', '\ufffdb3\ufffda4\ufffdbd\ufffda3,120', '長劍,100', '長劍,120', 'Gr\ufffdf6\ufffddfe,120');
     assert.equal(await page.run('document.querySelectorAll("tr.differs").length'), 4);
   });
 });

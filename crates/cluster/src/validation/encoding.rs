@@ -18,32 +18,32 @@ pub fn named(label: &str) -> Option<&'static Encoding> {
 }
 
 /// A value as a diff shows it.
-pub struct DisplayText<'a> {
-    pub text: Cow<'a, str>,
-    /// `None` if it is unknown. The text then has `\xNN` for each byte beyond ASCII, so that different values differ.
+pub struct DisplayText {
+    /// A byte that is not UTF-8 is U+FFFD and two hexadecimal digits. U+FFFD itself is doubled, so different values differ.
+    pub text: String,
+    /// `None` if it is unknown.
     pub encoding: Option<&'static str>,
 }
 
 /// `None` if the value is no text. `label` is the encoding in its rule, or empty. The value can be older than the rule.
-pub fn display_text<'a>(value: &'a [u8], label: &str) -> Option<DisplayText<'a>> {
+pub fn display_text(value: &[u8], label: &str) -> Option<DisplayText> {
+    let doubled = |text: &str| text.replace('\u{fffd}', "\u{fffd}\u{fffd}");
     for encoding in named(label).into_iter().chain([stated(value).unwrap_or(UTF_8)]) {
         if let Ok(Decoded { text, is_lossy: false }) = decode_as(value, encoding) {
             let is_marked = Encoding::for_bom(value).is_some_and(|(marked, _)| marked == UTF_8);
             let name = if is_marked { "UTF-8 with a byte order mark" } else { encoding.name() };
-            return Some(DisplayText { text, encoding: Some(name) });
+            return Some(DisplayText { text: doubled(&text), encoding: Some(name) });
         }
     }
     if value.contains(&0) {
         return None;
     }
     let mut text = String::with_capacity(value.len());
-    for byte in value {
-        match byte.is_ascii() {
-            true => text.push(char::from(*byte)),
-            false => text.extend(byte.escape_ascii().map(char::from)),
-        }
+    for chunk in value.utf8_chunks() {
+        text.push_str(&doubled(chunk.valid()));
+        text.extend(chunk.invalid().iter().map(|byte| format!("\u{fffd}{byte:02x}")));
     }
-    Some(DisplayText { text: text.into(), encoding: None })
+    Some(DisplayText { text, encoding: None })
 }
 
 /// A value as a parser gets it.
@@ -77,7 +77,8 @@ pub(super) fn decode<'a>(
 fn decode_as<'a>(value: &'a [u8], encoding: &'static Encoding) -> Result<Decoded<'a>, Invalid> {
     let (text, is_lossy) = encoding.decode_with_bom_removal(value);
     if let Some(offset) = text.find('\0') {
-        let cause = "it has a zero byte, so it is not text: save it as UTF-8, and a workbook as CSV";
+        let cause = "it has a zero byte: if it is UTF-16, name that encoding in the rule. Otherwise save it as \
+                     UTF-8, and a workbook as CSV";
         return Err(Invalid::at(&text, offset, cause));
     }
     Ok(Decoded { text, is_lossy })

@@ -78,13 +78,15 @@ fn an_unnamed_code_page_passes_unless_the_result_depends_on_it() {
     check_bytes(Some(Syntax::Csv), encoding::named("gbk"), None, table, &mut Budget::full()).unwrap();
 
     assert!(verdict(Syntax::Csv, "", b"\xef\xbb\xbfK\xf6ln").contains("not UTF-8"), "its mark says that it is");
-    assert!(verdict(Syntax::Json, "", b"{\0}\0").contains("zero byte"));
+    assert!(verdict(Syntax::Json, "", b"{\0}\0").contains("if it is UTF-16, name that encoding"));
 }
 
 #[test]
 fn a_diff_shows_the_bytes_of_an_unknown_encoding() {
     for (value, label, text, encoding) in [
-        (&b"K\xf6ln\n"[..], "", "K\\xf6ln\n", None),
+        (&b"K\xf6ln\n"[..], "", "K\u{fffd}f6ln\n", None),
+        (b"K\xc3\xb6ln \\xe4 \xe4", "", "Köln \\xe4 \u{fffd}e4", None),
+        ("\u{fffd}e4".as_bytes(), "", "\u{fffd}\u{fffd}e4", Some("UTF-8")),
         (b"K\xf6ln", "latin1", "Köln", Some("windows-1252")),
         (b"\xff\xfeK\0", "gbk", "K", Some("UTF-16LE")),
         (b"\xef\xbb\xbfK", "", "K", Some("UTF-8 with a byte order mark")),

@@ -20,7 +20,7 @@ export function textOf(entry, encoding) {
 function decode(bytes, encoding) {
   try {
     const text = new TextDecoder(encoding, { fatal: true }).decode(bytes);
-    return text.includes('\0') ? undefined : text;
+    return text.includes('\0') ? undefined : text.replaceAll('\ufffd', '\ufffd\ufffd');
   } catch {
     return undefined;
   }
@@ -34,9 +34,17 @@ function stated(raw) {
   return declared && decode(new Uint8Array(), declared) === '' ? declared : undefined;
 }
 
-/** A text in an unknown encoding, with `\xNN` for each byte beyond ASCII, so that different values differ. @param {string} raw */
+/**
+ * A text in an unknown encoding. A byte that is not UTF-8 is U+FFFD and two hexadecimal digits. `decode` doubles U+FFFD
+ * itself, so different values differ.
+ * @param {string} raw
+ */
 function escaped(raw) {
-  return raw.includes('\0') ? undefined : raw.replaceAll(/[\x80-\xff]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16)}`);
+  if (raw.includes('\0')) return undefined;
+  return raw.replaceAll(/[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g, (part) => {
+    const bytes = Uint8Array.from(part, (char) => char.charCodeAt(0));
+    return decode(bytes, 'utf-8') || Array.from(bytes, (byte) => `\ufffd${byte.toString(16)}`).join('');
+  });
 }
 
 /** FNV-1a, so that two values of one size do not look the same. @param {Uint8Array} bytes */
