@@ -89,7 +89,7 @@ fn certificates_and_contexts_from_windows_are_read_whole_or_refused() {
     assert!(output.status.success(), "{}", stderr(&output));
 
     for (bundle, cause) in [
-        ([own.as_bytes(), &other.as_bytes()[..200]].concat(), "bundle: its PEM section 2 is damaged"),
+        ([own.as_bytes(), &other.as_bytes()[..200]].concat(), "bundle: a PEM section is damaged"),
         ([own.as_bytes(), &other.as_bytes()[1..]].concat(), "bundle: the first line of a PEM section"),
         ([own.as_bytes(), &utf16(&other)].concat(), "bundle: it is not PEM in one encoding"),
         ([&utf16(&own), other.as_bytes()].concat(), "bundle: it is not PEM in one encoding"),

@@ -181,6 +181,11 @@ fn a_client_without_a_token_does_not_learn_where_kubernetes_is() {
     let agent = agent_with(json!({"JWTValidationPubKeys": [FIRST_PEM]}));
     let server = web_server(|_| "HTTP/1.1 403 Forbidden\r\n\r\n".into());
     let authority = include_str!("certificates/policies.crt");
+    let marked = format!("{authority}\u{feff}{authority}");
+    let config = json!({"Host": format!("http://{server}"), "CACert": marked, "ServiceAccountJWT": "reviewer"});
+    let method = json!({"Name": "pods", "Type": "kubernetes", "Config": config});
+    let refusal = agent.put("/v1/acl/auth-method?token=root", method.to_string());
+    assert!(refusal.text().contains("CACert: a certificate does not begin its line"), "{}", refusal.text());
     let config = json!({"Host": format!("http://{server}"), "CACert": authority, "ServiceAccountJWT": "reviewer"});
     let method = json!({"Name": "pods", "Type": "kubernetes", "Config": config});
     assert_eq!(agent.put("/v1/acl/auth-method?token=root", method.to_string()).status, 200);

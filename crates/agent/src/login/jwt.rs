@@ -12,7 +12,7 @@ use super::failure::LoginError;
 use super::issuer::{Issuer, Location, Provider};
 use super::keys::KeySet;
 use super::remote::Remote;
-use super::{Verified, claims, identity, is_https};
+use super::{Verified, check_certificates, claims, identity, is_https};
 use crate::api::duration::GoDuration;
 use crate::world::World;
 
@@ -59,7 +59,7 @@ enum Keys {
 }
 
 impl Config {
-    /// Refuses authorities that no connection would be checked with.
+    /// Refuses authorities that no connection would be checked with, or that cannot be read.
     pub fn check_authorities(&self) -> Result<(), String> {
         let pairs = [
             ("JWKSCACert", &self.jwks_authorities, "JWKSURL", &self.jwks_url),
@@ -67,7 +67,7 @@ impl Config {
         ];
         match pairs.into_iter().find(|(_, pem, _, url)| !pem.is_empty() && !is_https(url)) {
             Some((pem, _, url, _)) => Err(format!("{pem} counts only for a {url} with https: change one of them")),
-            None => Ok(()),
+            None => pairs.into_iter().try_for_each(|(setting, pem, ..)| check_certificates(setting, pem)),
         }
     }
 }

@@ -30,6 +30,8 @@ pub struct Verifier {
     remote: Remote,
     url: String,
     reviewer: String,
+    /// As configured, in PEM.
+    pub authorities: String,
 }
 
 impl Verifier {
@@ -42,7 +44,7 @@ impl Verifier {
         remote.headers.push(("Authorization".into(), format!("Bearer {}", reviewer.trim())));
         // The requests have credentials.
         remote.redirects = false;
-        Ok(Verifier { remote, url: url.trim_end_matches('/').into(), reviewer: reviewer.trim().into() })
+        Ok(Verifier { remote, url: url.trim_end_matches('/').into(), reviewer: reviewer.trim().into(), authorities })
     }
 
     pub async fn verify(&self, world: &World, token: &str) -> Result<Verified, LoginError> {

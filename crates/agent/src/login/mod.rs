@@ -76,8 +76,16 @@ pub fn check(method: &AuthMethod) -> Result<(), String> {
     match Verifier::new(method, Unknown::Refused)? {
         Verifier::Jwt(verifier) => verifier.config.check_authorities(),
         Verifier::Oidc(verifier) => verifier.id_tokens.config.check_authorities(),
-        Verifier::Kubernetes(_) => Ok(()),
+        Verifier::Kubernetes(verifier) => check_certificates("CACert", &verifier.authorities),
     }
+}
+
+/// Refuses a setting in PEM of which a login would not use every certificate.
+fn check_certificates(setting: &str, text: &str) -> Result<(), String> {
+    if text.is_empty() {
+        return Ok(());
+    }
+    crate::tls::pem::check_storable(text).map_err(|why| format!("{setting}: {why}"))
 }
 
 fn is_https(url: &str) -> bool {

@@ -52,7 +52,7 @@ impl Credential {
 
     /// From texts in PEM. `chain` has the certificate, and then its authority.
     pub fn of_pem(chain: &str, key: &str) -> Option<Credential> {
-        let chain = pem::certificates(chain).ok()?;
+        let chain = pem::stored_certificates(chain).collect::<Result<Vec<_>, _>>().ok()?;
         let ([certificate, authority], mut known) = (<[_; 2]>::try_from(chain).ok()?, RootCertStore::empty());
         known.add(authority).ok()?;
         let certified = CertifiedKey::from_der(vec![certificate], pem::private_key(key).ok()?, &provider());
@@ -61,7 +61,7 @@ impl Credential {
 
     /// From texts in PEM. `chain` has the certificate, and then the intermediate ones that it shows with it.
     pub fn of_chain(chain: &str, key: &str) -> Option<Credential> {
-        let chain = pem::certificates(chain).ok()?;
+        let chain = pem::stored_certificates(chain).collect::<Result<Vec<_>, _>>().ok()?;
         let certified = CertifiedKey::from_der(chain, pem::private_key(key).ok()?, &provider());
         Some(Credential { certified: certified.ok()?.into(), authorities: Vec::new() })
     }

@@ -136,16 +136,17 @@ async fn read_text(world: &World, file: &Path) -> Result<String> {
     Ok(text.into_owned())
 }
 
-/// The authorities in a text.
+/// The authorities in a stored text.
 ///
 /// # Errors
 /// It has none, or one that cannot be read.
 pub fn authorities_in(text: &str) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
-    for certificate in pem::certificates(text).map_err(|error| error.to_string())? {
+    for certificate in pem::stored_certificates(text) {
+        let certificate = certificate.map_err(|error| error.to_string())?;
         store.add(normalized(&certificate, Place::Authority)).map_err(|error| error.to_string())?;
     }
-    Ok(store)
+    if store.is_empty() { Err(PemError::NoCertificate.to_string()) } else { Ok(store) }
 }
 
 /// All certificates in a file, at least one.

@@ -100,12 +100,13 @@ impl rcgen::PublicKeyData for PublicKey {
     }
 }
 
-/// The first certificate in a text.
+/// The first certificate in a stored text.
 ///
 /// # Errors
-/// There is none, or one cannot be read.
+/// There is none.
 pub fn parse(text: &str) -> Result<CertificateDer<'static>> {
-    Ok(pem::certificates(text).map_err(|error| refused(&error))?.swap_remove(0))
+    let first = pem::stored_certificates(text).next().ok_or_else(|| refused(&pem::PemError::NoCertificate))?;
+    first.map_err(|error| refused(&error))
 }
 
 fn sign(

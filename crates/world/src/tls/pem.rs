@@ -1,109 +1,158 @@
 //! Reads and writes certificates and private keys in PEM (RFC 7468).
 //!
-//! A text gives all its certificates or an error, because one that is skipped shows only when its clients are refused.
-//! No error quotes the text, which can have a key.
+//! A text from a user gives all its [`certificates`] or an error, because one that is skipped shows only when its clients
+//! are refused. A text that is already stored keeps its meaning: see [`stored_certificates`].
 
 use ::pem::{EncodeConfig, LineEnding, Pem};
+use rustls::pki_types::pem::{self as reader, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::der;
 
-pub(super) const BEGIN: &str = "-----BEGIN";
-const END: &str = "-----END";
+pub(super) const BEGIN: &str = "-----BEGIN ";
+const END: &str = "-----END ";
+const DASHES: &str = "-----";
 
 const CERTIFICATE: &str = "CERTIFICATE";
 const PKCS1_KEY: &str = "RSA PRIVATE KEY";
 const SEC1_KEY: &str = "EC PRIVATE KEY";
 const PKCS8_KEY: &str = "PRIVATE KEY";
+/// How the labels of sections without a certificate end.
+const HARMLESS: [&str; 4] = ["KEY", "PARAMETERS", "REQUEST", "CRL"];
 
-/// Why a text cannot be used. Each message follows the name of a file or a setting.
+/// Why a text cannot be used. Each message follows the name of a file or a setting, and none quotes the text.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PemError {
     #[error("there is no certificate in it: give one in PEM, which begins with -----BEGIN CERTIFICATE-----")]
     NoCertificate,
-    #[error(
-        "there is no private key in it: give one in PEM, which begins with a line like -----BEGIN PRIVATE KEY-----"
-    )]
+    #[error("there is no private key in it: give one in PEM, with a first line like -----BEGIN PRIVATE KEY-----")]
     NoKey,
     #[error("its key has a password: remove that with `openssl pkey`")]
     EncryptedKey,
-    /// Counts from 1.
-    #[error(
-        "its PEM section {0} is damaged or incomplete: copy it again, from its line -----BEGIN to its line -----END"
-    )]
+    #[error("a PEM section is damaged or incomplete, from line {0}: copy it again, from -----BEGIN to -----END")]
     DamagedSection(usize),
-    #[error("the first line of a PEM section is damaged or missing: restore it, as in -----BEGIN CERTIFICATE-----")]
-    MissingBegin,
-    #[error(
-        "its PEM section {0} has certificates in another format: convert it with `openssl x509` or `openssl pkcs7`"
-    )]
-    OtherFormat(usize),
+    #[error("the first line of a PEM section is damaged or missing, above line {0}: add -----BEGIN CERTIFICATE-----")]
+    MissingBegin(usize),
+    #[error("the label in line {0} is not CERTIFICATE: convert that section with `openssl x509` or `openssl pkcs7`")]
+    OtherLabel(usize),
     #[error("it is not PEM in one encoding: save each part as PEM in UTF-8, and convert DER with `openssl x509`")]
     NotText,
+    #[error("a certificate does not begin its line: remove the blanks or the byte order mark, or add a line break")]
+    NotStorable,
 }
 
-/// All certificates of a text, at least one. Keys and the text between the sections are skipped.
+/// All certificates of a user's text, at least one. Keys and the text between the sections are skipped.
 ///
 /// # Errors
 /// There is none, or one cannot be read.
 pub fn certificates(text: &str) -> Result<Vec<CertificateDer<'static>>, PemError> {
     let mut certificates = Vec::new();
-    for (number, section) in (1..).zip(sections(text)?) {
-        match section.tag() {
+    for section in sections(text) {
+        let section = section?;
+        if section.label == CERTIFICATE {
+            let certificate: CertificateDer<'static> = section.decode()?;
             // Without one of its lines, a certificate is still base64.
-            CERTIFICATE if der::expect(&mut section.contents(), der::SEQUENCE).is_none() => {
-                return Err(PemError::DamagedSection(number));
-            }
-            CERTIFICATE => certificates.push(section.into_contents().into()),
-            "TRUSTED CERTIFICATE" | "X509 CERTIFICATE" | "PKCS7" => return Err(PemError::OtherFormat(number)),
-            _ => {}
+            der::expect(&mut &certificate[..], der::SEQUENCE).ok_or(PemError::DamagedSection(section.line))?;
+            certificates.push(certificate);
+        } else if !section.body.is_empty() && !HARMLESS.iter().any(|end| section.label.ends_with(*end)) {
+            return Err(PemError::OtherLabel(section.line));
         }
     }
     if certificates.is_empty() { Err(PemError::NoCertificate) } else { Ok(certificates) }
 }
 
-/// The first private key of a text.
+/// The certificates of a text in the state or in a file of quorate's own. Some were stored as their users typed them, so
+/// this reading must neither refuse nor trust more of a text than it did then.
+pub fn stored_certificates(text: &str) -> impl Iterator<Item = Result<CertificateDer<'static>, reader::Error>> {
+    CertificateDer::pem_slice_iter(text.as_bytes())
+}
+
+/// Checks a user's text that is stored as it is.
 ///
 /// # Errors
-/// There is none without a password, or a section cannot be read.
+/// As [`certificates`]. Also if [`stored_certificates`] would not find them all.
+pub fn check_storable(text: &str) -> Result<(), PemError> {
+    let all = certificates(text)?;
+    if all == Vec::from_iter(stored_certificates(text).flatten()) { Ok(()) } else { Err(PemError::NotStorable) }
+}
+
+/// The first private key of a text. The other sections do not matter.
+///
+/// # Errors
+/// There is none, or it has a password, or it is damaged.
 pub fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, PemError> {
-    let key = sections(text).and_then(|sections| sections.into_iter().find_map(key_of).ok_or(PemError::NoKey));
-    // The word is in the label of PKCS #8, and in a header of the older formats.
-    key.map_err(|error| if text.contains("ENCRYPTED") { PemError::EncryptedKey } else { error })
-}
-
-fn key_of(section: Pem) -> Option<PrivateKeyDer<'static>> {
-    match section.tag() {
-        PKCS1_KEY => Some(PrivateKeyDer::Pkcs1(section.into_contents().into())),
-        SEC1_KEY => Some(PrivateKeyDer::Sec1(section.into_contents().into())),
-        PKCS8_KEY => Some(PrivateKeyDer::Pkcs8(section.into_contents().into())),
-        _ => None,
+    let sections = Vec::from_iter(sections(text).into_iter().flatten());
+    match sections.iter().find(|section| [PKCS1_KEY, SEC1_KEY, PKCS8_KEY].contains(&section.label)) {
+        Some(key) if key.body.starts_with("Proc-Type: 4,ENCRYPTED") => Err(PemError::EncryptedKey),
+        Some(key) => key.decode(),
+        None if sections.iter().any(|section| section.label == "ENCRYPTED PRIVATE KEY") => Err(PemError::EncryptedKey),
+        None => Err(PemError::NoKey),
     }
 }
 
-fn sections(text: &str) -> Result<Vec<Pem>, PemError> {
-    // A program in C may end its text with a zero. Any other one belongs to a part in DER or in UTF-16.
-    if text.trim_end_matches('\0').contains('\0') {
-        return Err(PemError::NotText);
-    }
+struct Section<'a> {
+    /// Where it begins, from 1.
+    line: usize,
+    label: &'a str,
+    /// All behind the label, with the last line if there is one.
+    body: String,
+}
 
-    // The library would read a section behind a `#`, and take an empty line for the end of headers. Joined files have
-    // byte order marks in the middle.
-    let lines = text.split(['\r', '\n']).map(|line| line.trim_start_matches('\u{feff}').trim());
-    let text = Vec::from_iter(lines.filter(|line| !line.is_empty() && !line.starts_with('#'))).join("\n");
-
-    // Each beginning must give a section. `parse_many` would stop without an error at one that has no end.
-    let mut sections = Vec::new();
-    for (number, rest) in (1..).zip(text.split(BEGIN).skip(1)) {
-        sections.push(::pem::parse(format!("{BEGIN}{rest}")).map_err(|_| PemError::DamagedSection(number))?);
+impl Section<'_> {
+    fn decode<T: PemObject>(&self) -> Result<T, PemError> {
+        let text = format!("{BEGIN}{}{DASHES}\n{}", self.label, self.body);
+        T::from_pem_slice(text.as_bytes()).map_err(|_| PemError::DamagedSection(self.line))
     }
+}
 
-    // A first line that has lost a dash is no beginning, so the rest of its section gives it away.
-    let certificates = sections.iter().filter(|section| section.tag().starts_with(CERTIFICATE)).count();
-    if text.matches(END).count() > sections.len() || text.matches("BEGIN CERTIFICATE").count() > certificates {
-        return Err(PemError::MissingBegin);
+/// Finds the sections, and the traces of lost ones, which the library would skip without an error.
+fn sections(text: &str) -> Vec<Result<Section<'_>, PemError>> {
+    let (mut found, mut lines) = (Vec::new(), lines(text).into_iter().peekable());
+    // Whether an end may come without a section: after another end, or after a beginning that is commented out.
+    let (mut follows_end, mut is_disabled) = (false, false);
+    while let Some((number, line)) = lines.next() {
+        if let Some(rest) = line.strip_prefix(BEGIN) {
+            let (label, body) = rest.split_once(DASHES).unwrap_or((rest, rest));
+            let mut body = body.to_owned();
+            while let Some((_, line)) = lines.next_if(|(_, line)| !line.starts_with(BEGIN)) {
+                body.extend([line, "\n"]);
+                if line.starts_with(END) {
+                    break;
+                }
+            }
+            found.push(Ok(Section { line: number, label, body }));
+            (follows_end, is_disabled) = (true, false);
+            continue;
+        }
+        if line.contains('\0') {
+            // It belongs to a part in DER or in UTF-16.
+            found.push(Err(PemError::NotText));
+        } else if line.trim_matches(['-', '–', '—']) == "END CERTIFICATE" && !follows_end && !is_disabled {
+            found.push(Err(PemError::MissingBegin(number)));
+        }
+        follows_end = line.starts_with(END);
+        is_disabled = (line.contains(BEGIN) && line.is_ascii()) || (is_disabled && !line.contains(END));
     }
-    Ok(sections)
+    found
+}
+
+/// The lines that are not blank, with their numbers. Joined files have byte order marks and the zeros of C between them, or
+/// lack a line break there.
+fn lines(text: &str) -> Vec<(usize, &str)> {
+    let is_blank = |char: char| char.is_whitespace() || char.is_control() || char == '\u{feff}';
+    let mut lines = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        for line in line.split('\r').map(|line| line.trim_matches(is_blank)) {
+            let (before, after) = line.split_at(line.find(BEGIN).unwrap_or(0));
+            let before = before.trim_end_matches(is_blank);
+            if before.starts_with(END) && before.ends_with(DASHES) {
+                lines.extend([(number, before), (number, after)]);
+            } else if !line.is_empty() {
+                lines.push((number, line));
+            }
+        }
+    }
+    lines
 }
 
 pub fn encode_certificate(der: &[u8]) -> String {
@@ -139,20 +188,33 @@ mod tests {
 
     #[test]
     fn a_bundle_gives_all_its_certificates_however_it_was_joined() {
-        let [(first, a), (second, b), (_, disabled)] = [1, 2, 3].map(certificate);
-        let disabled = String::from_iter(disabled.lines().map(|line| format!("# {line}\n")));
+        let [(first, a), (second, b)] = [1, 2].map(certificate);
+        let encrypted = encode(PKCS1_KEY, b"key").replacen('\n', "\nProc-Type: 4,ENCRYPTED\n\n", 1);
         for text in [
             format!("{a}{b}"),
             format!("\u{feff}{a}\u{feff}{b}"),
             format!("{}{b}", a.trim_end()),
             format!("{}\u{feff}{b}\0", a.trim_end()),
+            format!("{a}\0{b}\0\n"),
             format!("{a}{b}").replace('\n', "\r\n"),
             format!("{a}{b}").replace('\n', "\r"),
             format!("{a}{b}").replace('\n', " \n\n    "),
-            format!("subject=CN = BACKEND CERTIFICATE AUTHORITY\n{a}{}{b}", encode(PKCS8_KEY, b"key")),
-            format!("{a}\u{feff}{disabled}{b}"),
+            format!("{a}{b}").replace('=', ""),
+            format!("Paste from BEGIN CERTIFICATE to END CERTIFICATE\n{a}{encrypted}{b}"),
+            format!("-----BEGIN ROOT CA-----\n{a}-----END CERTIFICATE-----\n{b}-----END OF CHAIN-----"),
         ] {
             assert_eq!(certificates(&text), Ok(vec![first.clone(), second.clone()]), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_certificate_that_is_commented_out_is_not_trusted() {
+        let [(first, a), (_, b)] = [1, 2].map(certificate);
+        for prefix in ["#", "; ", "// ", "REVOKED ", "-"] {
+            let each_line = String::from_iter(b.lines().map(|line| format!("{prefix}{line}\n")));
+            for text in [format!("{a}{prefix}{b}"), format!("{prefix}{b}{a}"), format!("{a}\u{feff}{each_line}")] {
+                assert_eq!(certificates(&text), Ok(vec![first.clone()]), "{text}");
+            }
         }
     }
 
@@ -161,14 +223,15 @@ mod tests {
         let [(_, a), (_, b)] = [1, 2].map(certificate);
         let without_line = |line: usize| b.replacen(b.split_inclusive('\n').nth(line).unwrap(), "", 1);
         for (damaged, error) in [
-            (without_line(0), PemError::MissingBegin),
-            (without_line(2), PemError::DamagedSection(2)),
-            (without_line(4), PemError::DamagedSection(2)),
-            (b[1..].to_owned(), PemError::MissingBegin),
-            (format!("#{b}"), PemError::MissingBegin),
-            (b.replace("-----", "—–"), PemError::MissingBegin),
-            (b.replacen("AgIC", "Ag?C", 1), PemError::DamagedSection(2)),
-            (b.replace(CERTIFICATE, "TRUSTED CERTIFICATE"), PemError::OtherFormat(2)),
+            (without_line(0), PemError::MissingBegin(9)),
+            (without_line(2), PemError::DamagedSection(6)),
+            (without_line(4), PemError::DamagedSection(6)),
+            (b[1..].to_owned(), PemError::MissingBegin(10)),
+            (b.replace(DASHES, "—–"), PemError::MissingBegin(10)),
+            (b.replacen("AgIC", "Ag?C", 1), PemError::DamagedSection(6)),
+            (b.replace(CERTIFICATE, "TRUSTED CERTIFICATE"), PemError::OtherLabel(6)),
+            (b.replace(CERTIFICATE, "CERTIFICATE "), PemError::OtherLabel(6)),
+            (b.replace(CERTIFICATE, "CMS"), PemError::OtherLabel(6)),
             (b.replace("", "\0"), PemError::NotText),
         ] {
             for text in [format!("{a}{damaged}"), format!("{a}{damaged}{a}")] {
@@ -179,16 +242,34 @@ mod tests {
     }
 
     #[test]
+    fn a_stored_text_keeps_its_meaning_and_a_new_one_must_lose_nothing() {
+        let [(first, a), (_, b)] = [1, 2].map(certificate);
+        for text in [
+            format!("{a}\0\n"),
+            format!("{a}-----END CERTIFICATE-----\n"),
+            a.replace('=', ""),
+            format!("{a}{}", b.replace(CERTIFICATE, "TRUSTED CERTIFICATE")),
+            format!("{a}\u{feff}{b}"),
+        ] {
+            assert_eq!(Vec::from_iter(stored_certificates(&text).map(Result::unwrap)), vec![first.clone()], "{text}");
+            assert_eq!(crate::tls::issue::parse(&text).unwrap(), first);
+        }
+        assert_eq!(check_storable(&format!("{a}{b}")), Ok(()));
+        assert_eq!(check_storable(&format!("{a}\u{feff}{b}")), Err(PemError::NotStorable));
+    }
+
+    #[test]
     fn a_key_keeps_its_format_and_a_password_is_named() {
         let (_, certificate) = certificate(1);
-        for label in ["RSA PRIVATE KEY", "EC PRIVATE KEY", "PRIVATE KEY"] {
-            let text = format!("-----BEGIN {label}-----\n{}\na2V5\n-----END {label}-----\n", "A".repeat(64));
-            assert_eq!(encode_key(&private_key(&format!("{certificate}\u{feff}{text}")).unwrap()), text);
-        }
         let with_headers = encode(PKCS1_KEY, b"key").replacen('\n', "\nProc-Type: 4,ENCRYPTED\n\n", 1);
+        for label in ["RSA PRIVATE KEY", "EC PRIVATE KEY", "PRIVATE KEY"] {
+            let key = format!("-----BEGIN {label}-----\n{}\na2V5\n-----END {label}-----\n", "A".repeat(64));
+            let text = format!("{}\n\u{feff}{key}{with_headers}", &certificate[..50]);
+            assert_eq!(encode_key(&private_key(&text).unwrap()), key);
+        }
         for text in [with_headers, encode("ENCRYPTED PRIVATE KEY", b"key")] {
             assert_eq!(private_key(&text), Err(PemError::EncryptedKey));
         }
-        assert_eq!(private_key(&certificate), Err(PemError::NoKey));
+        assert_eq!(private_key(&format!("NOT ENCRYPTED\n{certificate}")), Err(PemError::NoKey));
     }
 }

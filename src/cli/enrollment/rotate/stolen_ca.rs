@@ -38,9 +38,8 @@ pub(super) async fn replace_in_contexts(
     Ok(())
 }
 
-/// A text that cannot be read has none, and no command connects with it.
 fn share_a_certificate(one: &str, other: &str) -> bool {
-    let [ones, others] = [one, other].map(|text| pem::certificates(text).unwrap_or_default());
+    let [ones, others] = [one, other].map(|text| Vec::from_iter(pem::stored_certificates(text).flatten()));
     ones.iter().any(|certificate| others.contains(certificate))
 }
 

@@ -126,8 +126,8 @@ async fn generation_ended(call: &Call, generation: u64) {
 /// A chain without its expired cross-signed certificates. Some TLS libraries refuse a chain that has one, even if they
 /// trust the leaf's own root.
 fn without_expired(chain: &str, now: WallTime) -> String {
-    let Ok(certificates) = pem::certificates(chain) else { return chain.into() };
-    let mut certificates = certificates.iter().map(|certificate| pem::encode_certificate(certificate));
+    let mut certificates =
+        pem::stored_certificates(chain).flatten().map(|certificate| pem::encode_certificate(&certificate));
     let leaf = certificates.next();
     let has_expired = |text: &str| Description::of(text).is_ok_and(|own| own.not_after <= now.0 / 1000);
     leaf.into_iter().chain(certificates.filter(|text| !has_expired(text))).collect()

@@ -101,7 +101,7 @@ impl HostCertificate {
     /// The library refuses the key, which is a bug.
     pub fn new(key: &HostKey, chain: &str, attachment: &[u8], is_server: bool) -> Result<HostCertificate> {
         let mut chain = match key.fits(chain) {
-            true => pem::certificates(chain).map_err(|error| refused(&error))?,
+            true => Vec::from_iter(pem::stored_certificates(chain).map_while(Result::ok)),
             false => {
                 let mut params = rcgen::CertificateParams::default();
                 params.serial_number = Some(1.into());

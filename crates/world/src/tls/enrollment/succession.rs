@@ -64,9 +64,9 @@ fn unusable(why: impl std::fmt::Display) -> Error {
     Error::Request(format!("this CA cannot be used: {why}"))
 }
 
-/// The certificates of a text that quorate has written. An empty or damaged text has none.
+/// The certificates of a stored text, up to the first one that cannot be read.
 pub fn certificates(text: &str) -> Vec<CertificateDer<'static>> {
-    pem::certificates(text).unwrap_or_default()
+    pem::stored_certificates(text).map_while(Result::ok).collect()
 }
 
 /// The certificates of a CA, by what they are for.
