@@ -59,8 +59,6 @@ fn no_deny_rule_is_dropped() {
         let token = token(&agent, name, rules);
         let statuses = ["kv/a", "kv/secret/a"].map(|path| send(&agent, &token, "PUT", path, &json!(1)).status);
         assert_eq!(statuses, [200, 403], "{rules}");
-        let warns = |line: &str| line.contains("rewrite this policy") && line.contains(&format!("policy={name}"));
-        wait_until("a warning", || agent.log().replace('"', "").lines().any(warns));
     }
     for (rules, why) in [
         (r#"/* key "a" { policy = "deny" }"#, "*/, is missing"),

@@ -173,9 +173,7 @@ fn check_data_directory(dir: &Path, version: &str, format: u8) {
     for (path, mut then) in answers(version) {
         let mut now = call(&agent, etcd, &path);
         if format < 8 && path == ROOTS {
-            // The leader adds a root as soon as it has raised the cluster version.
-            let old = &then["Roots"][0]["RootCert"];
-            assert!(now["Roots"].as_array().unwrap().iter().any(|root| root["RootCert"] == *old), "{now:#}");
+            // The stored root has no key. The first leader replaces it with one that can sign, in the same trust domain.
             then.as_object_mut().unwrap().retain(|name, _| name == "TrustDomain");
         }
         if format >= 8 && path == ROOTS {

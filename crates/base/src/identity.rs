@@ -39,8 +39,8 @@ pub fn refuse_start(server: &str, address: &str) -> Error {
     Error::Operator(format!(
         "server {server} at {address} runs a release before quorate {OLDEST_RUNNING_RELEASE}, and a running cluster \
          upgrades only from {OLDEST_RUNNING_RELEASE}. Start this host with {OLDEST_RUNNING_RELEASE} or its former \
-         release, and upgrade the whole cluster to {OLDEST_RUNNING_RELEASE} first. Or stop all servers, and then start \
-         them with this release"
+         release, and upgrade the whole cluster to {OLDEST_RUNNING_RELEASE} first. Or, with an outage, stop every older \
+         server, and then start the servers with this release"
     ))
 }
 

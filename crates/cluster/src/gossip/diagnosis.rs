@@ -159,7 +159,12 @@ async fn request(inner: Opaque<Inner>, member: Member, with_details: bool, deadl
         false => inner.world.timeout(left, Box::pin(inner.report_of(&member, with_details))).await,
     };
     let late = || Err(Error::Retry(format!("the members took more than {:?} together", limits::DIAGNOSIS_TIMEOUT)));
-    (member.name, response.unwrap_or_else(late).map_err(|error| (ProblemKind::MemberSilent, error.to_string())))
+    let failure = |error: Error| match member.is_outdated() {
+        true => (ProblemKind::HostOutdated, format!("it runs quorate {}, and reports no problems", member.version)),
+        false => (ProblemKind::MemberSilent, error.to_string()),
+    };
+    let report = response.unwrap_or_else(late).map_err(failure);
+    (member.name, report)
 }
 
 impl Inner {

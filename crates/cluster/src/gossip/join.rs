@@ -171,11 +171,13 @@ impl Inner {
         if self.area.is_wan() || (self.server && self.identity.cluster().is_some()) {
             return Ok(());
         }
-        // One upgraded server, even a failed one, shows that an outdated one was only forgotten.
+        // If most servers are upgraded, even failed ones, an outdated one was only forgotten. A single one shows nothing,
+        // because it may have refused to start.
         let members = self.members.borrow().clone();
         let servers =
             Vec::from_iter(members.iter().filter(|one| one.server_port.is_some() && one.id != self.identity.node));
-        if !servers.iter().all(|server| server.is_outdated()) {
+        let outdated = servers.iter().filter(|server| server.is_outdated()).count();
+        if outdated == 0 || outdated * 2 < servers.len() {
             return Ok(());
         }
         // The list can be old, so only a server's own word counts.

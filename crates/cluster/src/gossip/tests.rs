@@ -339,7 +339,7 @@ async fn start_release(world: &World, number: usize, version: &'static str, join
 }
 
 #[test]
-fn a_client_agent_starts_beside_an_outdated_server_only_if_another_is_upgraded() {
+fn a_client_agent_starts_beside_an_outdated_server_only_if_an_upgraded_one_runs() {
     real::block_on(|world: World| async move {
         let old = start_release(&world, 0, "0.4.0", &[]).await;
         let client = start_release(&world, 2, "0.6.0", &[&old]).await;
@@ -356,6 +356,12 @@ fn a_client_agent_starts_beside_an_outdated_server_only_if_another_is_upgraded()
         let members = client.members();
         let servers = members.iter().filter(|member| member.server().is_some());
         assert_eq!(Vec::from_iter(servers.map(|member| &*member.name)), ["two"]);
+        client.shutdown().await;
+
+        // A server that refuses to start has gossiped before, and still counts as alive.
+        new.shutdown().await;
+        let client = start_release(&world, 2, "0.6.0", &[&old]).await;
+        assert!(client.gave_up().await.to_string().contains("server one at"));
     })
     .unwrap();
 }

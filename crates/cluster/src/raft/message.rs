@@ -58,6 +58,7 @@ pub(super) mod call {
         Version: super::VersionRequest => super::Version;
         Role: super::RoleRequest => super::Role;
         ClusterVersion: super::Nothing => super::ClusterVersionResponse;
+        StateVersion: super::Nothing => super::ClusterVersionResponse;
         MemoryLimit: super::Nothing => crate::raft::memory::MemoryLimitResponse;
     }
 }
@@ -561,7 +562,7 @@ impl Profile {
     }
 }
 
-/// The newest cluster version that a server supports.
+/// The newest cluster version that a server supports, or that of its state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterVersionResponse(pub u8);
 

@@ -3,10 +3,10 @@
 //! Such a server gets no entry and no request for a vote. So it never has the entry that raises the cluster version,
 //! and after that entry it cannot win an election. Before that entry, its own messages are refused too.
 //!
-//! A server with old data does not start beside it, because the old servers may still be the ones that serve. Any other
-//! server only refuses it, so one forgotten machine stops nobody.
+//! A server with old data does not start beside it, unless upgraded servers have taken over. Any other server only
+//! refuses it, so one forgotten machine stops nobody.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use futures_util::future::join_all;
 use uuid::Uuid;
@@ -81,12 +81,36 @@ impl Links {
         if self.runs_current_version(state) {
             return Ok(());
         }
-        let others = Vec::from_iter(membership.nodes().filter(|(id, _)| **id != self.cluster.identity().node));
+        // Look for a live server that is outdated.
+        let own = self.cluster.identity().node;
+        let others = Vec::from_iter(membership.nodes().filter(|(id, _)| **id != own));
         join_all(others.iter().map(|(id, member)| self.require_supported(**id, member))).await;
-        match others.iter().find(|(id, _)| self.outdated.of(**id) == Some(true)) {
-            Some((_, server)) => Err(identity::refuse_start(&server.name, &server.address)),
-            None => Ok(()),
+        let Some((_, outdated)) = others.iter().find(|(id, _)| self.outdated.of(**id) == Some(true)) else {
+            return Ok(());
+        };
+
+        // It was only forgotten if the upgraded servers have raised the version, or have the majority to do so.
+        let supported = Vec::from_iter(others.iter().filter(|(id, _)| self.outdated.of(**id) == Some(false)));
+        let versions = join_all(supported.iter().map(|(id, member)| self.state_version(**id, member))).await;
+        let mut upgraded = BTreeSet::from([own]);
+        for ((id, _), version) in supported.into_iter().zip(versions) {
+            match version {
+                Some(version) if version >= OLDEST_RUNNING_FORMAT => return Ok(()),
+                Some(_) => _ = upgraded.insert(**id),
+                None => {}
+            }
         }
+        let is_majority = |voters: &BTreeSet<Uuid>| voters.intersection(&upgraded).count() > voters.len() / 2;
+        if membership.get_joint_config().iter().all(is_majority) && upgraded.len() > 1 {
+            return Ok(());
+        }
+        Err(identity::refuse_start(&outdated.name, &outdated.address))
+    }
+
+    /// The cluster version in the state of a server. `None` unless it answers, and is newer than 0.5.0.
+    async fn state_version(&self, id: Uuid, member: &Member) -> Option<u8> {
+        let response = self.ask::<call::StateVersion>((id, member), &Nothing, limits::GREETING_WAIT).await;
+        response.ok().map(|ClusterVersionResponse(version)| version)
     }
 }
 

@@ -177,6 +177,10 @@ impl rpc::Service for Service {
             Some(CallType::ClusterVersion) => call::ClusterVersion::encode_response(&ClusterVersionResponse(
                 self.raft()?.inner.links.cluster.supported_version(),
             )),
+            Some(CallType::StateVersion) => {
+                let version = self.raft()?.view().state.cluster_version();
+                call::StateVersion::encode_response(&ClusterVersionResponse(version))
+            }
             Some(CallType::MemoryLimit) => call::MemoryLimit::encode_response(&self.raft()?.memory_limit()),
             Some(CallType::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
             _ => Err(unknown_call(kind)),

@@ -136,7 +136,13 @@ impl Monitor {
 
     fn missing_server(&self) -> Option<(String, String)> {
         let members = self.members.as_ref()?.borrow().clone();
-        let cause = if members.len() > 1 { "no member is a live server" } else { "it knows no other member" };
+        let cause = if members.iter().any(|one| one.server_port.is_some() && one.life == Life::Alive) {
+            "the live servers run a release that is too old"
+        } else if members.len() > 1 {
+            "no member is a live server"
+        } else {
+            "it knows no other member"
+        };
         members
             .iter()
             .all(|one| one.server().is_none())

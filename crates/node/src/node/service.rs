@@ -124,6 +124,7 @@ impl rpc::Service for Service {
             | CallType::Version
             | CallType::Role
             | CallType::ClusterVersion
+            | CallType::StateVersion
             | CallType::MemoryLimit
             | CallType::Revisions
             | CallType::Recovery => self.raft.call(peer, kind, body).await,

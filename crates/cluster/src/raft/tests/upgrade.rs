@@ -145,6 +145,22 @@ fn a_server_with_old_data_neither_elects_an_outdated_one_nor_starts_beside_it() 
 }
 
 #[test]
+fn a_server_with_old_data_starts_beside_an_outdated_one_if_that_makes_an_upgraded_majority() {
+    run_bounded(async |world| {
+        // At first, only the first server is upgraded.
+        let machine = new_machine(world);
+        let first = start(&new_machine(world), 1, false, Discovery::default()).await.unwrap();
+        let second = start(&machine, 2, true, Discovery::default()).await.unwrap();
+        let third = start(&new_machine(world), 3, true, Discovery::default()).await.unwrap();
+        give_old_data(&[&first, &second, &third]).await;
+        second.raft.shutdown().await;
+        second.port.shutdown().await;
+        let started = start(&machine, 2, false, Discovery::default()).await;
+        assert_eq!(started.unwrap().raft.outdated_servers(), ["n3"]);
+    });
+}
+
+#[test]
 fn no_cluster_is_founded_with_an_outdated_server() {
     run_bounded(async |world| {
         let new = start(&new_machine(world), 1, false, Discovery::default()).await.unwrap();

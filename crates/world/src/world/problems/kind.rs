@@ -342,10 +342,11 @@ kinds! {
         "end the import with -cutover, or send the client back to the source";
 
     /// Hosts run together only with hosts of their own and of the previous release. An older server gets no entries and
-    /// no votes, and no requests from client agents or other datacenters. An older client agent may fail its clients.
+    /// no votes, and no requests from client agents or other datacenters. But it still answers DNS and stale
+    /// reads from its old data. An older client agent may fail its clients.
     HostOutdated, "host_outdated", Warning, CONDITION,
         "a host runs a release that is too old",
-        "upgrade quorate on that host, or stop it";
+        "upgrade quorate on that host. If most servers are that old, take them through 0.5.0, or stop them all first";
 
     /// A client uses a feature that not all servers have. `quorate operator cluster status` lists the servers that hold
     /// back the [cluster version](docs/operate/upgrading.md#the-cluster-version). A single refused request is only a
