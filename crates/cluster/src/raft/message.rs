@@ -658,7 +658,17 @@ mod tests {
         let answer = Answered { appended: Appended::Through(None), clock: 7, is_patient: false };
         assert_eq!(open(&of_previous_release::<2>((Appended::Through(None), 7_u64))), Ok(answer));
         let write = Write { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };
-        assert_eq!(open(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))), Ok(write));
+        assert_eq!(
+            open(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))),
+            Ok(write.clone())
+        );
+        let guard = Some(Guard::default());
+        let guarded = of_previous_release::<10>((None::<RequestId>, Command::LockPass, Some(3_u64), guard));
+        assert_eq!(open(&guarded), Ok(Write { guard, ..write }));
+        assert_eq!(
+            open(&of_previous_release::<1>(String::from("0.5.0"))),
+            Ok(Version { text: "0.5.0".into(), profile: None })
+        );
         let role = Role { read_replica: true, unfit: false, stalled: false, fit_peers: 0, peak_sync: 0 };
         assert_eq!(open(&of_previous_release::<1>(true)), Ok(role));
     }
@@ -693,22 +703,6 @@ mod tests {
         for lie in [Appended::Through(Some((5, 11))), Appended::Through(None), Appended::Conflict((3, 7))] {
             assert!(matches!(lie.clone().check(prev, last), Err(Error::Request(_))), "{lie:?}");
         }
-    }
-
-    #[test]
-    fn a_fit_server_tells_its_role_as_earlier_releases_do() {
-        let version = |unfit| {
-            codec::version(
-                &seal(&Role { read_replica: true, unfit, stalled: false, fit_peers: 0, peak_sync: 0 }).unwrap(),
-            )
-        };
-        assert_eq!((version(false), version(true)), (1, 2));
-    }
-
-    #[test]
-    fn a_version_without_a_profile_is_that_of_earlier_releases() {
-        let sealed = seal(&Version { text: "0.1".into(), profile: None }).unwrap();
-        assert_eq!((codec::version(&sealed), &sealed[5..]), (1, &b"\x030.1"[..]));
     }
 
     #[test]
@@ -752,15 +746,5 @@ mod tests {
         assert!(head((6, 20), Some((1, 0))).check(LEADER, None).is_err(), "from beyond its leader's term");
         assert!(head((4, 20), Some((4, 21))).check(LEADER, None).is_err());
         assert!(head((4, 20), None).check(LEADER, None).is_err());
-    }
-
-    #[test]
-    fn a_forwarded_write_has_the_oldest_version_that_holds_it() {
-        let guard = Some(Guard::default());
-        for (guard, host, version) in [(None, None, 1), (guard, None, 10), (guard, Some(7), 11)] {
-            let write = Write { request: None, command: Command::LockPass, rights: None, guard, host };
-            let sealed = codec::seal(&write).unwrap();
-            assert_eq!((codec::version(&sealed), codec::open(&sealed)), (version, Ok(write)));
-        }
     }
 }

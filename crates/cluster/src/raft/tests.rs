@@ -169,8 +169,8 @@ fn who_waits_for_a_lead_waits_for_ever_once_raft_has_stopped() {
     });
 }
 
-/// A heavy entry does not end.
-struct EndlessComputation(Arc<dyn crate::world::Entropy>);
+/// Once the flag is set, a heavy entry does not end.
+struct EndlessComputation(Arc<dyn crate::world::Entropy>, Arc<std::sync::atomic::AtomicBool>);
 
 impl crate::world::Entropy for EndlessComputation {
     fn fill(&self, buffer: &mut [u8]) {
@@ -178,7 +178,7 @@ impl crate::world::Entropy for EndlessComputation {
     }
 
     fn computation_time(&self) -> Duration {
-        Duration::from_secs(3_600)
+        if self.1.load(std::sync::atomic::Ordering::Relaxed) { Duration::from_secs(3_600) } else { Duration::ZERO }
     }
 }
 
@@ -186,9 +186,11 @@ impl crate::world::Entropy for EndlessComputation {
 #[test]
 fn commits_and_rounds_go_on_behind_a_heavy_entry() {
     run(|mut machine| async move {
-        machine.world.entropy = Arc::new(EndlessComputation(machine.world.entropy.clone()));
+        let is_endless = Arc::<std::sync::atomic::AtomicBool>::default();
+        machine.world.entropy = Arc::new(EndlessComputation(machine.world.entropy.clone(), is_endless.clone()));
         let raft = machine.start().await.unwrap();
         let clock = raft.log_clock().await.unwrap();
+        is_endless.store(true, std::sync::atomic::Ordering::Relaxed);
         let heavy = raft.inner.seal(clock, None.into(), Command::KeepHistory(Default::default())).unwrap();
         let first = raft.inner.reads.confirmed_index().await.unwrap();
         for index in first..first + 2_100 {

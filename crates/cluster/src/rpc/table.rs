@@ -201,7 +201,9 @@ mod tests {
 
     #[test]
     fn the_rows_of_the_previous_release_keep_their_numbers() {
-        let rows = calls().filter(|kind| kind.since() == 0 && *kind != CallType::StateVersion).map(|kind| format!("{}:{kind:?}", kind.number()));
+        let rows = calls()
+            .filter(|kind| kind.since() == 0 && *kind != CallType::StateVersion)
+            .map(|kind| format!("{}:{kind:?}", kind.number()));
         assert_eq!(
             Vec::from_iter(rows).join(" "),
             "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     fn at(index: u64, digest: u128) -> Fingerprint {
-        Fingerprint { version: version(crate::state::STATE_FORMAT), index: Some(index), digest }
+        Fingerprint { version: version(View::default().state.cluster_version()), index: Some(index), digest }
     }
 
     #[test]
