@@ -17,7 +17,8 @@ use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, ReadOptions};
 
-/// Only agents of 0.5.0 send this, when [`ResolveToken`] has failed.
+/// The last resort, when no server has answered [`ResolveToken`] at once. The server waits for its first tokens and for a
+/// linearizable read.
 struct RightsCall;
 
 impl TypedCall for RightsCall {
@@ -86,18 +87,17 @@ impl Stored for ResolveTokenResponse {
 /// The rights of a token, or `None` if no token has the secret. A server without a leader is believed only if no other
 /// one has a leader, because it may be cut off and have missed a revocation.
 pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution> {
-    let request = |stale| ResolveTokenRequest { secret: secret.clone(), stale, life: true, datacenter: None };
     for stale in [false, true] {
-        if let Ok(ResolveTokenResponse { rights, life, .. }) = call(&forwarder, request(stale)).await {
+        let request = ResolveTokenRequest { secret: secret.clone(), stale, life: true, datacenter: None };
+        if let Ok(ResolveTokenResponse { rights, life, .. }) = call(&forwarder, request).await {
             probe!(stale, "a server without a leader resolves a token for an agent");
             return Ok(Resolution { rights, life });
         }
     }
-    // The servers are slow, or still starting. An election is worth the wait, but the down policy need not wait for the dead.
-    let retry = if forwarder.awaits_leader() { Retry::UntilLeaderWait } else { Retry::EachServerOnce };
-    let ResolveTokenResponse { rights, life, .. } =
-        forwarder.invoke::<ResolveToken>(&request(false), limits::LEADER_WAIT, retry).await?;
-    Ok(Resolution { rights, life })
+    // The servers are slow, or still starting. Without one call that waits for them, the down policy would decide.
+    let Answer(rights) =
+        forwarder.invoke::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+    Ok(rights.into())
 }
 
 /// The rights that a token of the primary datacenter has in this one.
@@ -125,7 +125,7 @@ async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result
     if is_unknown { store.unchecked().require_data().await } else { Ok(()) }
 }
 
-/// Answers [`CallType::Rights`], for agents of 0.5.0.
+/// Answers [`CallType::Rights`].
 pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let Question(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;

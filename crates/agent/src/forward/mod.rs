@@ -318,11 +318,6 @@ impl Forwarder {
         self.inner.known().len()
     }
 
-    /// Whether servers may be running, but probes have found none with a leader.
-    pub(crate) fn awaits_leader(&self) -> bool {
-        !self.is_cut_off() && !self.inner.health.has(Status::Healthy)
-    }
-
     /// Whether no server is known, or none responds to probes.
     pub fn is_cut_off(&self) -> bool {
         self.inner.known().into_iter().all(|server| self.inner.health.status(server) == Status::Down)
