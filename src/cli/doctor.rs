@@ -60,7 +60,10 @@ async fn fetch(http: &Http, local: bool) -> anyhow::Result<Diagnosis> {
     let reply = http.send(Request::new(Method::GET, path.into())).await?;
     match reply.status {
         StatusCode::OK => serde_json::from_slice(&reply.body).context("cannot read the response of the agent"),
-        StatusCode::NOT_FOUND => bail!("{} does not know this command: ask an agent of quorate", http.address()),
+        StatusCode::NOT_FOUND => bail!(
+            "{} is no agent of quorate, or too old for this command: check the address, or upgrade it",
+            http.address()
+        ),
         _ => bail!(
             "{}\nIf the agent reaches no server that can check the token, run this on a server, or use -local with \
              acl.tokens.agent_recovery. The agent's log has its problems, too",

@@ -41,9 +41,10 @@ impl Http {
         let reply = self.send(request).await?;
         match reply.status {
             StatusCode::OK => Ok(reply),
-            StatusCode::NOT_FOUND => {
-                Err(Error::Operator(format!("{} does not know this command: ask an agent of quorate", self.address())))
-            }
+            StatusCode::NOT_FOUND => Err(Error::Operator(format!(
+                "{} is no agent of quorate, or too old for this command: check the address, or upgrade it",
+                self.address()
+            ))),
             _ => Err(reply.error(self.address())),
         }
     }

@@ -103,7 +103,9 @@ impl Target {
         let reply = self.http.send(request).await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body),
-            StatusCode::NOT_FOUND => Err(fatal("the target knows no imports: name the address of an agent of quorate")),
+            StatusCode::NOT_FOUND => Err(fatal(
+                "the target is no agent of quorate, or too old for imports: check the address, or upgrade it",
+            )),
             _ => Err(reply.error(self.http.address()).into()),
         }
     }

@@ -129,7 +129,7 @@ pub fn reason(error: &Error) -> String {
         // The lists of hosts and services hide rows, and refuse nobody.
         Some(403) if text.contains(PERMISSION_DENIED) => "needs a token with operator:read".into(),
         Some(403) if text.contains(ACL_NOT_FOUND) => "the token is unknown, or has expired".into(),
-        Some(404) => "only an agent of quorate knows this: check the address".into(),
+        Some(404) => "no agent of quorate, or too old: check the address, or upgrade it".into(),
         Some(_) => text.split_once(": ").map_or(text.as_str(), |(_, body)| body).to_owned(),
         None => text,
     }
