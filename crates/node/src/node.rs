@@ -358,7 +358,7 @@ fn access_control(config: &Config) -> AccessControl {
     let mut access = match acl.enabled {
         true => AccessControl::new(acl.default_policy, acl.key_lists, &config.datacenter)
             .secondary_to(config.other_primary.clone()),
-        false => AccessControl::off_in(&config.datacenter),
+        false => AccessControl::off(&config.datacenter),
     };
     access.key_lists = acl.key_lists;
     access.async_cache = config.async_token_cache;

@@ -52,9 +52,7 @@ pub trait Servers: Send + Sync + 'static {
 
     /// [`Servers::read_node`] if `stale`, or else [`Servers::watch_node`], for a caller that has an unfiltered copy of the
     /// node. Only the changes need to be transferred.
-    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
-        if stale { self.read_node(node, token).await } else { self.watch_node(node, copy.index, token).await }
-    }
+    async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError>;
 
     /// Sends the coordinate of a node.
     async fn update_coordinate(&self, node: &str, at: Coordinate, token: &Secret) -> Result<(), SyncError>;

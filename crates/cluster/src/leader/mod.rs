@@ -138,20 +138,8 @@ struct Inner {
 }
 
 impl Leader {
-    /// Starts the tasks.
+    /// Starts the tasks. `trust_domain` is for the service mesh of a new cluster.
     pub fn start(
-        world: &World,
-        identity: Identity,
-        settings: Settings,
-        nodes: Option<Nodes>,
-        raft: Raft,
-        news: &News,
-    ) -> Leader {
-        Leader::start_in_trust_domain(world, identity, settings, nodes, raft, news, None)
-    }
-
-    /// The same, with the trust domain for the service mesh of a new cluster.
-    pub fn start_in_trust_domain(
         world: &World,
         identity: Identity,
         settings: Settings,

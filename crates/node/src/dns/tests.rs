@@ -63,7 +63,7 @@ impl Runner {
     /// Answers the bytes of a message.
     fn respond(&self, message: &[u8], way: Way, seed: u64) -> Option<(Vec<u8>, Better)> {
         let (settings, state, aliases) = (&self.settings, &self.state, &self.aliases);
-        let (authorizer, access) = (&Authorizer::open(), &AccessControl::off());
+        let (authorizer, access) = (&Authorizer::open(), &AccessControl::off(""));
         let client = Some([10, 0, 0, 1].into());
         let facts = Facts {
             settings,

@@ -109,15 +109,7 @@ impl Bound {
             session_ttl_min: config.session_ttl_min,
         };
         let domain = config.mesh.authority.as_ref().and_then(|authority| authority.settings().ok()?.cluster_id);
-        let leader = Leader::start_in_trust_domain(
-            world,
-            identity.clone(),
-            leading(config, world),
-            nodes,
-            raft.clone(),
-            &news,
-            domain,
-        );
+        let leader = Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &news, domain);
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
         let _restore_wait = Stopping(world.spawn(store.clone().report_restore_wait()));
         Ok(Server { raft, leader, store, _restore_wait, checkpoint, service: self.service, rpc: self.rpc })

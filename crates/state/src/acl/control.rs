@@ -156,13 +156,8 @@ impl AccessControl {
         }
     }
 
-    /// Access control that is off: everybody has all rights.
-    pub fn off() -> AccessControl {
-        AccessControl::off_in("")
-    }
-
-    /// The same for a server, which still enforces the access control of its cluster.
-    pub fn off_in(datacenter: &str) -> AccessControl {
+    /// Access control that is off in the configuration. A server still enforces that of its cluster.
+    pub fn off(datacenter: &str) -> AccessControl {
         AccessControl { enabled: false, ..AccessControl::new(Access::Write, false, datacenter) }
     }
 

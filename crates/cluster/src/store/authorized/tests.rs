@@ -85,7 +85,7 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
     };
     let founded = Some(acl::founded(None, 0));
     let settings = leader::Settings { history: Default::default(), autopilot, founded };
-    let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &news);
+    let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &news, None);
     let store = Store::new(world, identity, Default::default(), (raft.clone(), leader.clone()), waits);
     let (access, (stop, stopping)) = (AccessControl::new(Access::Deny, false, "dc1"), watch::channel(false));
     let recovers = Arc::new(AtomicBool::new(true));

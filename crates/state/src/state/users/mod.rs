@@ -102,10 +102,6 @@ impl Users {
         self.users.prefix(b"", None).map(|(key, _)| name_of(key))
     }
 
-    pub fn role_names(&self) -> impl Iterator<Item = &str> {
-        self.roles.prefix(b"", None).map(|(key, _)| name_of(key))
-    }
-
     /// The user with this id, and the name.
     pub fn by_id(&self, id: Uuid) -> Option<(&str, &Arc<User>)> {
         let name = name_of(self.names.get(&id)?);

@@ -1,25 +1,17 @@
-//! The CA that `-init` creates for the nodes of a cluster, and connections that trust it by its fingerprint alone.
+//! The CA that `-init` creates for the nodes of a cluster. A join token names it by its fingerprint.
 //!
 //! It is separate from the mesh's root, which operators rotate, restores replace, and every service gets certificates of.
 
-use std::io;
-use std::sync::Arc;
-
 use rcgen::{IsCa, KeyIdMethod, KeyUsagePurpose, PublicKeyData};
-use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
-use rustls::version::TLS13;
 use sha2::{Digest, Sha256};
-use tokio_rustls::TlsConnector;
 
 use super::succession::CaKey;
 use crate::error::Result;
 use crate::limits;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, Issued, Issuer, PublicKey, Wanted, refused};
-use crate::tls::verifier::Pinned;
-use crate::tls::{Time, fast_provider};
-use crate::world::{BoxStream, World};
+use crate::world::World;
 
 /// The SHA-256 of a CA's certificate.
 pub type Fingerprint = [u8; 32];
@@ -66,29 +58,36 @@ pub fn is_dns_name(name: &str) -> bool {
     matches!(ServerName::try_from(name), Ok(ServerName::DnsName(_)))
 }
 
-/// Does the client's side of a handshake, with `protocol` for ALPN.
-///
-/// # Errors
-/// The server does not prove that the CA with this fingerprint has certified it for this name.
-pub async fn connect(
-    world: &World,
-    stream: BoxStream,
-    (ca, name): (Fingerprint, &str),
-    protocol: &[u8],
-) -> io::Result<BoxStream> {
-    let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-    let builder = ClientConfig::builder_with_details(fast_provider(), Time::of(world));
-    let builder = builder.with_protocol_versions(&[&TLS13]).map_err(io::Error::other)?;
-    let mut config = builder.dangerous().with_custom_certificate_verifier(Arc::new(Pinned(ca))).with_no_client_auth();
-    config.alpn_protocols.push(protocol.into());
-    Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
-}
-
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::io;
+    use std::sync::Arc;
+
+    use rustls::ClientConfig;
+    use rustls::version::TLS13;
+    use tokio_rustls::TlsConnector;
+
     use super::*;
     use crate::tls::issue::KeyPair;
-    use crate::tls::{Acceptor, Credential, Served};
+    use crate::tls::verifier::Pinned;
+    use crate::tls::{Acceptor, Credential, Served, Time, fast_provider};
+    use crate::world::BoxStream;
+
+    /// Does the client's side of a handshake, with `protocol` for ALPN.
+    pub async fn connect(
+        world: &World,
+        stream: BoxStream,
+        (ca, name): (Fingerprint, &str),
+        protocol: &[u8],
+    ) -> io::Result<BoxStream> {
+        let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
+        let builder = ClientConfig::builder_with_details(fast_provider(), Time::of(world));
+        let builder = builder.with_protocol_versions(&[&TLS13]).map_err(io::Error::other)?;
+        let mut config =
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(Pinned(ca))).with_no_client_auth();
+        config.alpn_protocols.push(protocol.into());
+        Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
+    }
 
     #[test]
     fn a_fingerprint_admits_only_the_named_holder_of_a_certificate_of_that_ca() {

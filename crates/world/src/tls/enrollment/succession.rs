@@ -405,7 +405,7 @@ mod tests {
                 let acceptor = Acceptor::new(&world, Served { credential, clients: None, newest: true }).unwrap();
                 let (near, far) = tokio::io::duplex(1 << 16);
                 let pin = (cluster_ca::fingerprint(&pinned.certificate).unwrap(), "s.corp.test");
-                let connect = cluster_ca::connect(&world, Box::new(near), pin, b"http/1.1");
+                let connect = cluster_ca::tests::connect(&world, Box::new(near), pin, b"http/1.1");
                 assert_eq!(tokio::join!(connect, acceptor.accept(Box::new(far))).0.is_ok(), is_trusted);
             }
         };
