@@ -56,7 +56,13 @@ pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<
 pub fn jsonc(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<(), Invalid> {
     // The library would also blank what follows a `#`, which no program of these files does.
     let masked = text.replace('#', "?");
-    let stripped = quorate_api::text::strip_json_comments(&masked);
+    let mut stripped = quorate_api::text::strip_json_comments(&format!("{masked}\n0"));
+    // It also blanks a comment that lacks its end, and with it the added digit. The parser must see that comment.
+    if !stripped.ends_with('0')
+        && let Some(comment) = text.rfind("/*")
+    {
+        stripped.replace_range(comment.., &masked[comment..]);
+    }
     let restore = |(new, old): (u8, u8)| if new == b'?' || old == b'\n' { old } else { new };
     let restored = Vec::from_iter(stripped.bytes().zip(text.bytes()).map(restore));
     json(&String::from_utf8_lossy(&restored), schema, budget)
