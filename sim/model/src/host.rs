@@ -163,13 +163,18 @@ impl Host {
         self.kill().await;
     }
 
+    /// Ends its process, and waits until the ports are free.
     pub async fn kill(&self) {
+        self.end_process().await;
+        self.world.sleep(Duration::from_millis(1)).await;
+    }
+
+    /// Ends its process, while no time passes.
+    pub async fn end_process(&self) {
         self.machine.kill();
         // What a node drops can start tasks.
         self.world.enter(async { drop((self.store.take(), self.node.take())) }).await;
         self.machine.kill();
-        // The ended tasks give up their ports.
-        self.world.sleep(Duration::from_millis(1)).await;
     }
 
     pub async fn read(&self, path: &Path) -> io::Result<Vec<u8>> {

@@ -62,7 +62,7 @@ impl Nodes {
         let (host, name) = (self.host(name), name.to_owned());
         self.processes.borrow().push(Box::pin(async move {
             let outcome = host.start(vec![Arc::new(Log)]).and_then(|()| host.serve()).await;
-            host.kill().await;
+            host.end_process().await;
             outcome.map_or_else(|error| format!("{name} has failed: {error}\n"), |()| format!("{name} has stopped\n"))
         }));
     }

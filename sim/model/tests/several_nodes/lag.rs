@@ -7,7 +7,7 @@ use quorate_model::{JWT, PUBLIC_KEY, number, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
-use crate::managed::{Cluster};
+use crate::managed::Cluster;
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed, ip};
 use crate::{Checked, ensure};
 
