@@ -6,6 +6,8 @@
 use std::fs;
 use std::path::Path;
 
+use serde_json::Value;
+
 use super::{CHECKPOINT, checkpoints, keep_in_place, unpack, versions_from};
 use crate::support::{Agent, admin_token, free_port, stdout, wait_until};
 
@@ -36,6 +38,11 @@ fn check_cluster(dir: &Path) {
     wait_until("the client agent to be a member", || {
         let members = get(&server, "/v1/agent/members").json();
         members.as_array().unwrap().iter().any(|member| member["Name"] == "client" && member["Status"] == 1)
+    });
+    // Data of format 10 has no roll, so the leader begins one.
+    wait_until("the client agent to have the roll", || {
+        let credentials: Value = serde_json::from_slice(&fs::read(dir.join("client/credentials")).unwrap()).unwrap();
+        !credentials["roll"].is_null()
     });
     // The check is stored as critical. Only an agent that still has the service and its token can change that.
     client.client(&token).put("/v1/agent/check/pass/service:web", "");
