@@ -102,19 +102,19 @@ impl SyncService {
         SyncService { store, context, max_request, coordinates, unsent }
     }
 
-    /// Answers [`SyncCatalog`].
+    /// Answers `SyncCatalog`.
     pub async fn answer_sync(&self, body: &[u8]) -> Result<Bytes> {
         let request = self.decode::<SyncCatalog>(body)?;
         SyncCatalog::encode_response(&Response::new(self.write(request).await)?)
     }
 
-    /// Answers [`ReadNode`].
+    /// Answers `ReadNode`.
     pub async fn answer_read(&self, body: &[u8]) -> Result<Bytes> {
         let page = self.read(self.decode::<ReadNode>(body)?, Some(limits::NODE_PAGE)).await;
         self.charged(ReadNode::encode_response(&Response::new(page)?)?)
     }
 
-    /// Answers [`ReadNodeDelta`].
+    /// Answers `ReadNodeDelta`.
     pub async fn answer_delta(&self, body: &[u8]) -> Result<Bytes> {
         let response = self.read_delta(self.decode::<ReadNodeDelta>(body)?).await;
         self.charged(ReadNodeDelta::encode_response(&Response::new(response)?)?)
@@ -127,7 +127,7 @@ impl SyncService {
         Ok(Bytes::from_owner(Unsent { body, _permit }))
     }
 
-    /// Answers [`UpdateCoordinate`].
+    /// Answers `UpdateCoordinate`.
     pub async fn answer_coordinate(&self, body: &[u8]) -> Result<Bytes> {
         let request = self.decode::<UpdateCoordinate>(body)?;
         UpdateCoordinate::encode_response(&Response::new(self.place(request).await)?)

@@ -3,7 +3,7 @@
 //! An empty secret never turns security off silently. A new host refuses to start with it. It only causes a warning where
 //! a refusal would stop a host that already has a cluster, or where templates for Consul write `""` for "none".
 //!
-//! [`purpose`] says which keys of the table are secrets. Start with [`check`].
+//! `purpose` says which keys of the table are secrets. Start with `check`.
 
 use std::io;
 use std::path::Path;

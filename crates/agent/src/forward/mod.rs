@@ -7,7 +7,7 @@
 //! takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be repeated
 //! (`repetition.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
 //!
-//! Start with [`Forwarder::send`] and [`Forwarder::request`], and on the server with [`Streams::serve`].
+//! Start with [`Forwarder::send`] and [`Forwarder::invoke`], and on the server with [`Streams::serve`].
 //! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
 //! Blocking queries share their polls through `line.rs` and `queries.rs`.
 //! Every cache of an agent ends with its generation (`generation.rs`).

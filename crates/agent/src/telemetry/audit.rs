@@ -49,7 +49,7 @@ impl Audit {
     /// Opens the file and starts writing.
     ///
     /// # Errors
-    /// [`Error::Operator`] if the file cannot be written. Then the node must not start, because requests would not be
+    /// `Error::Operator` if the file cannot be written. Then the node must not start, because requests would not be
     /// audited.
     pub async fn start(world: &World, sink: AuditLog) -> Result<Audit> {
         let file = LogFile::start(world, sink, Kind::Audit).await?;

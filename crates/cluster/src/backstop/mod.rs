@@ -1,11 +1,11 @@
 //! Reads the real use of memory, and frees some before the system ends the process.
 //!
 //! The budgets and the quota predict the use, and their sum exceeds the memory, because few nodes fill all of them at
-//! once. A prediction can also be wrong. As the use rises through the levels of [`Pressure`], the backstop drops caches,
+//! once. A prediction can also be wrong. As the use rises through the levels of `Pressure`, the backstop drops caches,
 //! evicts the client that holds most, and then closes connections whatever they are charged. Budgets, ports, the leader and
-//! snapshots look at its [`Gauge`](crate::budget::gauge::Gauge) themselves.
+//! snapshots look at its `Gauge` themselves.
 //!
-//! It decides no result of an entry. [`Policy`] decides, and [`run`] acts.
+//! It decides no result of an entry. `Policy` decides, and [`run`] acts.
 
 mod policy;
 

@@ -8,7 +8,7 @@
 //! unencrypted connections, or to open them ([`Rules`]). An operator's own certificates are introduced in the same way
 //! ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
 //!
-//! The guard of an enrolled host ends the handshake with a [`Proof`], which [`Guard::admit`] judges.
+//! The guard of an enrolled host ends the handshake with a [`Proof`], which `Guard::admit` judges.
 
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -264,9 +264,7 @@ impl Store {
     pub fn world(&self) -> &World {
         &self.inner.world
     }
-}
 
-impl Store {
     pub fn disk_needs(&self) -> DiskNeeds {
         self.inner.raft.disk_needs()
     }
@@ -285,12 +283,12 @@ impl Store {
         self.require_data().await
     }
 
-    // Not an `async fn`, which would hold the arguments twice.
     /// Writes a command to the log, and returns its result. It checks no rights: the command of a client goes through a
-    /// [`Writer`](super::authorized::Writer).
+    /// [`Writer`](authorized::Writer).
     ///
     /// # Errors
     /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).
+    // Not an `async fn`, which would hold the arguments twice.
     pub fn submit(
         &self,
         origin: impl Into<Origin>,

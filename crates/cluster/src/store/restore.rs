@@ -92,7 +92,7 @@ impl Store {
     /// continues if the caller is dropped.
     ///
     /// # Errors
-    /// As [`Store::write`]. [`Error::Unknown`] is possible only for the last entry. Before that, nothing has changed.
+    /// As [`Store::submit`]. [`Error::Unknown`] is possible only for the last entry. Before that, nothing has changed.
     pub async fn restore(&self, archive: Archive) -> Result<u64> {
         restore_as(self, archive, Restorer::default()).await.map(|(revision, _)| revision)
     }

@@ -26,7 +26,7 @@ impl Store {
     /// Writes a command that anybody may send, such as a bootstrap. It gets an entry only if it would change the state.
     ///
     /// # Errors
-    /// As [`Store::write`].
+    /// As [`Store::submit`].
     pub async fn write_if_effective(&self, origin: Origin, command: Command) -> Result<Response> {
         let view = self.inner.raft.linearizable().await?;
         let predicted = simulate(&view.state, origin, command.clone());

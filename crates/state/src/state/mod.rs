@@ -242,7 +242,7 @@ impl State {
     /// same answers on every node.
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
-    /// these are large, which [`State::work`](super::State::work) estimates.
+    /// these are large, which [`State::work`] estimates.
     pub fn apply(&mut self, term: u64, entry: &Entry, touched: &mut Vec<Touched>) -> Response {
         expensive_check(|| self.assert_all_rows());
         self.entries += 1;

@@ -1,6 +1,6 @@
 //! A host that gets a join token while it has the data of its cluster. It moves *in place*, and keeps its own settings.
 //!
-//! None of the defaults of `init` apply to it, now or later, so that its clients notice nothing. Start with [`Stage::of`].
+//! None of the defaults of `init` apply to it, now or later, so that its clients notice nothing. Start with `Stage::of`.
 
 use std::path::Path;
 

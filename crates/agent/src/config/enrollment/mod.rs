@@ -1,6 +1,6 @@
 //! `init` and `join_token`: the settings of a *managed* host, whose keys, certificates and token come from its cluster.
 //!
-//! They expand to ordinary keys, so the rest of the node needs no second mode. Start with [`expand`].
+//! They expand to ordinary keys, so the rest of the node needs no second mode. Start with `expand`.
 
 pub mod in_place;
 pub mod init_file;

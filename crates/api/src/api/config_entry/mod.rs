@@ -173,7 +173,7 @@ impl ConfigEntry {
     /// Replaces the intentions.
     ///
     /// # Errors
-    /// Those of [`intention::complete`](super::intention::complete), or there is none.
+    /// Those of [`intention::complete`], or there is none.
     pub fn set_sources(&mut self, sources: Vec<Source>) -> Result<(), String> {
         self.replace_sources(sources).map_err(|invalid| invalid.to_string())
     }

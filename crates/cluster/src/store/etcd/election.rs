@@ -55,7 +55,7 @@ impl EtcdStore {
     /// The leader of an election, and the position from which [`EtcdStore::next_leader`] follows it.
     ///
     /// # Errors
-    /// As [`EtcdStore::transact`].
+    /// As `EtcdWriter::transact`.
     pub async fn observe(&self, caller: &Caller, name: &[u8]) -> Result<(Option<Leader>, Observer), EtcdError> {
         let mut observer = Observer { queue: queue_of(name), revision: 0, leader: None };
         Ok((self.read_leader(caller, &mut observer, None, Consistency::Default).await?, observer))

@@ -210,7 +210,7 @@ impl EtcdStore {
     /// may just have lost its own. It can be repeated.
     ///
     /// # Errors
-    /// As [`Store::write`](crate::store::Store::write).
+    /// As [`Store::submit`](crate::store::Store::submit).
     pub async fn withdraw(&self, candidate: &Candidate) -> Result<(), Error> {
         if candidate.is_shared {
             return Ok(());

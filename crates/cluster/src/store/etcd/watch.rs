@@ -111,7 +111,7 @@ impl EtcdStore {
 }
 
 impl Watch {
-    /// Has an item whenever there may be something for [`EtcdStore::advance`].
+    /// Has an item whenever there may be something for [`EtcdStore::changes`].
     pub fn wakes(&self) -> impl Stream<Item = ()> + Send + use<> {
         stream::unfold(self.wait.clone(), |wait| async move {
             wait.changed().await;

@@ -20,12 +20,7 @@
 //! - **Old encodings** (`layouts.rs`, `responses.rs`). The digest hashes the bytes of some rows. With other bytes, a sound
 //!   checkpoint counts as damaged.
 //!
-//! # Adding a format
-//! 1. Raise [`STATE_FORMAT`], unless that was done since the last release, and add a row above.
-//! 2. For a new command, return the format from [`Command::first_version`](super::Command::first_version).
-//! 3. For a new field, add the struct's old number of fields to `layouts.rs`.
-//! 4. If an existing command is to do something else, name the new rule in `semantics.rs`, and keep the old one beside it.
-//! 5. Keep a new table empty until the cluster has the format. An empty table changes neither snapshots nor the digest.
+//! `docs/internals/adding.md` has the steps for a new format.
 
 mod layouts;
 pub(crate) mod policies;
