@@ -16,9 +16,10 @@ use quorate_base::probe;
 use serde_json::Value;
 
 use super::isolation;
+use crate::reached;
+use crate::trace;
 use crate::workload::http::{Reply, mismatch};
 use crate::workload::{Calm, Client, Switch};
-use crate::{reached, trace};
 
 const VALUE_BYTES: usize = 50_000;
 /// The values in the state, and those in the log that the follower misses.

@@ -25,8 +25,9 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use self::tenant::Tenant;
+use crate::event;
+use crate::trace;
 use crate::workload::{Calm, Client};
-use crate::{event, trace};
 
 /// This long after a fault, the nodes have given up the connections that it broke.
 const AFTERMATH: Duration = Duration::from_secs(10);

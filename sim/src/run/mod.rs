@@ -29,14 +29,15 @@ use quorate_model::readable;
 use self::cluster::Happening;
 use self::engine::Engine;
 use self::stage::Stage;
+use crate::check;
 use crate::nemesis::Kind;
 use crate::reached::{self, Reached};
 use crate::record::evidence::{Alarm, Evidence};
 use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::scene::{Options, Scene};
+use crate::trace;
 use crate::world::{hold, syscall, traps};
-use crate::{check, trace};
 
 /// Stack of a run's thread, in bytes: the futures of a whole server are polled on it.
 const STACK: usize = 16 << 20;

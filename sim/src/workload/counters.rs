@@ -23,11 +23,12 @@ use quorate_base::probe;
 use super::http::Reply;
 use super::{About, Client, Workload, locks};
 use crate::check::{self, Report};
+use crate::event;
 use crate::record::book::{Book, Glimpse, Grant};
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
+use crate::trace;
 use crate::world::hold;
-use crate::{event, trace};
 
 /// How long a client waits for an answer.
 const PATIENCE: Duration = Duration::from_secs(4);

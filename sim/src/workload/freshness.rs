@@ -20,10 +20,12 @@ use serde_json::{Value, json};
 
 use super::http::Reply;
 use super::{About, Calm, Client, Shared, Workload, dns};
+use crate::event;
 use crate::node::Setup;
+use crate::reached;
 use crate::rng::Rng;
+use crate::trace;
 use crate::world::hold;
-use crate::{event, reached, trace};
 
 /// Of the workload, the node and the service.
 const NAME: &str = "freshness";

@@ -23,11 +23,12 @@ use serde_json::{Value, json};
 use super::http::Reply;
 use super::{About, Calm, Client, Workload};
 use crate::check::{self, Checker, Report};
+use crate::event;
 use crate::record::book::Claim;
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
+use crate::trace;
 use crate::world::hold;
-use crate::{event, trace};
 
 const CHECKER: Checker = ("semaphores", "G1: no more clients rely on a semaphore than its limit allows");
 const TIMEOUT: Duration = Duration::from_secs(3);

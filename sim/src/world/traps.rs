@@ -10,7 +10,8 @@ use quorate_base::probe::Probe;
 
 use super::Machine;
 use crate::nemesis::Trap;
-use crate::{reached, trace};
+use crate::reached;
+use crate::trace;
 
 /// A trap, with the probe and the place of the node that has sprung it.
 pub struct Sprung {
