@@ -27,8 +27,8 @@ pub(super) fn ceiling(table: &dyn Declared, quota: u64) -> Option<u64> {
 
 pub(super) fn has_grown(table: &dyn Declared, before: &State, after: &State, step: &Step<'_>) -> bool {
     match table.id() {
-        // A delay must begin whenever a session ends, so the lock counts that can cause one.
-        id::DELAYS => !step.granted.is_empty(),
+        // A session must always be able to end, so the lock counts that can then be delayed or revoked.
+        id::DELAYS | id::REVOKED_HOLDS => !step.granted.is_empty(),
         _ => table.footprint(after) > table.footprint(before),
     }
 }
@@ -87,7 +87,7 @@ impl State {
             // The capacity of a restore bounds the one, and the quota of the source the other.
             Command::Restore { .. } | Command::Replica { .. } => true,
             // The inner command meets the ceilings, and so does each write of a batch.
-            Command::Annotated(_) => true,
+            Command::Annotated(_) | Command::Fenced { .. } => true,
             Command::ZooKeeper(change) => matches!(**change, zookeeper::Change::Write(_)),
             _ => false,
         }

@@ -21,9 +21,18 @@ use crate::limits::CURSOR_PAGE;
 pub trait Cursor<T>: Iterator<Item = T> + Clone + Send + 'static {}
 impl<T, C: Iterator<Item = T> + Clone + Send + 'static> Cursor<T> for C {}
 
+/// The ids of the sessions, and of the ended ones with revoked holds.
 pub fn session_ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
     let rows = state.sessions.rows.prefix(b"", last.as_ref().map(|id| &id.as_bytes()[..]));
-    rows.filter_map(|(key, _)| Uuid::from_slice(key.as_bytes()).ok())
+    let mut living = rows.filter_map(|(key, _)| Uuid::from_slice(key.as_bytes()).ok()).peekable();
+    let mut revoked = state.revoked.session_after(last.unwrap_or_default());
+    iter::from_fn(move || {
+        living.next_if(|id| revoked.is_none_or(|revoked| *id < revoked)).or_else(|| {
+            let next = revoked?;
+            revoked = state.revoked.session_after(next);
+            Some(next)
+        })
+    })
 }
 
 /// The timers of etcd's leases. The last one need not exist any more.

@@ -77,10 +77,14 @@ impl State {
         match row.and_then(|row| Some((row.holder?, row.modify_index))) {
             Some((holder, modified)) => {
                 assert!(self.sessions.get(holder.session).is_some(), "L8: an ended session holds {key:?}");
+                assert!(self.revoked_hold(key).is_none(), "G1.11: {key:?} is held during a revoked hold");
                 assert!(holder.fence <= modified, "the fence of {key:?} is newer than its row");
                 assert!(self.queues.place_of(key, holder.session).is_none(), "the holder of {key:?} waits for it");
             }
-            None => assert!(first.is_none() || self.delays.until(key).is_some(), "G6: {key:?} is free and awaited"),
+            None => assert!(
+                first.is_none() || self.is_taken(key) || self.delays.until(key).is_some(),
+                "G6: {key:?} is free and awaited"
+            ),
         }
     }
 
@@ -116,6 +120,7 @@ impl State {
         self.sessions.assert_consistent();
         self.delays.assert_consistent();
         self.queues.assert_consistent(self);
+        self.revoked.assert_consistent(self);
         self.requests.assert_consistent(self.entries);
         self.catalog.assert_consistent();
         self.etcd.assert_consistent();
@@ -203,7 +208,7 @@ impl State {
     }
 
     fn assert_grant(&self, before: &State, lock: &Key, holder: Holder) {
-        assert_eq!(holder.fence, self.revision, "L2: {lock:?} is granted with an old fence");
+        assert_eq!({ holder.fence }, self.revision, "L2: {lock:?} is granted with an old fence");
         // The key of a semaphore's contender excludes nobody.
         if semaphore::delay_key(lock, holder.session).is_some() {
             return;

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use uuid::Uuid;
 
+use super::breaches::Breaches;
 use super::catalog::{Check, Node, Status, node_key};
 use super::migration::Record;
 use super::restore::Stage;
@@ -26,6 +27,7 @@ pub struct LeaseEnds {
     nodes: BTreeSet<Key>,
     /// The nodes on which a check may fail or be removed.
     checks: BTreeSet<Key>,
+    breaches: Breaches,
 }
 
 impl LeaseEnds {
@@ -41,6 +43,7 @@ impl LeaseEnds {
                     Standing::Gone | Standing::Condemned(_) => return false,
                 };
                 !(self.nodes.contains(&node) || (needs_checks && self.checks.contains(&node)))
+                    && self.breaches.spare(state, id)
             }),
             Subject::EtcdLease => {
                 matches!(state.etcd_standing(id), Standing::Renewable(_))
@@ -53,7 +56,10 @@ impl LeaseEnds {
 
     /// Adds the next command.
     pub fn add(&mut self, state: &State, command: &Command) {
-        match &*command.without_annotation() {
+        let expires = matches!(command, Command::Annotated(annotated) if annotated.expire.is_some());
+        let command = command.without_annotation();
+        self.breaches.add(&command, expires);
+        match &*command {
             Command::SessionDestroy { id } | Command::SessionExpire { id, .. } => self.ids.extend([*id]),
             Command::Txn(operations) => operations.iter().for_each(|operation| self.add_operation(state, operation)),
             Command::Register(all) => {
@@ -93,6 +99,7 @@ impl LeaseEnds {
             | Command::Replica { .. }
             | Command::Config(_)
             | Command::Folder(_)
+            | Command::Fenced { .. }
             | Command::Annotated(_) => {}
         }
     }

@@ -64,6 +64,10 @@ impl Queues {
         self.by_session.range(from..).take_while(move |(id, _)| *id == session).map(|(_, key)| key)
     }
 
+    pub(super) fn locks_awaited_by(&self, session: Uuid) -> impl Iterator<Item = Key> {
+        self.waits_of(session).map(lock_of)
+    }
+
     /// The waiters for a lock in their order, with their places.
     pub fn of(&self, lock: &Key) -> impl Iterator<Item = (u64, &Arc<Waiter>)> {
         self.rows.under(prefix(lock)).map(|(key, waiter)| (place(key), waiter))
@@ -163,6 +167,9 @@ impl State {
         if let Some(holder) = holder.filter(|holder| holder.session == session) {
             return Ok(Reply::Granted { fence: holder.fence });
         }
+        if self.queues.place_of(lock, session).is_none() {
+            self.check_twin(lock, session, step)?;
+        }
         if holder.is_none() && self.may_take(lock, session, step) {
             return Ok(Reply::Granted { fence: self.give(lock, session, step)? });
         }
@@ -184,6 +191,22 @@ impl State {
         Ok(Reply::Queued { place })
     }
 
+    /// Refuses a lock whose twin others use. `quorate lock K` locks `K/.lock`, as Consul does, so those who ask for `K`
+    /// mean the same lock, and would not exclude them.
+    fn check_twin(&self, lock: &Key, session: Uuid, step: &Step<'_>) -> Result<()> {
+        const ENDING: &[u8] = b"/.lock";
+        let name = lock.as_bytes();
+        let twin = name.strip_suffix(ENDING).map_or_else(|| Key::from(&[name, ENDING].concat()[..]), Key::from);
+        let is_used = self.kv.holder(&twin).is_some_and(|holder| holder.session != session)
+            || self.revoked_hold(&twin).is_some()
+            || self.queues.of(&twin).any(|(_, waiter)| waiter.session != session)
+            || self.delays.holds_own(&twin, step.time);
+        if is_used && !twin.as_bytes().is_empty() && self.semantics().refuses_twin_locks() {
+            return Err(Refusal::LockHasTwin { key: lock.clone(), twin });
+        }
+        Ok(())
+    }
+
     /// Removes a session from a queue. Returns `false` if it does not wait, or has asked again since.
     pub(super) fn call_off(&mut self, lock: &Key, session: Uuid, asked: u64, step: &mut Step<'_>) -> bool {
         let Some(key) = self.queues.place_of(lock, session).map(|place| row_key(lock, place)) else { return false };
@@ -195,9 +218,10 @@ impl State {
         latest
     }
 
-    /// Whether a session can get a free lock: no lock-delay runs, and no other session waits before it.
+    /// Whether a session can get a free lock: it is neither revoked nor delayed, and no other session waits before it.
     pub(super) fn may_take(&self, lock: &Key, session: Uuid, step: &Step<'_>) -> bool {
         !self.delays.holds(lock, step.time)
+            && self.revoked_hold(lock).is_none()
             && self.queues.of(lock).next().is_none_or(|(_, first)| first.session == session)
     }
 
@@ -260,7 +284,7 @@ impl State {
     /// Gives a free lock to the first waiter, now or when its delay ends. All waits end if that would create a key against
     /// its rule (C3, C4).
     fn hand_over(&mut self, lock: &Key, step: &mut Step<'_>) -> Result<()> {
-        if self.kv.get(lock.as_bytes()).is_some_and(|row| row.holder.is_some()) {
+        if self.is_taken(lock) {
             return Ok(());
         }
         let Some(session) = self.queues.of(lock).next().map(|(_, first)| first.session) else { return Ok(()) };
@@ -325,8 +349,7 @@ impl State {
         locks.sort();
         locks.dedup();
         for lock in locks {
-            let held = self.kv.get(lock.as_bytes()).is_some_and(|row| row.holder.is_some());
-            if let Some(until) = self.delays.until(&lock).filter(|_| !held) {
+            if let Some(until) = self.delays.until(&lock).filter(|_| !self.is_taken(&lock)) {
                 self.queues.parked.insert((until, lock));
             }
         }
@@ -345,9 +368,8 @@ impl Queues {
                 (place(key)..=state.revision).contains(&waiter.asked),
                 "the revisions of a waiter are out of order"
             );
-            let is_held = state.kv.get(lock.as_bytes()).is_some_and(|row| row.holder.is_some());
             debug_assert!(
-                is_held || self.parked.iter().any(|(_, own)| *own == lock),
+                state.is_taken(&lock) || self.parked.iter().any(|(_, own)| *own == lock),
                 "G6: nothing will pass on {lock:?}"
             );
         }

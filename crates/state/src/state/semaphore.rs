@@ -1,14 +1,16 @@
-//! Delays of semaphores (G1.8, G1.9).
+//! Delayed and revoked slots of semaphores (G1.8, G1.9, G1.11).
 //!
 //! A semaphore is a recipe of clients. Each contender locks `PREFIX/SESSION`, and enters its session into the list in
 //! `PREFIX/.lock` by a check-and-set. It first removes the sessions that have ended. A restore ends all sessions before
 //! their leases, so the slots seem free while their holders still run. During the delay, a check-and-set that adds a
-//! session to the list therefore fails, which every client takes for a lost race.
+//! session to the list therefore fails, which every client takes for a lost race. It also fails if the list has no
+//! room beside the slots of [revoked](super::revoked) sessions.
 //!
 //! Clients write the list in several forms. All of them have the ids of the sessions as text.
 
 use std::collections::BTreeSet;
 
+use serde::Deserialize;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
@@ -35,16 +37,52 @@ pub(super) fn delay_key(key: &Key, session: Uuid) -> Option<Key> {
     prefix_of(key, session).map(|prefix| Key::from(&[DELAY, prefix].concat()[..]))
 }
 
+/// The prefix of the semaphore, if this key can be its list.
+pub(super) fn prefix_of_list(key: &Key) -> Option<&[u8]> {
+    key.as_bytes().strip_suffix(HOLDERS).filter(|prefix| is_folder(prefix))
+}
+
+/// The key of the list, if this is the key of a session that contends for a semaphore.
+pub(super) fn list_of(key: &Key, session: Uuid) -> Option<Key> {
+    prefix_of(key, session).filter(|prefix| is_folder(prefix)).map(|prefix| Key::from(&[prefix, HOLDERS].concat()[..]))
+}
+
+/// The key of the list in the same folder as a key.
+pub(super) fn list_beside(key: &Key) -> Key {
+    let length = key.as_bytes().iter().rposition(|byte| *byte == b'/').map_or(0, |slash| slash + 1);
+    Key::from(&[&key.as_bytes()[..length], HOLDERS].concat()[..])
+}
+
+/// The key with which a session contends for the semaphore with this list.
+fn contender_key(list: &Key, session: Uuid) -> Key {
+    let prefix = prefix_of_list(list).unwrap_or_default();
+    Key::from(&[prefix, session.to_string().as_bytes()].concat()[..])
+}
+
+fn is_folder(prefix: &[u8]) -> bool {
+    prefix.last().is_none_or(|last| *last == b'/')
+}
+
+/// How many holders a list allows. A list that does not say so allows none.
+fn limit_of(value: &[u8]) -> usize {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "PascalCase")]
+    struct List {
+        limit: usize,
+    }
+    serde_json::from_slice::<List>(value).map_or(0, |list| list.limit)
+}
+
 /// The ids that a value has as text.
-fn ids_in(value: &[u8]) -> BTreeSet<Uuid> {
+pub(super) fn ids_in(value: &[u8]) -> BTreeSet<Uuid> {
     let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-');
     texts.filter_map(|text| Uuid::try_parse_ascii(text).ok()).collect()
 }
 
 impl State {
-    /// Whether a key is the list of a semaphore whose slots are delayed, as of the last entry.
+    /// Whether a key is the list of a semaphore with slots that are delayed or revoked, as of the last entry.
     pub fn is_delayed_semaphore(&self, key: &Key) -> bool {
-        self.delays_slots(key, self.log_time)
+        self.delays_slots(key, self.log_time) || self.revoked.slots_of(key).next().is_some()
     }
 
     fn delays_slots(&self, key: &Key, now: LogTime) -> bool {
@@ -53,19 +91,37 @@ impl State {
     }
 
     fn semaphore_prefix<'a>(&self, key: &'a Key) -> Option<&'a [u8]> {
-        let prefix =
-            key.as_bytes().strip_suffix(HOLDERS).filter(|prefix| prefix.last().is_none_or(|last| *last == b'/'));
-        if self.semantics().knows_semaphores() { prefix } else { None }
+        prefix_of_list(key).filter(|_| self.semantics().knows_semaphores())
     }
 
-    /// Whether a check-and-set would give a session a slot during the delay. Holders can still leave.
+    /// Whether a check-and-set would give a session a slot on which a former holder may still rely. Holders can always
+    /// leave.
     ///
     /// Sessions that have ended count, too: a client that waited during the restore does not know that its own has.
     pub(super) fn takes_delayed_slot(&self, key: &Key, value: &[u8], now: LogTime) -> bool {
-        self.delays_slots(key, now) && {
-            let before = self.kv.get(key.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default();
-            !ids_in(value).is_subset(&before)
+        let is_delayed = self.delays_slots(key, now);
+        if !is_delayed && (self.revoked.is_empty() || prefix_of_list(key).is_none()) {
+            return false;
         }
+        let before = self.kv.get(key.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default();
+        let mut holders = ids_in(value);
+        if holders.is_subset(&before) {
+            return false;
+        }
+        if is_delayed || holders.difference(&before).any(|id| self.revoked_hold(&contender_key(key, *id)).is_some()) {
+            return true;
+        }
+        let mut revoked = self.revoked.slots_of(key).peekable();
+        revoked.peek().is_some() && {
+            holders.extend(revoked);
+            holders.len() > limit_of(value)
+        }
+    }
+
+    /// The sessions of a list that its new value drops while they still hold their keys.
+    pub(super) fn dropped_holders(&self, list: &Key, listed: &BTreeSet<Uuid>, new: &[u8]) -> Vec<Uuid> {
+        let contends = |id: &Uuid| self.kv.holder(&contender_key(list, *id)).is_some_and(|it| it.session == *id);
+        listed.difference(&ids_in(new)).copied().filter(contends).collect()
     }
 
     /// [`KvTable::write`](super::KvTable::write) with the delays of semaphores.
@@ -83,6 +139,7 @@ impl State {
             && self.semantics().knows_semaphores()
             && prefix_of(key, session).is_some()
             && !self.queues.waited_for(key)
+            && self.revoked_hold(key).is_none()
     }
 
     /// Whether a value can be the list of a semaphore, which the quota does not refuse.

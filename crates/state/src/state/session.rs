@@ -99,7 +99,8 @@ pub enum Standing {
     Endless,
     /// It can be renewed for this time.
     Renewable(Duration),
-    /// Its node or one of its checks is gone or critical. It cannot be renewed, and ends with its lease.
+    /// Its node or one of its checks is gone or critical. It cannot be renewed, and ends with its lease. Or it has
+    /// ended, and its [revoked holds](super::RevokedHold) do so.
     Condemned(Duration),
 }
 
@@ -161,7 +162,9 @@ fn id_of(key: &Key) -> Uuid {
 
 impl State {
     pub fn standing(&self, id: Uuid) -> Standing {
-        let Some(row) = self.sessions.get(id) else { return Standing::Gone };
+        let Some(row) = self.sessions.get(id) else {
+            return self.revoked.life_of(id).map_or(Standing::Gone, Standing::Condemned);
+        };
         let session = &row.session;
         // `serfHealth` only says that the node does not answer. A renewal proves that the client is alive.
         let mut named = session.checks().filter(|check| *check != SERF_HEALTH);
@@ -211,7 +214,7 @@ impl State {
     /// Creates a session with an id that the proposer drew.
     pub(super) fn create_session(&mut self, id: Uuid, session: &Session, step: &mut Step<'_>) -> Result<Reply> {
         check(session)?;
-        if id.is_nil() || self.sessions.get(id).is_some() {
+        if id.is_nil() || self.standing(id) != Standing::Gone {
             return Err(Refusal::SessionIdTaken { id });
         }
         let node = self.catalog.node(&session.node);
@@ -234,21 +237,26 @@ impl State {
 
     /// Ends a session on request. A missing session counts as ended.
     pub(super) fn destroy_session(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<bool> {
-        self.end_session(id, step);
+        if self.is_revocable(id) {
+            self.revoke_session(id, step);
+        } else {
+            self.end_session(id, step);
+        }
         Ok(true)
     }
 
     /// Ends a session whose lease has run out, if the leader of this entry's term decided that (G1.3, L7).
     pub(super) fn expire_session(&mut self, id: Uuid, term: u64, step: &mut Step<'_>) -> Result<bool> {
-        let ends = term == step.term && self.sessions.get(id).is_some();
-        if ends {
-            self.end_session(id, step);
+        if term != step.term {
+            return Ok(false);
         }
-        Ok(ends)
+        let exists = self.sessions.get(id).is_some();
+        self.end_session(id, step);
+        Ok(exists || self.expire_revoked(id, step))
     }
 
     /// Ends a session, frees its locks and starts their delays (L9).
-    fn end_session(&mut self, id: Uuid, step: &mut Step<'_>) {
+    pub(super) fn end_session(&mut self, id: Uuid, step: &mut Step<'_>) {
         let Some(row) = self.sessions.remove(id) else { return };
         step.touch(Subject::Session, key_of(id));
         step.touch(Subject::NodeSessions, node_key(&row.session.node));

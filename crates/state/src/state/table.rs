@@ -131,6 +131,8 @@ pub(super) mod id {
     /// The other datacenters as they were before this one followed their forks.
     pub const FOLLOWED: u8 = 99;
     pub const JOIN_TOKEN_LABELS: u8 = 100;
+    /// Locks whose former holders may still rely on them.
+    pub const REVOKED_HOLDS: u8 = 101;
 }
 
 pub(super) trait Row: Stored + Eq {

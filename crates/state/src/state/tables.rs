@@ -670,6 +670,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &super::fork::FORK,
     &super::fork::FOLLOWED,
     &enrollment::token_labels::JOIN_TOKEN_LABELS,
+    &super::revoked::REVOKED_HOLDS,
 ];
 
 /// The tables of the catalog share their indexes.

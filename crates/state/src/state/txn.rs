@@ -300,6 +300,7 @@ impl State {
             if self.semantics().hands_over_after_deletions() { last_deletion.unwrap_or(0) } else { 0 };
         for (number, operation) in operations.iter().enumerate() {
             let mut done = self.operate(operation, &mut given, step);
+            self.revoke_broken(step);
             if number >= first_hand_over {
                 done = done.and_then(|()| self.hand_over_freed(step));
             }

@@ -3,12 +3,14 @@
 //! The estimate only decides when the entry is admitted and which thread applies it, so servers need not agree on it. It
 //! errs on the high side: a rare command whose work is hard to count is simply [`UNBOUNDED`].
 
+use std::collections::BTreeSet;
+
 use uuid::Uuid;
 
 use super::catalog::{Check, Node, Service, Status, inner_key};
 use super::folder::FolderChange;
 use super::txn::{CatalogVerb, KvVerb, Operation};
-use super::{Command, Entry, Key, State, acl, etcd, zookeeper};
+use super::{Command, Entry, Key, State, acl, etcd, semaphore, zookeeper};
 use crate::limits::{COUNTED_ROWS, DUE_ZNODES, ETCD_COMPACTION_GRACE, UNCOUNTED_AT_ONCE};
 
 const UNBOUNDED: usize = usize::MAX;
@@ -51,13 +53,11 @@ impl Estimate<'_> {
 
     fn command(&self, command: &Command) -> usize {
         match command {
-            Command::KvSet { .. }
-            | Command::KvDelete { .. }
-            | Command::KvAcquire { .. }
-            | Command::KvRelease { .. }
-            | Command::LockQueue { .. }
-            | Command::LockRelease { .. }
-            | Command::LockPass => self.keys(1),
+            Command::KvSet { key, value, .. }
+            | Command::KvAcquire { key, value, .. }
+            | Command::KvRelease { key, value, .. } => self.write(key, value),
+            Command::LockQueue { .. } | Command::LockRelease { .. } | Command::LockPass => self.keys(1),
+            Command::KvDelete { key, .. } => self.verb(key, &KvVerb::Delete),
             Command::KvDeleteTree { prefix } => self.verb(prefix, &KvVerb::DeleteTree),
             Command::KvFenced { key, verb, .. } => self.verb(key, verb),
             Command::Txn(operations) => {
@@ -111,6 +111,7 @@ impl Estimate<'_> {
             | Command::QueryDelete { .. }
             | Command::AutopilotSet { .. }
             | Command::Config(_)
+            | Command::Fenced { .. }
             | Command::Annotated(_) => 1,
         }
     }
@@ -132,8 +133,33 @@ impl Estimate<'_> {
     }
 
     fn verb(&self, key: &Key, verb: &KvVerb) -> usize {
-        let is_tree = matches!(verb, KvVerb::DeleteTree | KvVerb::GetTree);
-        self.keys(if is_tree { self.state.kv.rows.count(key.as_bytes()) } else { 1 })
+        let kv = &self.state.kv;
+        match verb {
+            KvVerb::GetTree => self.keys(kv.rows.count(key.as_bytes())),
+            KvVerb::DeleteTree => match kv.rows.count(key.as_bytes()) {
+                count if count > COUNTED_ROWS => self.keys(count),
+                count => {
+                    let holders = BTreeSet::from_iter(kv.holds_under(key.as_bytes()).into_iter().map(|(id, _)| id));
+                    self.keys(count).max(self.revocations(holders))
+                }
+            },
+            KvVerb::Delete | KvVerb::DeleteCas(_) => {
+                self.write(key, b"").max(self.revocations(kv.holder(key).map(|holder| holder.session)))
+            }
+            KvVerb::Set { value, .. } | KvVerb::Cas { value, .. } => self.write(key, value),
+            _ => self.keys(1),
+        }
+    }
+
+    /// The write of a key, which revokes the holders that it drops from a semaphore's list.
+    fn write(&self, key: &Key, value: &[u8]) -> usize {
+        let list = semaphore::prefix_of_list(key).and_then(|_| self.state.kv.get(key.as_bytes()));
+        let dropped = list.map(|old| self.state.dropped_holders(key, &semaphore::ids_in(&old.value), value));
+        self.keys(1).max(self.revocations(dropped.into_iter().flatten()))
+    }
+
+    fn revocations(&self, sessions: impl IntoIterator<Item = Uuid>) -> usize {
+        self.sum(sessions.into_iter().filter(|id| self.state.is_revocable(*id)).map(|id| self.session(id)))
     }
 
     fn operation(&self, operation: &Operation, all: &[Operation]) -> usize {
@@ -156,7 +182,8 @@ impl Estimate<'_> {
     }
 
     fn session(&self, id: Uuid) -> usize {
-        self.keys(self.count(self.state.kv.locks_of(id).chain(self.state.queues.waits_of(id))))
+        let State { kv, queues, revoked, .. } = self.state;
+        self.keys(self.count(kv.locks_of(id).chain(queues.waits_of(id)).chain(revoked.locks_of(id))))
     }
 
     /// The sessions that end with a check.

@@ -52,6 +52,10 @@ impl Tracking {
 }
 
 impl State {
+    pub(in crate::state) fn has_expiry(&self, key: &Key) -> bool {
+        self.kv.tracking.expiries.rows.get(key.as_bytes()).is_some()
+    }
+
     pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut Step<'_>) {
         if self.kv.get(key.as_bytes()).is_some() {
             Tracking::keep(&mut self.kv.tracking, key);

@@ -12,6 +12,7 @@
 //! | 10 | codes of refusals, guards, a quota that counts memory, join tokens, etcd's users, and imports |
 //! | 11 | one ceiling for all tables, request ids that a token can only evict itself, and the roll of hosts |
 //! | 12 | forks that know that they are one, and labels of join tokens |
+//! | 13 | revoked holds of locks, and changes of folders that obey fences and spare locks |
 //!
 //! Two things here must stay exactly as they are:
 //!
@@ -32,7 +33,7 @@ pub use responses::EncodedResponse;
 pub(super) use semantics::Semantics;
 
 /// The newest format of the state, and so the newest cluster version that this program supports.
-pub const STATE_FORMAT: u8 = 12;
+pub const STATE_FORMAT: u8 = 13;
 
 /// The format of the previous release. No node works beside an older one, or serves at a lower cluster version.
 pub const OLDEST_RUNNING_FORMAT: u8 = 12;

@@ -63,7 +63,7 @@ impl State {
             SequenceZero | IncarnationFromFuture | TooManyOpenRequests | RequestIdReused
             | RequestIdOfAnotherToken | ClusterLockDelayTooLong => Blame::Client,
             EmptyKey | KeyTooLong { .. } | ValueTooLarge { .. } | VerbNotFenceable
-            | LockedTwice { .. } | LockWaitTooLong { .. } => Blame::Client,
+            | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => Blame::Client,
             SessionNotFound { .. } | SessionEnded { .. } | SessionIdTaken { .. }
             | NodeNotFound { .. } | SessionCheckNotFound { .. } | SessionCheckCritical { .. }
             | SessionTtlTooLong { .. } | SessionLockDelayTooLong { .. } | TooManySessionChecks

@@ -51,6 +51,9 @@ refusals! {
     13 LockedTwice { key: Key } => "key \"{key}\" cannot be locked twice in one transaction: its fence would not rise";
     14 LockWaitTooLong { wait: Duration } => "the wait of {wait:?} is above {MAX_LOCK_WAIT:?}";
     15 TooManyWaiters => "{MAX_WAITERS} sessions wait for locks already: try again later";
+    252 LockHasTwin { key: Key, twin: Key } =>
+        "others use the lock \"{twin}\", which \"{key}\" would not exclude: all must lock the same key. The command \
+         quorate lock NAME locks the key NAME/.lock";
     150 NoSpaceForLongName =>
         "the waits for locks or the reports of hosts take too much memory: use a key of at most {MAX_NAME} bytes, or try \
          again later";

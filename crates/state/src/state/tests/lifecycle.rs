@@ -73,6 +73,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         session: uuid(mark, number),
         wait,
     };
+    let exact = Session { exact: true, ttl: Duration::from_secs(9), lock_delay: Duration::ZERO, ..session.clone() };
     let root = Root {
         id: name.clone(),
         name: name.clone(),
@@ -181,6 +182,9 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::WAITERS, lock("held", 3, Duration::from_secs(9))),
         (id::DELAYS, lock("delayed", 2, Duration::ZERO)),
         (id::DELAYS, Command::SessionDestroy { id: uuid(mark, 2) }),
+        (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 4), session: exact.into() }),
+        (id::KV, lock("revoked", 4, Duration::ZERO)),
+        (id::REVOKED_HOLDS, Command::SessionDestroy { id: uuid(mark, 4) }),
         (id::ROOTS, Command::InstallRoot { root: root.into(), key: Secret(name.clone()) }),
         (id::AUTHORITY, Command::Authority(authority.into())),
         (id::AUTOPILOT, Command::AutopilotSet { config: autopilot, cas: None }),
