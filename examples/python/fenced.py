@@ -108,3 +108,6 @@ def lock(key: str) -> Iterator[Lock]:
         yield acquire(key, session)
     finally:
         session.close()
+        # Only a release passes the lock on before the lease ends. It also covers a grant whose response was lost.
+        with suppress(OSError, HTTPException):
+            request("DELETE", f"lock/{quote(key)}?session={session.id}", timeout=TTL_SECONDS)

@@ -22,7 +22,10 @@ use crate::client::session::SessionOptions;
 pub enum Sessions {
     /// Creates a session and prints its id
     Create(Create),
-    /// Ends a session and releases its locks
+    /// Ends a session, which loses its locks
+    #[command(after_help = "The locks of an exact session, such as that of `quorate lock`, pass on when its lease \
+        ends or its program releases them, because the program may still run. To force a lock to pass on at once, \
+        release it in the holder's name: quorate kv put -release -session=ID KEY")]
     Destroy(One),
     /// Shows one session
     Info(One),

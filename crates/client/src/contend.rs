@@ -19,13 +19,14 @@ pub struct Contest<'a> {
 
 impl Contest<'_> {
     /// Calls `take` with a session until it succeeds. Returns `None`, and ends the session, if the time is over or the
-    /// caller has cancelled the contest.
+    /// caller has cancelled the contest. `key` names the key that `take` locks for a session.
     ///
     /// # Errors
     /// Those of the first session, and those of `take`. [`Error::Unknown`] if the agent does not answer in time.
     pub async fn win<T, F>(
         &self,
         called_off: impl Future<Output = ()>,
+        key: impl Fn(Uuid) -> String,
         take: impl Fn(Uuid) -> F,
     ) -> Result<Option<(Keeper, T)>>
     where
@@ -54,8 +55,7 @@ impl Contest<'_> {
             match taken {
                 Some(Ok(Some(won))) => return Ok(Some((keeper, won))),
                 Some(outcome) => {
-                    // If this fails, the session ends with its TTL.
-                    let _ = keeper.end().await;
+                    self.give_up(&key(keeper.session()), keeper).await;
                     return outcome.map(|_| None);
                 }
                 // The session has lost its place in the queue, so a new session starts at the end.
@@ -68,6 +68,15 @@ impl Contest<'_> {
                     };
                 }
             }
+        }
+    }
+
+    /// Ends the session, which may have got the key until that moment. Only a release passes such a lock on at once.
+    /// If a step fails, the session's lease does the rest.
+    async fn give_up(&self, key: &str, keeper: Keeper) {
+        let (http, session) = (keeper.http().clone(), keeper.session());
+        if keeper.end().await.is_ok() {
+            let _ = http.world().timeout(limits::LOCK_FAREWELL, http.release_hold(key, session, None)).await;
         }
     }
 

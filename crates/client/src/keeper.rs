@@ -165,7 +165,8 @@ impl Keeper {
         }
     }
 
-    /// Ends the session, which frees its locks. If this fails, the session ends with its TTL.
+    /// Ends the session. Release its locks first, or they pass on only when its lease ends. If this fails, the session
+    /// ends with its TTL.
     ///
     /// # Errors
     /// As [`Http::session_destroy`].

@@ -87,7 +87,7 @@ impl Lock {
     ) -> Result<Option<Guard>> {
         let end = patience.map(|patience| self.http.now() + patience);
         let contest = Contest { http: &self.http, session: &self.session, end };
-        let won = contest.win(called_off, |session| self.take(session, &contest)).await?;
+        let won = contest.win(called_off, |_| self.key.clone(), |session| self.take(session, &contest)).await?;
         Ok(won.map(|(keeper, (held, http))| Guard { http, key: self.key.clone(), fence: held.fence, keeper }))
     }
 

@@ -3,13 +3,14 @@
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
+use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
 use super::contend::Contest;
 use super::http::{Http, Request};
 use super::kv::key_after;
 use super::patience::left;
-use crate::api::lock::Granted;
+use crate::api::lock::{Granted, Lock};
 use crate::error::{Error, Result};
 use crate::limits::{LOCK_RETRY, LOCK_TURN};
 
@@ -38,21 +39,44 @@ impl Http {
         request.patience += wait;
         let reply = self.send(request).await?;
         match reply.status {
-            StatusCode::OK => serde_json::from_slice(&reply.body)
-                .map(|granted: Granted| Turn::Granted(granted.fence))
-                .map_err(|e| Error::Unknown(format!("{} sent an unexpected answer: {e}", self.address()))),
+            StatusCode::OK => self.decode_lock(&reply.body).map(|granted: Granted| Turn::Granted(granted.fence)),
             StatusCode::LOCKED => Ok(Turn::Held),
             StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => Ok(Turn::NoQueues),
             _ => Err(reply.error(self.address())),
         }
     }
 
-    /// Releases a lock that is held with this fence. Returns `false` if it is not. It is safe to repeat this (G5).
+    /// Releases a lock that is held with this fence. Returns `false` if it is not. It is safe to repeat this (G5). If
+    /// the hold was revoked, the result is `false`, but the lock passes on.
     ///
     /// # Errors
     /// As [`Http::send`], and errors of the server. `Unknown` if the lock may have been released.
     pub async fn lock_release(&self, key: &str, session: Uuid, fence: u64) -> Result<bool> {
-        let path = format!("{}?session={session}&fence={fence}", key_after(ROUTE, key));
+        self.release_hold(key, session, Some(fence)).await
+    }
+
+    /// The ended session for whose lease a lock waits, if there is one (G1.11).
+    ///
+    /// # Errors
+    /// As [`Http::send`], and errors of the server.
+    pub async fn lock_revoked_session(&self, key: &str) -> Result<Option<Uuid>> {
+        let reply = self.send(Request::new(Method::GET, key_after(ROUTE, key))).await?;
+        match reply.status {
+            StatusCode::OK => self.decode_lock(&reply.body).map(|lock: Lock| lock.revoked_session),
+            StatusCode::NOT_FOUND => Ok(None),
+            _ => Err(reply.error(self.address())),
+        }
+    }
+
+    fn decode_lock<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T> {
+        serde_json::from_slice(body)
+            .map_err(|e| Error::Unknown(format!("{} sent an unexpected answer: {e}", self.address())))
+    }
+
+    /// Without a fence, it releases whatever hold the session has.
+    pub(super) async fn release_hold(&self, key: &str, session: Uuid, fence: Option<u64>) -> Result<bool> {
+        let fence = fence.map(|fence| format!("&fence={fence}")).unwrap_or_default();
+        let path = format!("{}?session={session}{fence}", key_after(ROUTE, key));
         let reply = self.send(Request::new(Method::DELETE, path)).await?;
         match reply.status {
             StatusCode::OK => Ok(reply.body.trim_ascii() == b"true"),

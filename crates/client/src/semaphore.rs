@@ -103,7 +103,8 @@ impl Semaphore {
     ) -> Result<Option<Place>> {
         let http = &self.places.http;
         let contest = Contest { http, session: &self.session, end: patience.map(|patience| http.now() + patience) };
-        let won = contest.win(called_off, |session| self.take(session, &contest)).await?;
+        let key = |session: Uuid| self.places.key(&session.to_string());
+        let won = contest.win(called_off, key, |session| self.take(session, &contest)).await?;
         Ok(won.map(|(keeper, Taken { fence })| Place {
             places: self.places.with(http.another().into()),
             fence,
@@ -258,17 +259,21 @@ impl Places {
         self.http.kv_put(&self.key(LOCK), value.into(), &options).await
     }
 
-    /// Removes a session from the holders. Returns `false` if it was not among them.
-    async fn take_out(&self, session: &str) -> Result<bool> {
-        loop {
-            let (mut found, _) = self.find(0, Duration::ZERO).await?;
-            if found.holders.holders.remove(session).is_none() {
-                return Ok(false);
-            }
-            if self.write(&found.holders, found.modified).await? {
-                return Ok(true);
-            }
+    /// Gives up the place of a session. Returns `false` if it was not among the holders.
+    async fn leave(&self, session: &str) -> Result<bool> {
+        let (mut found, _) = self.find(0, Duration::ZERO).await?;
+        // The release frees the place. Any other step would only revoke it, until the end of the lease.
+        let key = self.key(session);
+        let options =
+            PutOptions { flags: SEMAPHORE_FLAGS, when: When::Release(session.into(), None), ..PutOptions::default() };
+        self.http.kv_put(&key, Bytes::new(), &options).await?;
+        self.http.kv_delete(&key, &Delete::Key, None, None).await?;
+        let was_holder = found.holders.holders.remove(session).is_some();
+        if was_holder {
+            // If another client has changed the list, the next one to write it drops this session.
+            self.write(&found.holders, found.modified).await?;
         }
+        Ok(was_holder)
     }
 }
 
@@ -356,8 +361,8 @@ impl Place {
         Ok(read.await?.0.holders.holders.contains_key(&self.keeper.session().to_string()))
     }
 
-    /// Releases the place and ends the session, which deletes the holder's key. Returns `false` if the place was
-    /// already lost.
+    /// Releases the place, deletes the holder's key and ends the session. Returns `false` if the place was already
+    /// lost, or if a request had to be repeated.
     ///
     /// # Errors
     /// As [`Http::send`]. The place becomes free when its lease ends.
@@ -365,7 +370,7 @@ impl Place {
         let session = self.keeper.session().to_string();
         let (world, places) = (self.places.http.world(), self.places.with(self.keeper.http().clone()));
         let end = world.clock.now() + limits::LOCK_FAREWELL;
-        let released = persist(world, end, || places.take_out(&session)).await;
+        let released = persist(world, end, || places.leave(&session)).await;
         // If this fails, the session ends with its TTL.
         let _ = self.keeper.end().await;
         released

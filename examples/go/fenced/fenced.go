@@ -64,7 +64,8 @@ func WithLock(ctx context.Context, key string, work func(context.Context, Lock) 
 	if err := json.Unmarshal(body, &session); err != nil {
 		return err
 	}
-	// If this fails, the session expires after its TTL.
+	// Only the release passes the lock on before the lease ends. It comes last, so that no grant can follow it.
+	defer request(context.WithoutCancel(ctx), "DELETE", "lock/"+url.PathEscape(key)+"?session="+session.ID, "")
 	defer request(context.WithoutCancel(ctx), "PUT", "session/destroy/"+session.ID, "")
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)

@@ -179,9 +179,12 @@ async fn give_up(
     held: Held,
     reason: Option<&Reason>,
 ) -> anyhow::Result<bool> {
-    // The session is gone, and perhaps the agent does not answer.
-    if matches!(reason, Some(Reason::Late(_) | Reason::Lost(Loss::Ended | Loss::RanOut(_)))) {
-        return Ok(false);
+    match reason {
+        // The lease is over, and perhaps the agent does not answer.
+        Some(Reason::Late(_) | Reason::Lost(Loss::RanOut(_))) => return Ok(false),
+        // If the hold was revoked, the successor waits for this release, or else for the end of the lease.
+        Some(Reason::Lost(Loss::Ended)) => return Ok(held.release().await.unwrap_or(false)),
+        _ => {}
     }
     // A release says `false` also if it was repeated, so it cannot tell.
     let (key, was_held) = (held.key(), held.is_held().await);

@@ -205,6 +205,7 @@ function End({ session, next }) {
         <ul class="queue">${session.Locks.map((key) => html`<li class="mono">${key}</li>`)}</ul>
         <p>
           ${session.Behavior === 'delete' ? t('session.end.delete', { n: session.Holds }) : t('session.end.release', { n: session.Holds })}
+          ${' '}${session.Exact && session.TTL ? t('session.end.lease', { n: session.Holds, ttl: span(lifeOf(session) / 1000) }) : ''}
           ${' '}${delay > 0 ? t('session.end.delay', { n: session.Holds, delay: span(delay) }) : ''}
           ${' '}${next ? t('session.end.next', { name: nameOf(next), node: next.Node }) : ''}
         </p>
