@@ -383,7 +383,7 @@ impl HttpFlags {
     /// The same with this token.
     pub(super) async fn client_with(&self, cx: &Context, token: Option<&str>) -> anyhow::Result<Http> {
         let http = Http::new(cx.world.clone(), self.address(cx).await?, token)?.in_datacenter(self.datacenter.clone());
-        let http = http.noting_hidden(cx.hidden.clone().unwrap_or_default());
+        let http = http.noting_hidden(cx.hidden.clone().unwrap_or_default()).with_fence(cx.fence()?);
         let http = http.with_basic_auth((cx.var)(BASIC_AUTH_VARIABLE).as_deref());
         let Some(chosen) = self.chosen(cx).await? else { return Ok(http) };
         let name = chosen.name.escape_debug();

@@ -27,6 +27,7 @@ mod exec;
 #[path = "../../crates/client/src/tests/fake/mod.rs"]
 #[expect(dead_code, reason = "only the tests of the client use all of it")]
 mod fake;
+mod fence;
 mod help;
 mod http_flags;
 mod info;
@@ -78,7 +79,7 @@ use context::Context;
 
 /// A strongly consistent key-value store for configuration, service discovery, locks and leader election.
 #[derive(Parser)]
-#[command(name = "quorate", version, mut_subcommands = output::add_flag)]
+#[command(name = "quorate", version, mut_subcommands = |command| output::add_flag(fence::add_flags(command)))]
 #[command(after_help = "Flags have one dash or two, and come before arguments: quorate kv get -recurse web/\n\
     Try it:  quorate agent -dev    then    quorate kv put greeting hello")]
 struct Cli {
@@ -289,6 +290,7 @@ fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli
         cx.guard_terminals(&line.path);
         cx.choose_format(&matches);
         cx.choose_target(&line);
+        cx.choose_fence(&line, &matches);
         Cli::from_arg_matches(&matches)
     });
     for warning in warnings.iter().filter(|_| parsed.is_ok()) {

@@ -7,6 +7,7 @@ use std::cell::Cell;
 
 use super::argv::Line;
 use super::context::Context;
+use super::fence::FenceFlags;
 use super::http_flags::{ADDRESS_VARIABLES, CONTEXT_VARIABLE, LOCK_TARGET_VARIABLE, TOKEN_VARIABLES, is_replaced};
 use Effect::{Destroys, Keeps};
 use Scope::{Cluster, Host, Local};
@@ -189,13 +190,20 @@ pub(super) struct Target {
     pub effect: Effect,
     /// Whether the environment has a token, which `-context` has replaced.
     pub ignores_token: bool,
+    pub fence: FenceFlags,
     is_named: Cell<bool>,
 }
 
 impl Default for Target {
     /// The most careful choice, for a command without a row.
     fn default() -> Target {
-        Target { scope: Host, effect: Destroys, ignores_token: false, is_named: Cell::new(false) }
+        Target {
+            scope: Host,
+            effect: Destroys,
+            ignores_token: false,
+            fence: FenceFlags::default(),
+            is_named: Cell::new(false),
+        }
     }
 }
 

@@ -13,6 +13,8 @@ use super::output::API_INDENT;
 ///
 /// The input is the body of `PUT /v1/txn`: a JSON list of operations, with values in base64. The command prints the
 /// results as JSON. If an operation fails, nothing changes, and the command lists all operations that failed.
+///
+/// Inside `quorate lock`, a transaction writes only while the lock is held, unless -no-fence is set.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate txn @move.json\n  \

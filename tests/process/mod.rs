@@ -26,6 +26,7 @@ mod durability;
 mod encrypted_backups;
 mod etcd;
 mod exec;
+mod fences;
 mod files;
 mod greed;
 mod habits;

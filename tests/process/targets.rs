@@ -17,14 +17,14 @@ const ID: &str = "10000000-0000-4000-8000-000000000001";
 const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 
 /// An agent with access control, at which everybody has all rights.
-fn start() -> Agent {
+pub(super) fn start() -> Agent {
     let acl = format!("-hcl=acl {{ enabled = true tokens {{ initial_management = {ID:?} default = {ID:?} }} }}");
     let agent = Agent::start(&["-dev", "-node=n1", &acl]);
     wait_until("the first token", || agent.get("/v1/acl/token/self").status == 200);
     agent
 }
 
-fn example(route: &Route) -> String {
+pub(super) fn example(route: &Route) -> String {
     let name = if route.path.contains("address") { "127.0.0.1:1" } else { ID };
     route.path.split('/').map(|part| if part.starts_with('{') { name } else { part }).collect::<Vec<_>>().join("/")
 }
@@ -104,7 +104,7 @@ fn commands(words: &[&str]) -> Vec<String> {
 }
 
 /// Each command that talks to an agent, with arguments that get it that far. Their files are in `dir`.
-fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<String>)> {
+pub(super) fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<String>)> {
     let backup = dir.path().join("backup").display().to_string();
     assert!(agent.run(&["snapshot", "save", "-datacenter=dc1", &backup]).status.success());
     let [bearer, sink, entry, authority, folder] =
@@ -170,7 +170,7 @@ fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<String>)> {
 }
 
 /// Flags come between a command and its arguments.
-fn typed<'a>(command: &'a str, flags: &[&'a str], arguments: &'a [String]) -> Vec<&'a str> {
+pub(super) fn typed<'a>(command: &'a str, flags: &[&'a str], arguments: &'a [String]) -> Vec<&'a str> {
     command.split(' ').chain(flags.iter().copied()).chain(arguments.iter().map(String::as_str)).collect()
 }
 

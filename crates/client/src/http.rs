@@ -22,6 +22,7 @@ use tokio::sync::Mutex;
 
 use super::address::Address;
 use super::cause::Cause;
+use super::fence::{Fencing, Write};
 use super::hidden::{ANONYMOUS, HiddenResults};
 use super::path;
 use super::snapshot::Pieces;
@@ -43,6 +44,7 @@ pub struct Http {
     pub(crate) origin: Option<Arc<str>>,
     /// The header `Authorization`, for a proxy in front of the agent.
     pub(crate) basic_auth: Option<HeaderValue>,
+    pub(crate) fencing: Option<Arc<Fencing>>,
     /// Locked during a request, so other users of this client wait.
     connection: Mutex<Option<Connection>>,
 }
@@ -158,6 +160,7 @@ impl Http {
             hidden: None,
             origin: None,
             basic_auth: None,
+            fencing: None,
             connection: Mutex::new(None),
         })
     }
@@ -194,6 +197,7 @@ impl Http {
             hidden: self.hidden.clone(),
             origin: self.origin.clone(),
             basic_auth: self.basic_auth.clone(),
+            fencing: self.fencing.clone(),
             connection: Mutex::new(None),
         }
     }
@@ -222,6 +226,15 @@ impl Http {
     /// `Retry` if nothing was sent, or if the answer to a read was lost. `Unknown` if the answer to a write was lost.
     /// `TooLarge` if the answer exceeds [`limits::CLIENT_REPLY`].
     pub async fn send(&self, request: Request) -> Result<Reply> {
+        match &self.fencing {
+            Some(fencing) if let Some(write) = Write::of(&request) => {
+                Box::pin(self.send_fenced(fencing, write, request)).await
+            }
+            _ => self.send_as_is(request).await,
+        }
+    }
+
+    pub(crate) async fn send_as_is(&self, request: Request) -> Result<Reply> {
         let mut is_repeated = false;
         loop {
             let sent = self.token.get();

@@ -345,7 +345,7 @@ fn path(key: &str) -> Path {
     Path::new(key_path(key))
 }
 
-fn under(path: Path, under: Option<&Under>) -> Path {
+pub(super) fn under(path: Path, under: Option<&Under>) -> Path {
     let Some(under) = under else { return path };
     path.with("lock", Some(&under.lock)).with("fence", Some(&under.fence.to_string()))
 }

@@ -98,6 +98,8 @@ mod cause;
 mod cluster;
 mod contend;
 pub mod election;
+#[doc(hidden)]
+pub mod fence;
 pub mod folder;
 pub mod health;
 #[doc(hidden)]

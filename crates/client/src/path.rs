@@ -15,6 +15,11 @@ impl Path {
         Path { text, queried: false }
     }
 
+    /// An encoded path that may have a query already.
+    pub(super) fn with_query(text: String) -> Path {
+        Path { queried: text.contains('?'), text }
+    }
+
     /// Adds a name to a route, as one segment of the path.
     pub fn named(route: &str, name: &str) -> Path {
         Path::new(format!("{route}{}", percent_encode(name.as_bytes(), NON_ALPHANUMERIC)))
@@ -48,5 +53,5 @@ impl From<Path> for String {
 pub(super) fn with_datacenter(path: &str, datacenter: &str) -> Option<String> {
     let query = path.split_once('?').map(|(_, query)| query);
     let named = query.is_some_and(|query| query.split('&').any(|part| part.starts_with("dc=")));
-    (!named).then(|| Path { text: path.into(), queried: query.is_some() }.with("dc", Some(datacenter)).into())
+    (!named).then(|| Path::with_query(path.into()).with("dc", Some(datacenter)).into())
 }

@@ -35,6 +35,8 @@ pub struct Entry {
     pub compacted: u64,
     /// Where the history of keys begins after this entry.
     pub history_floor: u64,
+    /// The cluster version after the entry, whose rules the next one follows.
+    pub version: u8,
     /// The ids of ZooKeeper's sessions after the entry.
     pub zookeeper_sessions: Vec<i64>,
     pub zxid: i64,
@@ -100,7 +102,11 @@ pub enum Event {
         time: u64,
         has_tokens: bool,
         is_foreign: bool,
+        /// The delay of all locks, in milliseconds. It follows from sessions that the model does not know.
+        lock_delay: Option<u64>,
     },
+    /// An operator replaces the delay of all locks with so many milliseconds.
+    LocksDelayed(u64),
 }
 
 #[derive(Debug, Clone, Default)]
@@ -144,7 +150,7 @@ impl Reader {
     pub fn event(&mut self, entry: &state::Entry, response: &Response, state: &State) -> Event {
         let is_restored = std::mem::replace(&mut self.epoch, state.epoch()) != state.epoch();
         let (mut entry, mut author) = (entry.clone(), String::new());
-        if let Command::Annotated(annotated) = &entry.command {
+        if let Some(annotated) = entry.command.annotation() {
             (entry.command, author) =
                 (annotated.command().expect("a server made it"), annotated.stamp().author.clone());
         }
@@ -159,7 +165,11 @@ impl Reader {
                 self.is_foreign = *foreign;
                 Event::Other
             }
-            (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string()),
+            (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string(), state),
+            (
+                Command::Cluster(state::ClusterChange::Configure { lock_delay: Some(delay), .. }),
+                Ok(Reply::Done(true)),
+            ) => Event::LocksDelayed(delay.as_millis() as u64),
             (_, Ok(Reply::Forgotten | Reply::RightsChanged)) => Event::Other,
             (_, Err(Refusal::QuotaExceeded { .. })) => Event::Other,
             // The server proposes it again.
@@ -223,7 +233,7 @@ impl Reader {
         writes.collect()
     }
 
-    fn restored(&mut self, id: &str) -> Event {
+    fn restored(&mut self, id: &str, state: &State) -> Event {
         let mut loader = State::loader();
         let parts = std::mem::take(&mut self.parts).into_iter().filter(|(own, _)| own == id);
         let backup = parts.into_iter().try_for_each(|(_, part)| unpack(&part, &mut loader));
@@ -234,6 +244,7 @@ impl Reader {
             time: backup.log_time().0,
             has_tokens,
             is_foreign: self.is_foreign,
+            lock_delay: state.last_restore_delay().map(|delay| delay.duration.as_millis() as u64),
         }
     }
 }

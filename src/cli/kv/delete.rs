@@ -25,8 +25,6 @@ pub struct Delete {
     /// The ModifyIndex that -cas expects, as shown by `kv get -detailed`
     #[arg(long, requires = "cas", value_name = "INDEX")]
     modify_index: Option<u64>,
-    #[command(flatten)]
-    under: super::Under,
     /// Delete every key that begins with KEY
     #[arg(long)]
     recurse: bool,
@@ -47,9 +45,8 @@ pub async fn run(cx: &mut Context, delete: Delete) -> anyhow::Result<ExitCode> {
         None if delete.recurse => kv::Delete::Prefix,
         None => kv::Delete::Key,
     };
-    let under = delete.under.named(cx)?;
     let client = delete.http.client(cx).await?;
-    let done = client.kv_delete(key, &what, under.as_ref(), delete.http.datacenter.as_deref()).await?;
+    let done = client.kv_delete(key, &what, None, delete.http.datacenter.as_deref()).await?;
     match what {
         _ if !done => bail!("Did not delete key {key}: CAS failed"),
         kv::Delete::Prefix => writeln!(cx.text_out(), "Success! Deleted keys with prefix: {key}")?,

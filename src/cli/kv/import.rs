@@ -9,9 +9,11 @@ use indicatif::ProgressBar;
 use serde_json::json;
 
 use super::export::Entry;
+use super::locks::Skipped;
 use crate::api::folder::{Push, Set};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
+use crate::client::fence;
 use crate::client::http::Http;
 use crate::client::kv::{PutOptions, ReadOptions};
 use crate::limits;
@@ -19,7 +21,7 @@ use crate::limits;
 /// Writes keys from the output of `export` or of the HTTP API
 ///
 /// With -atomic, either all keys are written as one revision or nothing is written. The import is also atomic if a
-/// folder rule (see `kv rule`) covers any of the keys, unless the import is too large or runs under a lock. Otherwise
+/// folder rule (see `kv rule`) covers any of the keys, unless the import is too large. Otherwise
 /// the keys are written one at a time: if the command fails, the keys printed so far have been written. A leading slash
 /// is removed from each key.
 #[derive(Args)]
@@ -37,8 +39,6 @@ pub struct Import {
     atomic: bool,
     /// JSON, @FILE, or - for standard input
     data: String,
-    #[command(flatten)]
-    under: super::Under,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -66,22 +66,36 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         }
         rows.push(Set { key, value, flags: entry.flags });
     }
-    let (client, under) = (import.http.client(cx).await?, import.under.named(cx)?);
+    let client = import.http.client(cx).await?;
     if import.atomic || has_rule(&client, &rows, &import.http.read_options()).await? {
-        let parts = parts(&rows);
-        // A push has no fence.
-        let is_atomic = parts.len() <= 1 && under.is_none();
-        let cause = if under.is_some() { "is under a lock" } else { "is too large for one revision" };
+        let mut parts = parts(&rows);
+        let (mut is_atomic, mut cause) = (parts.len() <= 1, "is too large for one revision");
         if import.atomic && !is_atomic {
             bail!("the import {cause}, so nothing was written: leave out -atomic to write the keys one by one");
         }
+        let mut skipped = Skipped::default();
+        if is_atomic && let Some(set) = parts.pop() {
+            let push = Push { set, ..Push::default() };
+            match super::busy(cx, "importing", client.folder_extended_push("", &push, None)).await {
+                // Every cluster version can fence single keys.
+                Err(error) if !import.atomic && fence::needs_upgrade(&error) => {
+                    (is_atomic, cause) = (false, "is under a lock, and the cluster's upgrade is not finished");
+                    parts.push(push.set);
+                }
+                pushed => skipped.add_written(cx, &pushed.context("Failed writing data")?)?,
+            }
+        }
+        // A dry run writes nothing, so it needs no fence.
+        let unfenced = client.another().with_fence(None);
         for set in parts {
-            let push = Push { set, dry_run: !is_atomic, ..Push::default() };
-            super::busy(cx, "importing", client.folder_push("", &push)).await.context("Failed writing data")?;
+            let push = Push { set, dry_run: true, ..Push::default() };
+            super::busy(cx, "importing", unfenced.folder_push("", &push)).await.context("Failed writing data")?;
         }
         if is_atomic {
+            rows.retain(|row| !skipped.contains(&row.key));
             rows.iter().try_for_each(|row| writeln!(cx.text_out(), "Imported: {}", row.key))?;
-            cx.print_json(&json!({ "Keys": Vec::from_iter(rows.iter().map(|row| &row.key)), "Atomic": true }))?;
+            let keys = Vec::from_iter(rows.iter().map(|row| &row.key));
+            cx.print_json(&skipped.added_to(json!({ "Keys": keys, "Atomic": true })))?;
             return Ok(ExitCode::SUCCESS);
         }
         writeln!(cx.err, "Warning: all keys are valid, but are written one by one, because the import {cause}")?;
@@ -93,7 +107,7 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
     let mut keys = Vec::new();
     for Set { key, value, flags } in rows {
         let datacenter = import.http.datacenter.clone();
-        let options = PutOptions { flags, under: under.clone(), datacenter, ..PutOptions::default() };
+        let options = PutOptions { flags, datacenter, ..PutOptions::default() };
         let done = client.kv_put(&key, value.into(), &options).await;
         if !done.with_context(|| format!("Failed writing data for key {key}"))? {
             bail!("Failed writing data for key {key}");

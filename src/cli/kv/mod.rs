@@ -10,6 +10,7 @@ mod erase;
 mod export;
 mod get;
 mod import;
+mod locks;
 mod log;
 mod promote;
 mod push;
@@ -22,15 +23,13 @@ mod sync;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use indicatif::ProgressBar;
 use serde::{Serialize, Serializer};
 
 use super::context::Context;
-use crate::client::kv;
 pub use crate::client::kv::typed as key;
 
 /// Reads and writes the key-value store
@@ -149,41 +148,5 @@ async fn busy<T>(cx: &mut Context, doing: &'static str, request: impl Future<Out
             }
             None => spinner.tick(),
         }
-    }
-}
-
-/// The lock that must be held for a write. `quorate lock` sets it in the environment of its child.
-#[derive(Args)]
-struct Under {
-    /// The fencing token that was granted with -lock [env: QUORATE_LOCK_FENCE, with QUORATE_LOCK_KEY]
-    #[arg(long, value_name = "NUMBER")]
-    fence: Option<u64>,
-    /// Write only while this lock is held with the fencing token in -fence [env: QUORATE_LOCK_KEY, with
-    /// QUORATE_LOCK_FENCE]
-    #[arg(long, requires = "fence", value_name = "KEY")]
-    lock: Option<String>,
-    /// Write even if the lock in QUORATE_LOCK_KEY has been lost
-    #[arg(long, conflicts_with_all = ["fence", "lock"])]
-    no_fence: bool,
-}
-
-impl Under {
-    /// The lock from the flags, or else from the environment.
-    fn named(&self, cx: &Context) -> anyhow::Result<Option<kv::Under>> {
-        match (&self.lock, self.fence) {
-            (Some(lock), Some(fence)) => Ok(Some(kv::Under { lock: key(lock).to_owned(), fence })),
-            (None, Some(_)) => bail!("-fence needs the -lock that it belongs to"),
-            _ if self.no_fence => Ok(None),
-            _ => Under::inherited(cx),
-        }
-    }
-
-    fn inherited(cx: &Context) -> anyhow::Result<Option<kv::Under>> {
-        let (Some(lock), Some(fence)) = ((cx.var)("QUORATE_LOCK_KEY"), (cx.var)("QUORATE_LOCK_FENCE")) else {
-            return Ok(None);
-        };
-        let fence =
-            fence.parse().with_context(|| format!("QUORATE_LOCK_FENCE is \"{fence}\", which is not a fence"))?;
-        Ok(Some(kv::Under { lock, fence }))
     }
 }

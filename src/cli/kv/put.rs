@@ -46,9 +46,8 @@ pub struct Put {
     /// The ModifyIndex that -cas expects; 0 if the key must not exist
     #[arg(long, default_value_t = 0, value_name = "INDEX")]
     modify_index: u64,
-    #[command(flatten)]
-    under: super::Under,
-    /// Release the lock that -session holds; with -fence, only if the lock has that fencing token
+    /// Release the lock that -session holds; with -fence, only if the lock has that fencing token. For the session of
+    /// another program, this forces the lock: it passes on at once, even if that program still runs
     #[arg(long, conflicts_with_all = ["cas", "lock"])]
     release: bool,
     /// The session for -acquire or -release
@@ -67,7 +66,7 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
     if key.is_empty() {
         bail!("Missing KEY argument");
     }
-    let when = condition(&put)?;
+    let when = condition(&put, cx.target.fence.fence)?;
     let positive = |expire: GoDuration| expire.to_std().filter(|expire| !expire.is_zero());
     let expire = put.expire.map(|expire| positive(expire).context("-expire must be above 0")).transpose()?;
     let data = put.data.as_deref().unwrap_or("");
@@ -78,9 +77,10 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
         cx.data(data).await?
     };
     let client = put.http.client(cx).await?;
-    // With -acquire and -release, the lock is the key itself.
-    let under = if put.acquire || put.release { None } else { put.under.named(cx)? };
-    let options = PutOptions { flags: put.flags, when, under, datacenter: put.http.datacenter.clone() };
+    let options = PutOptions { flags: put.flags, when, under: None, datacenter: put.http.datacenter.clone() };
+    // The release of a revoked hold writes nothing and answers `false`, but passes the lock on.
+    let revoked = if put.release { client.lock_revoked_session(key).await.ok().flatten() } else { None };
+    let was_revoked = revoked.is_some_and(|session| put.session.parse() == Ok(session));
     let (done, fence) =
         client.kv_put_annotated(key, value, &options, &Annotations { message: put.message, expire }).await?;
     let action = match (options.when, done) {
@@ -88,6 +88,9 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
         (When::Release(..), true) => "Lock released on",
         (_, true) => "Data written to",
         (When::Acquire(_), false) => bail!("Did not acquire lock"),
+        (When::Release(..), false) if was_revoked && client.lock_revoked_session(key).await? != revoked => {
+            "Revoked lock released, and no data written, on"
+        }
         (When::Release(..), false) => bail!("Did not release lock"),
         (When::Unchanged(0), false) => {
             bail!("Did not write to {key}: CAS performed with index=0 and key already exists.")
@@ -98,7 +101,7 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn condition(put: &Put) -> anyhow::Result<When> {
+fn condition(put: &Put, fence: Option<u64>) -> anyhow::Result<When> {
     if (put.acquire || put.release) == put.session.is_empty() {
         match (put.acquire, put.release) {
             (true, _) => bail!("Missing -session (required with -acquire)"),
@@ -106,7 +109,7 @@ fn condition(put: &Put) -> anyhow::Result<When> {
             _ => bail!("-session needs -acquire or -release"),
         }
     }
-    if put.acquire && put.under.fence.is_some() {
+    if put.acquire && fence.is_some() {
         bail!("-fence needs -lock or -release; -acquire gives the lock a new fence");
     }
     if put.modify_index != 0 && !put.cas {
@@ -114,7 +117,7 @@ fn condition(put: &Put) -> anyhow::Result<When> {
     }
     Ok(match (put.acquire, put.release, put.cas) {
         (true, _, _) => When::Acquire(put.session.clone()),
-        (_, true, _) => When::Release(put.session.clone(), put.under.fence),
+        (_, true, _) => When::Release(put.session.clone(), fence),
         (_, _, true) => When::Unchanged(put.modify_index),
         _ => When::Always,
     })

@@ -159,7 +159,7 @@ fn an_atomic_import_never_writes_its_keys_one_by_one() {
         desk.write(&count.to_string(), &json!(rows).to_string());
     }
     has(&desk.exits(1, "import -atomic @10001"), "too large for one revision, so nothing");
-    has(&desk.exits(1, "import -atomic -lock=l -fence=1 @2"), "under a lock, so nothing");
+    has(&desk.exits(1, "import -atomic -lock=l -fence=1 @2"), "Fenced off: the lock is not held");
     desk.exits(1, "get app/0");
     desk.kv("import -atomic @2");
     assert_eq!(desk.agent.get("/v1/kv/app/0").json()[0]["ModifyIndex"], desk.revision());

@@ -23,6 +23,9 @@ pub struct Lock {
     pub fence: u64,
     /// The waiting sessions, in their order.
     pub queue: Vec<Waiting>,
+    /// The ended session whose lease must run out before the lock passes on. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revoked_session: Option<Uuid>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,4 +35,18 @@ pub struct Waiting {
     pub session: Uuid,
     /// The revision at which the session joined the queue.
     pub place: u64,
+}
+
+/// The answer to a request for a lock that was not granted. It has no fence, so no script can take the holder's for its own.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct NotGranted {
+    pub key: String,
+    /// The session that holds the lock, or null.
+    pub session: Option<Uuid>,
+    /// The waiting sessions, in their order.
+    pub queue: Vec<Waiting>,
+    /// The ended session whose lease must run out before the lock passes on. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revoked_session: Option<Uuid>,
 }

@@ -19,6 +19,8 @@ pub mod duration;
 pub mod etcd;
 pub mod event;
 pub mod exec;
+#[doc(hidden)]
+pub mod fence;
 pub mod folder;
 pub mod glob;
 pub mod host;

@@ -79,7 +79,7 @@ pub const NEAR: Parameter = text(
 /// Selects elements.
 pub const FILTER: Parameter =
     text("filter", "Only elements for which this expression is true: docs/reference/filters.md.");
-/// Makes a write fenced.
+/// Makes a write fenced. A route without these refuses them.
 pub const UNDER: &[Parameter] = &[
     text("lock", "Writes only while the lock on this key is held with the fencing token `fence`."),
     number("fence", "The fencing token that was granted with `lock`."),

@@ -87,6 +87,7 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
         Command::Folder(change) => on_folder(state, rights, change),
         // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.
         Command::Acl(_)
+        | Command::Fenced { .. }
         | Command::Annotated(_)
         | Command::ZooKeeper(_)
         | Command::Migration(_)

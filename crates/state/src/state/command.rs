@@ -24,7 +24,7 @@ use super::replica::{Dataset, ReplicaChange};
 use super::restore::Stage;
 use super::session::Session;
 use super::txn::{Given, KvVerb, Operation};
-use super::{Guard, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
+use super::{Fence, Guard, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
 
@@ -250,6 +250,8 @@ pub enum Command {
     Users(Box<super::users::Change>),
     /// Begins, continues or ends an import from etcd or ZooKeeper.
     Migration(Box<super::migration::Change>),
+    /// Another command with its author, if a lock is held with a certain fence at this place in the log (G3).
+    Fenced { fence: Fence, inner: Box<Annotated> },
 }
 
 impl From<FolderChange> for Command {
@@ -265,9 +267,13 @@ impl Command {
 
     /// The cluster version from which on the command may be proposed. The encoding names the version of its fields.
     ///
-    /// Every command is as old as [`OLDEST_RUNNING_FORMAT`]. For a newer one, match on [`Command::without_annotation`] here.
+    /// For a new command that can have an annotation, match on [`Command::without_annotation`] here.
     pub fn first_version(&self) -> u8 {
-        OLDEST_RUNNING_FORMAT
+        match self {
+            Command::Fenced { .. } => Fence::FIRST_VERSION,
+            Command::Cluster(ClusterChange::ChooseLockDelay(_)) => super::RestoreDelay::FIRST_VERSION,
+            _ => OLDEST_RUNNING_FORMAT,
+        }
     }
 }
 

@@ -26,6 +26,7 @@ impl State {
             | Command::SessionCreateWithin { .. }
             | Command::Register(_)
             | Command::QuerySet { .. }
+            | Command::Fenced { .. }
             | Command::Annotated(_) => true,
             Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
             Command::KvFenced { verb, .. } => !verb.deletes(),

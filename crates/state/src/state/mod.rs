@@ -13,6 +13,7 @@ pub mod acl;
 mod authority;
 mod autopilot;
 mod bounds;
+mod breaches;
 mod builder;
 mod capacity;
 pub mod catalog;
@@ -28,6 +29,7 @@ mod digest;
 pub mod enrollment;
 pub mod etcd;
 mod facts;
+mod fence;
 pub mod folder;
 mod footprint;
 pub mod fork;
@@ -54,6 +56,7 @@ pub mod replica;
 mod requests;
 pub mod restore;
 mod revocations;
+mod revoked;
 mod semaphore;
 pub mod session;
 mod sizing;
@@ -96,6 +99,7 @@ pub use command::{Command, Entry, LogTime, Origin, Registration, Reply, RequestI
 pub use comparison::{Difference, Mismatch};
 pub use digest::Digest;
 pub use facts::AclMode;
+pub use fence::Fence;
 pub use formats::{EncodedResponse, GROWN, OLDEST_RUNNING_FORMAT, STATE_FORMAT};
 pub use guard::{Guard, IdempotencyKey};
 pub use history::{Change, History};
@@ -105,6 +109,8 @@ pub use lease_ends::LeaseEnds;
 pub use query::{Query, QueryRow, QueryTable};
 pub use queue::{Queues, Waiter};
 pub use quota::Quota;
+pub use recovery::RestoreDelay;
+pub use revoked::RevokedHold;
 pub use session::{Session, SessionRow, SessionTable, Standing};
 pub use stored::{Loader, StoredRow};
 pub use subject::Subject;
@@ -121,6 +127,7 @@ pub struct State {
     sessions: SessionTable,
     delays: Delays,
     queues: Queues,
+    revoked: Arc<revoked::RevokedHolds>,
     catalog: Catalog,
     acl: Acl,
     authority: Authority,
@@ -178,6 +185,8 @@ struct Step<'a> {
     granted: BTreeSet<Key>,
     /// Locks that this command freed, and that the next waiter has not got yet.
     freed: BTreeSet<Key>,
+    /// Writes whose effect on sessions is still to be drawn.
+    broken: revoked::Broken,
     touched: &'a mut Vec<Touched>,
     /// The nodes whose instances are all in `touched`. Otherwise it would grow with checks times instances.
     touched_nodes: BTreeSet<Key>,
@@ -187,6 +196,8 @@ struct Step<'a> {
     under_review: Option<Key>,
     /// The versions that this command has pushed out, by key.
     displaced: BTreeMap<Key, folder::Displaced>,
+    /// [`Semantics::folders_spare_locks`](formats::Semantics::folders_spare_locks), for the table of keys.
+    spares_locks: bool,
 }
 
 impl<'a> Step<'a> {
@@ -198,11 +209,13 @@ impl<'a> Step<'a> {
             changed: false,
             granted: BTreeSet::new(),
             freed: BTreeSet::new(),
+            broken: revoked::Broken::default(),
             touched,
             touched_nodes: BTreeSet::new(),
             stamp: None,
             under_review: None,
             displaced: BTreeMap::new(),
+            spares_locks: false,
         }
     }
 
@@ -223,6 +236,7 @@ impl<'a> Step<'a> {
         self.touched_nodes.clear();
         self.granted.clear();
         self.freed.clear();
+        self.broken = revoked::Broken::default();
         self.under_review = None;
         self.displaced.clear();
         self.changed = false;
@@ -292,6 +306,7 @@ impl State {
         let (before, previous) = (touched.len(), self.revision);
         let checked = (is_observed() || (cfg!(debug_assertions) && self.has_leases())).then(|| Box::new(self.clone()));
         let mut step = Step::new(revision, term, self.log_time, touched);
+        step.spares_locks = self.semantics().folders_spare_locks();
         let dispatched = self.dispatch_reviewed(command, &mut step);
         debug_assert!(dispatched.is_ok() || !step.changed, "a refused command must change nothing");
         let reply = self.conclude(dispatched, &mut step);
@@ -314,6 +329,7 @@ impl State {
     /// Does what follows every command. Nothing here can fail, because only a clone from before could undo the command,
     /// and that would make every write copy its paths.
     fn conclude(&mut self, dispatched: Result<Reply>, step: &mut Step<'_>) -> Result<Reply> {
+        self.revoke_broken(step);
         self.hand_over_or_defer(step);
         self.bound_tombstones();
         self.bound_etcd_history();
@@ -336,7 +352,9 @@ impl State {
                 return self.acquire(key, value, *flags, *session, step);
             }
             Command::KvRelease { key, value, flags, session, fence } => {
-                self.kv.release(key, value, *flags, (*session, *fence), step)?
+                let released = self.kv.release(key, value, *flags, (*session, *fence), step)?;
+                self.release_revoked(key, (*session, *fence), step);
+                released
             }
             Command::SessionCreate { id, session } => return self.create_session(*id, session, step),
             Command::SessionCreateWithin { id, session, quota } => {
@@ -368,16 +386,20 @@ impl State {
             }
             Command::Folder(change) => return self.change_folder(change, step),
             Command::Annotated(annotated) => return self.dispatch_annotated(annotated, step),
+            Command::Fenced { fence, inner } => return self.dispatch_fenced(fence, inner, step),
             Command::KvFenced { lock, fence, key, verb } => {
-                let current = self.kv.get(lock.as_bytes()).and_then(|row| row.holder).map(|holder| holder.fence);
-                if current != Some(*fence) {
-                    return Ok(Reply::FencedOff { current });
+                if let Some(reply) = self.fenced_off(lock, *fence) {
+                    return Ok(reply);
                 }
                 self.write_key(key, verb, step)?
             }
             Command::LockQueue { lock, session, wait } => return self.queue_for(lock, *session, *wait, step),
             Command::LockCallOff { lock, session, asked } => self.call_off(lock, *session, *asked, step),
-            Command::LockRelease { lock, session, fence } => self.kv.free(lock, (*session, *fence), step)?,
+            Command::LockRelease { lock, session, fence } => {
+                let released = self.kv.free(lock, (*session, *fence), step)?;
+                self.release_revoked(lock, (*session, *fence), step);
+                released
+            }
             Command::LockPass => self.pass_locks(step)?,
             Command::KeepHistory(bounds) => {
                 self.kv.history.bind(*bounds);

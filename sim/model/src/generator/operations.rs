@@ -58,14 +58,17 @@ const KV: &[Operation] = family! { d;
         };
         maybe_fenced(d)
     }
+    GET "/v1/kv/{*key}" Blocking 6 { d.read_semaphore() }
+    PUT "/v1/kv/{*key}" Write 8 { d.write_semaphore() }
+    DELETE "/v1/kv/{*key}" Write 1 { d.delete_from_semaphore() }
 };
 
 const FOLDER: &[Operation] = family! { d;
-    PUT "/v1/folder/rule/{*prefix}" Write 2 { d.name(RULED).rule() }
-    DELETE "/v1/folder/rule/{*prefix}" Write 1 { d.name(RULED) }
+    PUT "/v1/folder/rule/{*prefix}" Write 2 { maybe_fenced(d).name(RULED).rule() }
+    DELETE "/v1/folder/rule/{*prefix}" Write 1 { maybe_fenced(d).name(RULED) }
     GET "/v1/folder/rules" Blocking 1 { d.maybe(50, "extended", &[""]) }
-    PUT "/v1/folder/content/{*prefix}" Write 6 { d.name(FOLDERS).push(false) }
-    PUT "/v1/folder/content/{*prefix}" Read 1 { d.name(FOLDERS).push(true) }
+    PUT "/v1/folder/content/{*prefix}" Write 6 { maybe_fenced(d).name(FOLDERS).push(false) }
+    PUT "/v1/folder/content/{*prefix}" Read 1 { maybe_fenced(d).name(FOLDERS).push(true) }
     GET "/v1/folder/content/{*prefix}" Blocking 6 { d.name(FOLDERS).read_folder() }
     GET "/v1/folder/log/{*prefix}" Blocking 3 {
         let before = d.memory.index.saturating_sub(d.below(30)).to_string();
@@ -76,9 +79,9 @@ const FOLDER: &[Operation] = family! { d;
     PUT "/v1/folder/draft/{*prefix}" Write 3 {
         let name = d.pick(DRAFTS);
         d.name(FOLDERS).with("name", name).with_index("revision", name);
-        d.maybe(70, "merge", &[""]).maybe(20, "force", &[""])
+        maybe_fenced(d).maybe(70, "merge", &[""]).maybe(20, "force", &[""])
     }
-    DELETE "/v1/folder/draft/{*prefix}" Write 1 { d.name(FOLDERS).maybe(100, "name", DRAFTS) }
+    DELETE "/v1/folder/draft/{*prefix}" Write 1 { maybe_fenced(d).name(FOLDERS).maybe(100, "name", DRAFTS) }
     PUT "/v1/folder/report/{*prefix}" Write 4 { d.name(FOLDERS).report() }
     DELETE "/v1/folder/report/{*prefix}" Write 1 { d.name(FOLDERS).maybe(100, "host", HOSTS).maybe(30, "retire", &[""]) }
     GET "/v1/folder/rollout/{*prefix}" Read 3 { d.name(FOLDERS).read_rollout() }
@@ -88,9 +91,13 @@ const FOLDER: &[Operation] = family! { d;
 const SESSIONS: &[Operation] = family! { d;
     PUT "/v1/session/create" Write 6 {
         let name = if d.chance(30) { d.mark() } else { "gen-session".into() };
-        d.maybe(30, "exact", &[""]).request.body = d.session(name)
+        d.maybe(50, "exact", &[""]).request.body = d.session(name);
+        // Only such a session has its holds revoked.
+        if d.request.has("exact") && d.chance(60) {
+            d.request.body["TTL"] = d.pick(&["1s", "2s", "5s"]).into();
+        }
     }
-    PUT "/v1/session/destroy/{*id}" Write 1 { d.name_id("session") }
+    PUT "/v1/session/destroy/{*id}" Write 2 { d.name_id("session") }
     PUT "/v1/session/renew/{*id}" Read 3 { d.name_id("session") }
     GET "/v1/session/list" Blocking 1 {}
     GET "/v1/session/info/{*id}" Blocking 2 { d.name_id("session") }
@@ -104,14 +111,16 @@ const SESSIONS: &[Operation] = family! { d;
 };
 
 const TXN: &[Operation] = family! { d;
-    PUT "/v1/txn" Read 4 { d.freshness().request.body = (0..=d.below(2)).map(|_| d.operation(true)).collect() }
+    PUT "/v1/txn" Read 4 {
+        maybe_fenced(d).freshness().request.body = (0..=d.below(2)).map(|_| d.operation(true)).collect()
+    }
     PUT "/v1/txn" Write 16 {
         // One operation that fails is enough to refuse them all.
         let mut operations = Vec::from_iter((0..d.pick(&[1, 1, 1, 2, 3])).map(|_| d.operation(false)));
         // One that only reads would not be in the log.
         let write = json!({"KV": {"Verb": d.pick(&["set", "set", "delete"]), "Key": d.pick(KEYS)}});
         operations.insert(d.below(operations.len() as u64) as usize, write);
-        d.request.body = operations.into()
+        maybe_fenced(d).request.body = operations.into()
     }
 };
 

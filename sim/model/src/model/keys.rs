@@ -50,13 +50,14 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
     let (key, cas, fence) = (&request.name, request.number("cas"), request.number("fence"));
     let value = BASE64_STANDARD.encode(text(&request.body));
     let content = (&*value, request.number("flags").unwrap_or_default());
-    if let Some(lock) = request.get("lock") {
-        require(model.tables.fences.get(lock).copied() == fence, 409)?;
-    }
-    let granted = request.get("acquire").map(|session| model.lock(key, Some(content), session)).transpose()?;
+    model.check_fence(request)?;
+    let granted = request.get("acquire").map(|session| model.acquire(key, content, session)).transpose()?;
     let done = match request.get("release") {
         _ if let Some(fence) = granted => fence.is_some(),
-        Some(session) => model.release(key, Some(content), session, fence),
+        Some(session) => {
+            model.release_revoked(key, session, fence);
+            model.release(key, Some(content), session, fence)
+        }
         None if request.method == "PUT" => model.set(key, content, cas),
         None if request.has("recurse") => model.delete_tree(key),
         None => model.delete(key, cas),
@@ -68,8 +69,15 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {
 }
 
 impl Model {
+    /// Refuses a request whose lock is not held with its fence (G3).
+    pub(super) fn check_fence(&self, request: &Request) -> Refusable<()> {
+        let is_held = |lock| self.tables.fences.get(lock).copied() == request.number("fence");
+        require(request.get("lock").is_none_or(is_held), 409)
+    }
+
     /// Changes a key, or creates it.
     pub(super) fn update(&mut self, key: &str, content: Option<Content<'_>>, change: impl FnOnce(&mut Value)) {
+        let displaced = content.map(|(value, _)| self.revoke_displaced(key, Some(value))).unwrap_or_default();
         let new = || json!({"Key": key, "Value": "", "Flags": 0, "LockIndex": 0, "Session": ""});
         let old = self.tables.keys.get(key).cloned();
         let mut row = old.as_deref().map_or_else(new, Value::clone);
@@ -79,10 +87,12 @@ impl Model {
         change(&mut row);
         upsert(&mut self.tables.keys, key, row, self.revision);
         self.track(key, old.as_ref());
+        displaced.iter().for_each(|id| self.end_session(id));
     }
 
     pub(super) fn set(&mut self, key: &str, content: Content<'_>, cas: Option<u64>) -> bool {
-        let holds = cas.is_none_or(|cas| cas == modify_index(self.tables.keys.get(key)));
+        let index = modify_index(self.tables.keys.get(key));
+        let holds = cas.is_none_or(|cas| cas == index && !self.takes_reserved_slot(key, content.0));
         if holds {
             self.update(key, Some(content), |_| {});
             self.edited.extend(self.timers.keys.remove(key).map(|_| key.into()));
@@ -94,15 +104,26 @@ impl Model {
     pub(super) fn delete(&mut self, key: &str, cas: Option<u64>) -> bool {
         let index = modify_index(self.tables.keys.get(key));
         let holds = index == 0 || cas.is_none_or(|cas| cas == index);
-        if holds && let Some(old) = self.tables.keys.remove(key) {
-            self.track(key, Some(&old));
-            self.freed.extend(self.tables.fences.remove(key).map(|_| key.into()));
+        if holds {
+            self.delete_all(&[key.into()]);
         }
         holds
     }
 
     pub(super) fn delete_tree(&mut self, prefix: &str) -> bool {
-        let keys = Vec::from_iter(under(&self.tables.keys, prefix).map(|(key, _)| key.clone()));
-        keys.iter().all(|key| self.delete(key, None))
+        self.delete_all(&Vec::from_iter(under(&self.tables.keys, prefix).map(|(key, _)| key.clone())));
+        true
+    }
+
+    /// The sessions that it revokes end last, so none of these keys gets a lock-delay.
+    pub(super) fn delete_all(&mut self, keys: &[String]) {
+        let displaced = Vec::from_iter(keys.iter().flat_map(|key| self.revoke_displaced(key, None)));
+        for key in keys {
+            if let Some(old) = self.tables.keys.remove(key) {
+                self.track(key, Some(&old));
+                self.freed.extend(self.tables.fences.remove(key).map(|_| key.into()));
+            }
+        }
+        displaced.iter().for_each(|id| self.end_session(id));
     }
 }

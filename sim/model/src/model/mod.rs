@@ -16,7 +16,9 @@ mod keys;
 mod locks;
 mod queries;
 mod restore;
+mod revocation;
 mod rights;
+mod semaphores;
 mod txn;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,6 +31,7 @@ pub use self::acl::links;
 pub use self::agent::{AGENT_MARK, Agent};
 pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
 pub use self::rights::{ANONYMOUS, Level, Rights};
+pub use self::semaphores::SEMAPHORE_FLAGS;
 use crate::expected::{Expected, Refusable, status};
 use crate::log::{Entry, Event, Lease, Write};
 use crate::request::{Answer, Request, Setup};
@@ -44,6 +47,7 @@ pub struct Tables {
     keys: Table,
     /// The fence of each key that is locked.
     fences: BTreeMap<String, u64>,
+    revoked: BTreeMap<String, revocation::RevokedHold>,
     sessions: Table,
     queues: BTreeMap<String, Vec<locks::Waiter>>,
     /// The log time until which each lock is delayed.
@@ -77,6 +81,8 @@ pub struct Model {
     pub tables: Tables,
     pub timers: folder::Timers,
     setup: Arc<Setup>,
+    /// The cluster version whose rules the current entry follows.
+    version: u8,
     /// What the changes of the current entry get: a revision, one of etcd's, and a log time.
     revision: u64,
     etcd_revision: u64,
@@ -142,6 +148,7 @@ impl Model {
         let (revision, etcd_revision) = (last.revision.max(1) + 1, last.etcd_revision + 1);
         let (time, compacted, (stamp, granted, edited)) = (entry.time, last.compacted, Default::default());
         Model {
+            version: last.version,
             revision,
             etcd_revision,
             time,
@@ -197,17 +204,25 @@ impl Model {
         let reports = self.timers.reports.iter().map(|(name, time)| (*time, "C5", "the report", name));
         let waits =
             queues.iter().flat_map(|(lock, all)| all.iter().map(move |it| (it.until, "G6", "a wait for", lock)));
-        let delays = delays.iter().filter(|(lock, _)| queues.contains_key(*lock) && self.holder(lock).is_none());
-        let delays = delays.map(|(lock, time)| (*time, "G4", "the lock-delay of", lock));
+        let delays = delays.iter().filter(|(lock, _)| queues.contains_key(*lock) && !self.is_taken(lock));
+        let delays = delays.map(|(lock, time)| (self.all_delayed_until().max(*time), "G4", "the lock-delay of", lock));
         let (time, guarantee, what, name) = keys.chain(reports).chain(waits).chain(delays).min()?;
         Some(Due { time, guarantee, what, name })
     }
 
-    /// The sessions and etcd's leases, each with the time that it lives after a renewal.
+    /// The sessions and etcd's leases, each with the time that it lives after a renewal. The lease of a session that has
+    /// ended goes on while it has a revoked hold.
     pub fn leases(&self) -> impl Iterator<Item = (Lease, Duration)> {
         let sessions = self.tables.sessions.iter().map(|(id, row)| (Lease::Consul(id.clone()), locks::life(row)));
         let leases = self.tables.leases.iter().map(|(id, ttl)| (Lease::Etcd(*id), ttl * 1_000));
-        sessions.chain(leases).map(|(lease, life)| (lease, Duration::from_millis(life)))
+        let revoked = BTreeSet::from_iter(self.tables.revoked.values().map(|hold| (&hold.session, hold.life)));
+        let revoked = revoked.into_iter().map(|(id, life)| (Lease::Consul(id.clone()), life));
+        sessions.chain(revoked).chain(leases).map(|(lease, life)| (lease, Duration::from_millis(life)))
+    }
+
+    /// Whether a session has ended, and still has a revoked hold.
+    pub fn is_revoked(&self, lease: &Lease) -> bool {
+        matches!(lease, Lease::Consul(id) if self.tables.revoked.values().any(|hold| hold.session == *id))
     }
 
     pub fn is_condemned(&self, lease: &Lease) -> bool {
@@ -272,7 +287,12 @@ impl Model {
                 .for_each(|own| self.stamp["Accessor"] = own["AccessorID"].clone());
         }
         let mut execute = || -> Refusable<Outcome> {
-            self.validate_values(request).and_then(|()| self.review_before(request))?;
+            self.validate_values(request)?;
+            // The write of one key meets its fence only after the review.
+            if family(request) != "kv" {
+                self.check_fence(request)?;
+            }
+            self.review_before(request)?;
             let outcome = self.execute(request, write, past)?;
             self.hand_over().and_then(|()| self.review_after(request)).map(|()| outcome)
         };
@@ -307,14 +327,15 @@ impl Model {
     /// Executes an entry that no client has sent. The checker judges whether it had a cause.
     pub fn happen(&mut self, event: &Event, entry: &Entry, past: Past<'_>) {
         match event {
-            Event::Expired { lease: Lease::Consul(id), .. } => self.end_session(id),
+            Event::Expired { lease: Lease::Consul(id), .. } => self.expire_session(id),
             Event::Expired { lease: Lease::Etcd(id), .. } => drop(self.revoke(*id)),
             Event::WaitCancelled { lock, session, asked } => self.cancel_wait(lock, session, *asked),
             Event::TimePassed => self.pass_time(),
-            Event::Restored { entries, time, has_tokens, is_foreign } => {
+            Event::Restored { entries, time, has_tokens, is_foreign, lock_delay } => {
                 self.revision = entry.revision;
-                self.restore(&past.0[*entries].model, *time, *has_tokens, *is_foreign);
+                self.restore(&past.0[*entries].model, *time, *has_tokens, *is_foreign, *lock_delay);
             }
+            Event::LocksDelayed(duration) => self.delay_all_locks(*duration),
             Event::Expired { .. } | Event::NodeFailed(_) | Event::Other | Event::Write(_) => {}
         }
         self.hand_over().expect("only a transaction can grant a lock twice");

@@ -65,6 +65,8 @@ fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
 
 pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
     admit(model, request, rights)?;
+    request.get("lock").map_or(Ok(()), |lock| rights.demand("key", lock, Level::Read))?;
+    model.check_fence(request)?;
     Ok(shown(&execute(&mut model.clone(), request, Some(rights))?, Some(rights)))
 }
 
@@ -109,7 +111,7 @@ fn execute(model: &mut Model, request: &Request, rights: Option<&Rights>) -> Ref
             _ if verb == "get" && hides(fields) => Vec::new(),
             "KV" => on_key(model, verb, fields)?.into_iter().filter(|row| !hides(row)).collect(),
             "Session" => {
-                model.end_session(text(&fields["Session"]["ID"]));
+                model.destroy_session(text(&fields["Session"]["ID"]));
                 Vec::new()
             }
             _ => on_catalog(model, kind, verb, fields)?,

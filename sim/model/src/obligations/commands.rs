@@ -34,7 +34,7 @@ pub fn all() -> BTreeSet<String> {
 pub fn of(command: &Command) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     command.serialize(Variants { outer: String::new(), names: &mut names }).expect("a command can be encoded");
-    if let Command::Annotated(annotated) = command {
+    if let Some(annotated) = command.annotation() {
         names.extend(annotated.command().iter().flat_map(of));
     }
     names

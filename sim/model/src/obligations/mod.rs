@@ -23,7 +23,7 @@ use std::fmt;
 
 use quorate_base::probe::Probe;
 use quorate_node::etcd::router::{etcd_call, etcd_calls};
-use quorate_node::http::parameters::{COMMON, FRESH, WAIT};
+use quorate_node::http::parameters::{COMMON, FRESH, UNDER, WAIT};
 use quorate_node::http::routes::{self, Route};
 use quorate_node::state::Command;
 use quorate_node::state::refusal::Refusal;
@@ -111,7 +111,8 @@ fn of_route(route: &Route, has: impl Fn(&str) -> bool) -> Vec<Item> {
     let own = format!("{} {}", route.method, route.path);
     let mut items = vec![Item::new(Kind::Route, &own)];
     for parameter in route.parameters.iter().copied().flatten().chain(COMMON).filter(|it| has(it.name)) {
-        let is_shared = [COMMON, FRESH, WAIT].into_iter().flatten().any(|shared| shared.name == parameter.name);
+        let is_shared = [COMMON, FRESH, WAIT].into_iter().flatten().any(|shared| shared.name == parameter.name)
+            || UNDER.contains(parameter);
         items.push(Item::new(Kind::Parameter, format!("{}?{}", if is_shared { "" } else { &own }, parameter.name)));
     }
     items

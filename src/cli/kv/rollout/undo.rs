@@ -7,6 +7,8 @@ use anyhow::{bail, ensure};
 use super::Target;
 use crate::api::folder::{Push, Set};
 use crate::cli::context::Context;
+use crate::cli::kv::locks::Skipped;
+use crate::client::fence::is_fenced_off;
 use crate::client::folder::Selection;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
@@ -53,13 +55,19 @@ impl<'a> Undo<'a> {
             let now = http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?.data;
             target.check_intact(&now)?;
             self.inverse.base = Some(now.revision);
-            match http.folder_push(prefix, &self.inverse).await {
-                Ok(revision) => {
+            match http.folder_extended_push(prefix, &self.inverse, None).await {
+                Ok(written) => {
+                    let revision = written.revision;
+                    let mut skipped = Skipped::default();
+                    skipped.add_written(cx, &written)?;
+                    skipped.remove_from(&mut self.inverse);
+                    let has_undone = !self.inverse.set.is_empty() || !self.inverse.delete.is_empty();
+                    ensure!(has_undone, "locks use all its keys: run kv rollback when they are free");
                     writeln!(cx.out, "Rolled back: revision {revision} of {prefix} undoes {}", target.revision)?;
                     return Ok(Some(Target { revision, change: self.inverse }));
                 }
                 // Another key of the folder has changed.
-                Err(error) if error.http_status() == Some(409) => {}
+                Err(error) if error.http_status() == Some(409) && !is_fenced_off(&error) => {}
                 // A rollback needs a review like any change. Every other cause refuses the draft too.
                 Err(error) if error.http_status() == Some(400) => {
                     self.inverse.draft = format!("rollback-{}", target.revision);

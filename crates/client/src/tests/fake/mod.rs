@@ -165,6 +165,7 @@ impl Fake {
         let mut inner = self.0.lock().unwrap();
         Ok(match path.strip_prefix("/v1/kv/") {
             Some(key) => inner.kv(&head.method, key, &query, body),
+            None if head.method == Method::OPTIONS => plain(200, ""),
             None if path == "/v1/status/leader" => plain(200, "\"127.0.0.1:8300\""),
             None if path == "/v1/status/peers" => plain(200, "[\"127.0.0.1:8300\"]"),
             None => plain(404, "no such path"),

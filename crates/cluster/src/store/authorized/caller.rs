@@ -7,7 +7,7 @@ use super::DenialReporter;
 use crate::acl::{Filtered, Right};
 use crate::budget::Host;
 use crate::secret::Secret;
-use crate::state::State;
+use crate::state::{Fence, State};
 use crate::world::World;
 
 /// The sender of one request. A clone stands for the same request.
@@ -23,6 +23,7 @@ pub struct Caller {
     pub(super) needs: &'static [Right],
     pub(super) confirm: Confirm,
     filtered: Filtered,
+    fence: Option<Arc<Fence>>,
 }
 
 /// Whether a server needs its leader to decide about rights that its own state does not give.
@@ -52,6 +53,7 @@ impl Caller {
             needs: &[],
             confirm,
             filtered,
+            fence: None,
         }
     }
 
@@ -65,6 +67,15 @@ impl Caller {
     /// state than the one that admitted it.
     pub fn needing(self, needs: &'static [Right]) -> Caller {
         Caller { needs, ..self }
+    }
+
+    /// Makes every write of the request depend on this fence (G3).
+    pub fn under(self, fence: Option<Fence>) -> Caller {
+        Caller { fence: fence.map(Arc::new), ..self }
+    }
+
+    pub fn fence(&self) -> Option<&Fence> {
+        self.fence.as_deref()
     }
 
     /// A client of etcd's port, where users count. It is the user with the common name of its certificate, if one is given,

@@ -6,7 +6,7 @@ use super::{AccessError, Writer};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
-use crate::state::{Command, Entry, Reply};
+use crate::state::{Command, Entry, Fence, Reply};
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
 
@@ -38,8 +38,9 @@ impl Writer<'_> {
         commit.upload = Some((upload, u32::try_from(parts.len()).unwrap_or(u32::MAX)));
         let mut has_staged = false;
         let written = async {
-            // The request id and the options belong to the last entry.
-            let staging = self.store.writer(self.caller);
+            // The request id, the options and the fence belong to the last entry. So a repeated request gets its first
+            // response, also if the lock has been lost since.
+            let staging = self.store.writer(self.caller).without_fence();
             for (part, edits) in (0..).zip(parts) {
                 match staging.write(FolderChange::Stage { upload, part, edits }.into()).await? {
                     Reply::Done(true) => has_staged = true,
@@ -61,7 +62,7 @@ impl Writer<'_> {
                         | AccessError::Failed(Error::Request(_) | Error::Operator(_) | Error::Busy(_))
                 )
             }
-            Err(WriteError::RightsChanged(_)) => true,
+            Err(WriteError::RightsChanged(_)) | Ok(Reply::FencedOff { .. }) => true,
             // A repeated request gets the first result, and leaves its own parts.
             Ok(_) => self.request.is_some(),
         };
@@ -80,11 +81,20 @@ impl Writer<'_> {
         self.store.permit(self.caller, &command, true).await?;
         let mut state = self.store.unchecked().look(&ReadOptions::default()).await?.view.state.clone();
         self.store.validate_only(self.caller, &command).await?;
+        if let Some(Fence { lock, token }) = self.fence {
+            self.store.unchecked().raft().require_version(Fence::FIRST_VERSION).await?;
+            if let Some(reply) = state.fenced_off(lock, *token) {
+                return Ok(reply);
+            }
+        }
         let simulate = move || {
             let revision = state.folder_revision(prefix.as_bytes());
             let entry = Entry::new(state.log_time(), command);
             match state.apply(0, &entry, &mut Vec::new()).reply {
                 Ok(Reply::Folder(Outcome::Written(_))) => Ok(Reply::Folder(Outcome::Written(revision))),
+                Ok(Reply::Folder(Outcome::WrittenInPart(_, skipped))) => {
+                    Ok(Reply::Folder(Outcome::WrittenInPart(revision, skipped)))
+                }
                 refused => refused,
             }
         };

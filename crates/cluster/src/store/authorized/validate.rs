@@ -13,7 +13,7 @@ use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
 use crate::error::Error;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
-use crate::state::{Command, Key, State, Subject};
+use crate::state::{Command, Fence, Key, State, Subject};
 use crate::store::ReadOptions;
 use crate::turns::Turns;
 use crate::{busy, limits, validation};
@@ -42,7 +42,7 @@ pub struct WriteOptions {
 
 /// A command that the rules allow.
 pub(super) struct Validated {
-    /// The command with its stamp, if it needs one.
+    /// The command with its stamp and its fence, if it needs one of them.
     pub annotated: Option<Command>,
     /// The index of the rules, if they concern the command.
     pub index: Option<u64>,
@@ -55,22 +55,23 @@ impl AuthorizedStore {
         caller: &Caller,
         command: &Command,
         options: &WriteOptions,
+        fence: Option<&Fence>,
         newest: bool,
     ) -> Result<Validated, AccessError> {
         let is_folder = matches!(command, Command::Folder(_));
         let mut names_keys = is_folder;
         command.key_writes(&mut |_| names_keys = true);
         let plain = |state: &State| (!command.has_rule(state.rules())).then(|| state.index_of(Subject::Revoked));
-        if !names_keys {
+        if !names_keys && fence.is_none() {
             return Ok(Validated { annotated: None, index: None });
         }
-        if !(newest || is_folder || options.expire.is_some())
+        if !(newest || is_folder || options.expire.is_some() || fence.is_some())
             && let Some(index) = self.0.store.here(plain)
         {
             return Ok(Validated { annotated: None, index: Some(index) });
         }
         // Boxed, so that the future of a write without a rule stays small.
-        Box::pin(self.validate_ruled(caller, command, options, newest)).await
+        Box::pin(self.validate_ruled(caller, command, options, fence, newest)).await
     }
 
     async fn validate_ruled(
@@ -78,6 +79,7 @@ impl AuthorizedStore {
         caller: &Caller,
         command: &Command,
         options: &WriteOptions,
+        fence: Option<&Fence>,
         mut newest: bool,
     ) -> Result<Validated, AccessError> {
         let store = &self.0.store;
@@ -97,11 +99,13 @@ impl AuthorizedStore {
         };
         let is_stamped =
             matches!(command, Command::Folder(_)) || options.expire.is_some() || command.has_rule(state.rules());
-        let annotate = || command.clone().annotated(self.stamp(caller, &state, &options.message), options.expire);
-        Ok(Validated {
-            annotated: is_stamped.then(annotate).transpose()?,
-            index: Some(state.index_of(Subject::Revoked)),
-        })
+        let stamp = || self.stamp(caller, &state, &options.message);
+        let annotated = match fence {
+            Some(fence) => Some(fence.around(command.clone(), stamp())?),
+            None if is_stamped => Some(command.clone().annotated(stamp(), options.expire)?),
+            None => None,
+        };
+        Ok(Validated { annotated, index: Some(state.index_of(Subject::Revoked)) })
     }
 
     /// Checks the values of a command against the rules in this server's state.

@@ -14,7 +14,7 @@ use crate::leader::guarded::{self, Guard};
 use crate::leader::requests;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
-use crate::state::{Command, IdempotencyKey, Key, Origin, Quota, Reply, Session, State, Subject, etcd};
+use crate::state::{Command, Fence, IdempotencyKey, Key, Origin, Quota, Reply, Session, State, Subject, etcd};
 use crate::store::{Alive, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
 use crate::{busy, limits};
@@ -54,14 +54,15 @@ pub struct Writer<'a> {
     pub(super) store: &'a AuthorizedStore,
     pub(super) caller: &'a Caller,
     pub(super) request: Option<IdempotencyKey>,
+    pub(super) fence: Option<&'a Fence>,
     options: &'a WriteOptions,
 }
 
 impl AuthorizedStore {
-    /// Writes with the rights of this caller, without a request id and without options.
+    /// Writes with the rights and the fence of this caller, without a request id and without options.
     pub fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
         static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None };
-        Writer { store: self, caller, request: None, options: &NO_OPTIONS }
+        Writer { store: self, caller, request: None, fence: caller.fence(), options: &NO_OPTIONS }
     }
 }
 
@@ -70,6 +71,11 @@ impl<'a> Writer<'a> {
     /// this writer would get the response of the first.
     pub fn with_request(self, request: Option<IdempotencyKey>) -> Self {
         Writer { request, ..self }
+    }
+
+    /// For an entry that changes nothing by itself.
+    pub(super) fn without_fence(self) -> Self {
+        Writer { fence: None, ..self }
     }
 
     /// Sets the message and the expiry.
@@ -93,7 +99,10 @@ impl<'a> Writer<'a> {
                     | FolderChange::Commit(Commit { draft: Some(_), .. })
             )
         );
-        let command = &command;
+        let command = &match self.fence {
+            Some(fence) => fence.onto_key_write(command),
+            None => command,
+        };
         let write = |Attempt { origin, rewritten, unlogged }| async move {
             let command = rewritten.as_ref().unwrap_or(command);
             let response = match unlogged {
@@ -113,6 +122,7 @@ impl<'a> Writer<'a> {
     /// # Errors
     /// The right is missing, or as that function.
     pub async fn lock(&self, lock: Key, session: Uuid, wait: Option<Duration>) -> Result<Option<u64>, WriteError> {
+        debug_assert!(self.fence.is_none(), "G3: a request for a lock would drop its fence");
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
         let (store, stopping) = (self.store.unchecked(), &self.store.0.stopping);
         let queue =
@@ -125,6 +135,7 @@ impl<'a> Writer<'a> {
     /// # Errors
     /// The right is missing, or as that function.
     pub async fn create_session(&self, mut new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>, WriteError> {
+        debug_assert!(self.fence.is_none(), "G3: a new session would drop its fence");
         if new.node.is_empty() {
             new.node = self.caller.agent().into();
         }
@@ -143,10 +154,16 @@ impl<'a> Writer<'a> {
         submit: impl Fn(Attempt) -> F,
     ) -> Result<T, WriteError> {
         let Writer { store, caller, options, .. } = *self;
+        let fence = if matches!(command, Command::KvFenced { .. }) { None } else { self.fence };
         for _ in store.attempts() {
             let Permitted { token, rights, restricted, mut unlogged } = store.permit(caller, command, newest).await?;
+            // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
+            if let (Some(Fence { lock, .. }), Some(state)) = (fence, &unlogged) {
+                let authorizer = store.authorizer(caller, state)?;
+                authorizer.demand(Resource::Key, lock.as_bytes(), Access::Read).map_err(AccessError::from)?;
+            }
             let command = restricted.as_deref().unwrap_or(command);
-            let Validated { annotated, index } = match store.validate(caller, command, options, newest).await {
+            let Validated { annotated, index } = match store.validate(caller, command, options, fence, newest).await {
                 Ok(validated) => validated,
                 // A retry gets the first response, also if a newer rule would refuse its values (R3).
                 Err(invalid) => {

@@ -1,11 +1,12 @@
 //! Checks what the route declares about a request, before the handler gets it.
 //!
 //! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
-//! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]).
+//! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]), or with a fence that
+//!    it cannot honour ([`fence`]).
 //! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
 //!    if the answer waits or never ends. Clients that wait for the same change share one request or a view, and `?cached`
 //!    is answered from a cache (`carry`).
-//! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token.
+//! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token, and with the fence.
 
 use std::borrow::Cow;
 use std::net::IpAddr;
@@ -18,7 +19,7 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use hyper::body::Body as _;
 
-use super::target;
+use super::{fence, target};
 use crate::acl::Purpose;
 use crate::context::Backend;
 use crate::error::Error;
@@ -80,9 +81,13 @@ pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Res
         }
         (_, Backend::Client(carrier)) => return Ok(Admitted::Elsewhere(carrier, incoming)),
     };
+    let fence = fence::of(incoming.route, &incoming.query)?;
+    if fence.is_some() {
+        fence::unmark(&mut incoming.head.headers);
+    }
     let Incoming { route, head, query, source } = &incoming;
     target::check(route, query, &head.headers, &edge.identity.datacenter)?;
-    let caller = caller_of(edge, query, &head.headers, source.peer);
+    let caller = caller_of(edge, query, &head.headers, source.peer).under(fence);
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
     let is_stale = || if has("max_stale") { is_fresh_enough(edge, query) } else { has("stale") };
@@ -222,6 +227,10 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
     if let Err(refused) = super::forwarded::apply_settings(&edge.config, &mut incoming) {
         return refused.into_response();
     }
+    let is_marked = match fence::mark(&mut incoming) {
+        Ok(is_marked) => is_marked,
+        Err(refused) => return refused.into_response(),
+    };
     let sharing = match sharing(edge, &incoming) {
         Ok(sharing) => sharing,
         Err(refused) => return refused.into_response(),
@@ -277,7 +286,8 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
             Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
         }
     };
-    answer.unwrap_or_else(|error| Failure::from(error).into_response())
+    let answer = answer.unwrap_or_else(|error| Failure::from(error).into_response());
+    if is_marked { Box::pin(fence::explained(answer)).await } else { answer }
 }
 
 #[cfg(test)]

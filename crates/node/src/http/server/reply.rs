@@ -14,6 +14,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
 use super::offload::Offload;
 use crate::acl::{Denied, UnknownToken};
+use crate::api::fence::FENCED_OFF;
 use crate::api::phrase::NO_LEADER;
 use crate::budget::Account;
 use crate::budget::admission::NearlyFull;
@@ -77,6 +78,13 @@ pub struct Failure {
 }
 
 impl Failure {
+    /// 409: nothing was written, because the lock is not held with the given fence (G3). It has no header with the current
+    /// fence, which a script could take for its own.
+    pub fn fenced_off(current: Option<u64>) -> Self {
+        let held = current.map_or("not held".into(), |current| format!("held under fence {current}"));
+        Failure::new(StatusCode::CONFLICT, format!("{FENCED_OFF}: the lock is {held}. Nothing was written"))
+    }
+
     /// A failure with the status that Consul's clients expect.
     pub fn new(status: StatusCode, text: impl Into<Cow<'static, str>>) -> Self {
         Failure { status, text: text.into(), oldest: None, elsewhere: false, denial: None }
@@ -259,15 +267,6 @@ pub fn done(done: bool) -> Response {
 pub fn fenced(mut response: Response, fence: u64) -> Response {
     response.headers_mut().insert(FENCE, fence.into());
     response
-}
-
-/// 409: nothing was written, because the lock is not held with the given fence (G3).
-pub fn fenced_off(current: Option<u64>) -> Response {
-    let Some(current) = current else {
-        return text(StatusCode::CONFLICT, "Fenced off: the lock is not held. Nothing was written");
-    };
-    let sentence = format!("Fenced off: the lock is held under fence {current}. Nothing was written");
-    fenced(text(StatusCode::CONFLICT, sentence), current)
 }
 
 /// The headers of an answer about an existing session.

@@ -18,7 +18,6 @@ use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
-use crate::state::txn::KvVerb;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
 use crate::store::{Answer, Found, Scope};
 
@@ -297,11 +296,6 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let flags = query.number("flags")?.unwrap_or_default();
     let cas = query.number("cas")?;
     let lock = Lock::of(query)?;
-    let under = match lock {
-        // Here `fence` belongs to the lock that is released.
-        Some(Lock::Release(..) | Lock::ReleaseNothing) => None,
-        _ => Under::of(query)?,
-    };
 
     let max_value = call.edge.config.max_value;
     let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
@@ -313,16 +307,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let value = call.read_body_if(body, &limit, &may).await?;
     let is_delayed = cas.is_some() && call.store.unchecked().here(|state| state.is_delayed_semaphore(&key));
     let command = match lock {
-        None => match under {
-            None => Command::KvSet { key, value, flags, cas },
-            Some(under) => {
-                let verb = match cas {
-                    None => KvVerb::Set { value, flags },
-                    Some(index) => KvVerb::Cas { value, flags, index },
-                };
-                under.does(key, verb)
-            }
-        },
+        None => Command::KvSet { key, value, flags, cas },
         Some(Lock::Acquire(session)) => Command::KvAcquire { key, value, flags, session },
         Some(Lock::Release(session, fence)) => Command::KvRelease { key, value, flags, session, fence },
         // No session has such an id, so none holds the key.
@@ -364,33 +349,6 @@ impl Lock {
     }
 }
 
-/// The lock and the fence that a write needs (G3).
-struct Under {
-    lock: Key,
-    fence: u64,
-}
-
-impl Under {
-    fn of(query: &Query) -> Result<Option<Under>, Failure> {
-        match (query.bytes("lock"), query.number("fence")?) {
-            (Some(b""), _) => Err(Failure::bad_request("Missing key name: ?lock= names the lock that is held")),
-            (Some(lock), Some(fence)) => Ok(Some(Under { lock: Key::from(lock), fence })),
-            (Some(_), None) => {
-                Err(Failure::bad_request("Missing fence: ?lock= needs the &fence= that it is held under"))
-            }
-            // Refused, because an unfenced write could do harm.
-            (None, Some(_)) => {
-                Err(Failure::bad_request("Missing lock: ?fence= needs the &lock= that it belongs to, or &release="))
-            }
-            (None, None) => Ok(None),
-        }
-    }
-
-    fn does(self, key: Key, verb: KvVerb) -> Command {
-        Command::KvFenced { lock: self.lock, fence: self.fence, key, verb }
-    }
-}
-
 /// `DELETE /v1/kv/:key`
 pub async fn delete(call: ServerCall) -> Outcome {
     let query = &call.query;
@@ -401,12 +359,7 @@ pub async fn delete(call: ServerCall) -> Outcome {
     if !whole {
         check_named(&key)?;
     }
-    let command = match Under::of(query)? {
-        None if whole => Command::KvDeleteTree { prefix: key },
-        None => Command::KvDelete { key, cas },
-        Some(under) if whole => under.does(key, KvVerb::DeleteTree),
-        Some(under) => under.does(key, cas.map_or(KvVerb::Delete, KvVerb::DeleteCas)),
-    };
+    let command = if whole { Command::KvDeleteTree { prefix: key } } else { Command::KvDelete { key, cas } };
     done(call.write(command).await?)
 }
 
@@ -415,7 +368,7 @@ pub fn done(reply: Reply) -> Outcome {
     match reply {
         Reply::Done(done) => Ok(reply::done(done)),
         Reply::Granted { fence } => Ok(reply::fenced(reply::done(true), fence)),
-        Reply::FencedOff { current } => Ok(reply::fenced_off(current)),
+        Reply::FencedOff { current } => Ok(Failure::fenced_off(current).into_response()),
         Reply::Queued { .. }
         | Reply::Session(_)
         | Reply::Query(_)

@@ -11,7 +11,7 @@ use uuid::Uuid;
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::duration::GoDuration;
 use crate::api::json;
-use crate::api::lock::{Granted, Lock, Waiting};
+use crate::api::lock::{Granted, Lock, NotGranted, Waiting};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
@@ -90,10 +90,14 @@ pub async fn put(call: ServerCall) -> Outcome {
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
     let look = call.store.unchecked().glance(&Default::default(), |state| shown(state, &key)).await?;
-    let free = Lock { key: key.to_string(), session: None, fence: 0, queue: Vec::new() };
     // The client can have lost its right while it waited.
     let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|sight| sight.key(key.as_bytes()));
-    let lock = look.value.flatten().filter(|_| may_read).unwrap_or(free);
+    let lock = match look.value.flatten() {
+        Some(Lock { key, session, queue, revoked_session, .. }) if may_read => {
+            NotGranted { key, session, queue, revoked_session }
+        }
+        _ => NotGranted { key: key.to_string(), session: None, queue: Vec::new(), revoked_session: None },
+    };
     let mut answer = reply::json(&call.head.headers, headers, json::to_vec(&lock, style));
     *answer.status_mut() = StatusCode::LOCKED;
     Ok(answer)
@@ -116,11 +120,13 @@ fn shown(state: &State, key: &Key) -> Option<Lock> {
     let holder = state.kv().get(key.as_bytes()).and_then(|row| row.holder);
     let waiting = state.queues().of(key).take(limits::MAX_PAGE);
     let queue: Vec<Waiting> = waiting.map(|(place, waiter)| Waiting { session: waiter.session, place }).collect();
-    (holder.is_some() || !queue.is_empty()).then(|| Lock {
+    let revoked_session = state.revoked_hold(key).map(|hold| hold.session);
+    (holder.is_some() || revoked_session.is_some() || !queue.is_empty()).then(|| Lock {
         key: key.to_string(),
         session: holder.map(|holder| holder.session),
         fence: holder.map_or(0, |holder| holder.fence),
         queue,
+        revoked_session,
     })
 }
 

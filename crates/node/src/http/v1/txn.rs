@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
-use crate::acl::{Authorizer, Permission};
+use crate::acl::{self, Access, Authorizer, Permission};
 use crate::api::decode::Unknown;
 use crate::api::kv::KvEntry;
 use crate::api::phrase;
@@ -19,7 +19,8 @@ use crate::api::txn::{
 };
 use crate::budget::Resource;
 use crate::convert::{to_api, to_state};
-use crate::http::parameters::FRESH;
+use crate::http::middleware::fence;
+use crate::http::parameters::{FRESH, UNDER};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::{Chunked, Document};
@@ -38,7 +39,7 @@ pub static ROUTES: &[Route] = &[Route {
     method: Method::PUT,
     path: "/v1/txn",
     docs: "Executes several operations as one atomic transaction.",
-    parameters: &[FRESH],
+    parameters: &[FRESH, UNDER],
     body: Content::Json("A list of operations."),
     needs: &[Right::EachOperation],
     by: By::Server,
@@ -68,7 +69,14 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Ok(answer(&call, Err(refused)));
     }
     if only_reads {
-        let look = |state: &State, sight: &Authorizer| Ok((seen(state, sight), plan(&call, state, sight, &operations)));
+        let look = |state: &State, sight: &Authorizer| {
+            // The response tells of the lock, and the caller has exercised no permission to write.
+            if let Some(fence) = call.caller.fence() {
+                sight.demand(acl::Resource::Key, fence.lock.as_bytes(), Access::Read)?;
+            }
+            fence::check(&call.caller, state)?;
+            Ok((seen(state, sight), plan(&call, state, sight, &operations)))
+        };
         let read = call.glance(&options, look).await?;
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
@@ -132,7 +140,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 /// A refused transaction is no [`Failure`], because its response lists the operations.
 fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
     let Ok(authorizer) = call.store.authorizer_here(&call.caller) else { return };
-    let permit = |state: &State| crate::acl::permit(state, authorizer.rights(), &Command::Txn(operations));
+    let permit = |state: &State| acl::permit(state, authorizer.rights(), &Command::Txn(operations));
     if let Err(denied) = call.store.unchecked().here(permit) {
         DenialReporter::new(&call.caller).missing_right(&call.edge.world, "PUT /v1/txn", &denied);
     }

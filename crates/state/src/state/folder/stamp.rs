@@ -39,12 +39,18 @@ impl Stamp {
 pub struct Annotated {
     stamp: Arc<Stamp>,
     /// The key that the command writes is deleted after this time.
-    expire: Option<Duration>,
+    pub(in crate::state) expire: Option<Duration>,
     /// An encoded entry with the command, so that no input can make the decoder recurse.
     entry: Bytes,
 }
 
 impl Annotated {
+    pub(in crate::state) fn new(command: Command, stamp: Stamp, expire: Option<Duration>) -> Result<Annotated, Error> {
+        let entry = Entry::new(LogTime(0), command);
+        let entry = codec::seal(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
+        Ok(Annotated { stamp: stamp.into(), expire, entry })
+    }
+
     pub fn stamp(&self) -> &Stamp {
         &self.stamp
     }
@@ -57,10 +63,18 @@ impl Annotated {
 }
 
 impl Command {
+    /// The inner command with its stamp, if this command wraps one.
+    pub fn annotation(&self) -> Option<&Annotated> {
+        match self {
+            Command::Annotated(inner) | Command::Fenced { inner, .. } => Some(inner),
+            _ => None,
+        }
+    }
+
     /// The command that the state executes for this one. It refuses an annotation that is unreadable or nested.
     pub fn without_annotation(&self) -> Cow<'_, Command> {
-        match self {
-            Command::Annotated(annotated) if let Ok(command) = annotated.command() => Cow::Owned(command),
+        match self.annotation() {
+            Some(annotated) if let Ok(command) = annotated.command() => Cow::Owned(command),
             _ => Cow::Borrowed(self),
         }
     }
@@ -70,9 +84,7 @@ impl Command {
     /// # Errors
     /// [`Error::TooLarge`] if it does not fit into an entry.
     pub fn annotated(self, stamp: Stamp, expire: Option<Duration>) -> Result<Command, Error> {
-        let entry = Entry::new(LogTime(0), self);
-        let entry = codec::seal(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
-        Ok(Command::Annotated(Annotated { stamp: stamp.into(), expire, entry }.into()))
+        Ok(Command::Annotated(Annotated::new(self, stamp, expire)?.into()))
     }
 }
 

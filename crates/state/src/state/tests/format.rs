@@ -46,6 +46,14 @@ fn id() -> Uuid {
 }
 
 #[test]
+fn a_fenced_command_keeps_its_format() {
+    let fence = crate::state::Fence { lock: "l".into(), token: 300 };
+    let command = fence.around(Command::LockPass, Default::default()).unwrap();
+    assert_eq!(command.first_version(), 13);
+    check(entry(command), "04d35c5487000025016cfb2c01000000000009040439f29a0000100000");
+}
+
+#[test]
 fn entries_keep_their_format() {
     let request = RequestId { incarnation: id(), born: 300, sequence: 7, acknowledged_below: 5 };
     let set = Command::KvSet { key: "web/a".into(), value: Bytes::from_static(b"v"), flags: 42, cas: Some(0) };
@@ -95,8 +103,16 @@ fn rows_keep_their_format() {
         holder: Some(Holder { session: id(), fence: 4 }),
         create_index: 2,
         modify_index: 300,
+        is_made_by_lock: false,
     };
+    check(
+        KvRow { is_made_by_lock: true, ..row.clone() },
+        "0d5328ddde01762a0101100102030405060708090a0b0c0d0e0f100402fb2c0101",
+    );
     check(row, "0188ce35e401762a0101100102030405060708090a0b0c0d0e0f100402fb2c01");
+    let skipped = crate::state::folder::Skipped { keys: vec!["k".into()], more: 2 };
+    let in_part = Reply::Folder(crate::state::folder::Outcome::WrittenInPart(7, skipped));
+    check(Response { revision: 7, reply: Ok(in_part) }.encode(), "0329660d19070c040701016b02");
     check(
         crate::state::queue::Waiter { session: id(), until: LogTime(300), asked: 7 },
         "01646af434100102030405060708090a0b0c0d0e0f10fb2c0107",
@@ -408,6 +424,18 @@ fn the_mesh_keeps_its_format() {
 }
 
 #[test]
+fn the_delay_of_a_restore_keeps_its_format() {
+    use crate::state::facts::Facts;
+    use crate::state::{ClusterChange, RestoreDelay};
+    let duration = Duration::from_secs(7);
+    let restore_delay = Some(RestoreDelay { duration, is_chosen: true });
+    let facts = Facts { chosen_delay: Some(duration), restore_delay, ..Facts::default() };
+    let command = entry(Command::Cluster(ClusterChange::ChooseLockDelay(duration)));
+    let encoded = [codec::seal(&command), codec::seal(&facts)].map(|bytes| codec::hex(&bytes.unwrap()));
+    assert_eq!(encoded, ["048632d55d00001908070000", "0d6b7b20e40000000001070001070001"]);
+}
+
+#[test]
 fn facts_and_lineages_keep_their_format() {
     use crate::state::facts::{Facts, RestoreOrigin};
     use crate::state::replica::{Ancestor, Dataset, Lineage, ReplicaChange};
@@ -424,7 +452,7 @@ fn facts_and_lineages_keep_their_format() {
     ]
     .map(|command| codec::hex(&codec::seal(&entry(command)).unwrap()));
     let restore = Some(RestoreOrigin { id: id(), time: 7, cluster: None });
-    let facts = Facts { acl: AclMode::Deny, first_cluster: Some(id()), jumped_at: 8, restore };
+    let facts = Facts { acl: AclMode::Deny, first_cluster: Some(id()), jumped_at: 8, restore, ..Facts::default() };
     let rows = [codec::seal(&facts), codec::seal(&lineage)].map(|row| codec::hex(&row.unwrap()));
     assert_eq!(
         format!("{} {}", entries.join(" "), rows.join(" ")),

@@ -4,6 +4,7 @@
 //! put KEY VALUE [flags=N] [cas=N]      delete KEY [cas=N]      delete-tree PREFIX
 //! fenced LOCK FENCE "VERB ARGS"        a write with a fence; see `operation`
 //!                                      all of these take id=NAME seq=N [ack=N] [born=N], a request id
+//! WRITE under=LOCK:FENCE               any other write with a fence
 //! get KEY      list PREFIX [after=KEY] reads
 //! index [PREFIX]                       the index of a list, or of the table
 //! acquire KEY SESSION [VALUE] [flags=N]         release KEY SESSION [VALUE] [flags=N] [fence=N]
@@ -50,6 +51,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::coordinate::Coordinate;
+use crate::state::Fence;
 use crate::state::restore::Stage;
 
 type Output = std::result::Result<String, Box<dyn Error>>;
@@ -77,7 +79,11 @@ impl goldenscript::Runner for Runner {
             | "deregister" | "txn" | "query" | "requery" | "drop-query" | "autopilot" | "place" | "upgrade"
             | "configure" => {
                 let request = request(&mut args)?;
+                let fence = fence(&mut args)?;
                 let command = match (folder::annotation(&mut args)?, command(&line.name, &mut args)?) {
+                    (annotation, command) if let Some(fence) = fence => {
+                        fence.around(command, annotation.unwrap_or_default().0)?
+                    }
                     (Some((stamp, expire)), command) => command.annotated(stamp, expire)?,
                     (None, command) => command,
                 };
@@ -308,6 +314,12 @@ impl Runner {
         }
         Ok(output)
     }
+}
+
+fn fence(args: &mut goldenscript::ArgumentConsumer<'_>) -> std::result::Result<Option<Fence>, Box<dyn Error>> {
+    let Some(under) = args.take_key("under") else { return Ok(None) };
+    let (lock, token) = under.rsplit_once(':').ok_or("which fence?")?;
+    Ok(Some(Fence { lock: lock.into(), token: token.parse()? }))
 }
 
 fn request(args: &mut goldenscript::ArgumentConsumer<'_>) -> std::result::Result<Option<RequestId>, Box<dyn Error>> {
@@ -585,7 +597,7 @@ fn show_catalog(catalog: &Catalog) -> String {
 }
 
 fn show(row: &KvRow) -> String {
-    let KvRow { value, flags, create_index, modify_index, lock_index, holder } = row;
+    let KvRow { value, flags, create_index, modify_index, lock_index, holder, .. } = row;
     let flags = if *flags == 0 { String::new() } else { format!(" flags {flags}") };
     let locks = if *lock_index == 0 { String::new() } else { format!(" locks {lock_index}") };
     let holder = holder
@@ -677,6 +689,11 @@ fn session_scripts() {
 #[test]
 fn lock_scripts() {
     run("lock");
+}
+
+#[test]
+fn revoked_scripts() {
+    run("revoked");
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
+use super::locks::has_lock_flags;
 use super::rollouts::is_unlimited;
 use crate::expected::{Expected, Refusable, at_least, ok, require, status};
 use crate::log::Write;
@@ -57,9 +58,14 @@ impl Model {
         require(!edits(draft).any(|(key, row)| self.has_diverged(draft, key, row)), 409)
     }
 
+    /// The revision of the last change of each key that counts for its folder.
+    fn changes(&self) -> &BTreeMap<String, u64> {
+        if self.spares_locks() { &self.tables.folders.changed_files } else { &self.tables.folders.changed }
+    }
+
     /// The last change under a prefix. A server may name a later revision.
     pub(super) fn last_change(&self, prefix: &str) -> u64 {
-        let changes = self.tables.folders.changed.iter().filter(|(key, _)| key.starts_with(prefix));
+        let changes = self.changes().iter().filter(|(key, _)| key.starts_with(prefix));
         changes.map(|(_, revision)| *revision).fold(self.tables.epoch, u64::max)
     }
 
@@ -69,17 +75,23 @@ impl Model {
     }
 
     fn write_edits(&mut self, prefix: &str, change: &Value) -> Expected {
-        for (key, row) in edits(change) {
+        let (change, skipped) = self.leave_out(change, Model::skips);
+        for (key, row) in edits(&change) {
             match row {
                 Value::Null => self.delete(key, None),
                 row => self.set(key, (text(&row["Value"]), number(&row["Flags"])), None),
             };
+            self.adopt(key);
         }
-        ok(json!({"Revision": at_least(self.last_change(prefix))}))
+        ok(json!({"Revision": at_least(self.last_change(prefix)), "Skipped": skipped})).unordered()
     }
 }
 
 pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+    // The entry that raises the cluster version has followed the old rules, and reads follow the new ones.
+    if model.version != past.last().version {
+        return read(&Model { version: past.last().version, ..model.clone() }, request, rights, past);
+    }
     let (prefix, folders) = (&*request.name, &model.tables.folders);
     let sees = |key: &str| rights.allows("key", key, Level::Read);
     let is_operator = rights.allows("operator", "", Level::Read);
@@ -87,6 +99,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
     match (request.method, kind(request)) {
         ("PUT", _) => {
             admit(model, request, rights)?;
+            model.check_fence(request)?;
             let mut copy = Model { revision: past.last().revision.max(1) + 1, ..model.clone() };
             let checked = push(&mut copy, request, &Write::default()).map_or_else(|refusal| refusal, |_| status(200));
             let is_old = request.body["Base"].as_u64().is_some_and(|base| model.is_beyond_history(base, past));
@@ -158,7 +171,21 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
         request.number("at").map_or_else(|| Ok(tables.keys.clone()), |at| model.keys_at(prefix, at, past))?;
     let draft = if request.has("draft") { model.draft(request) } else { model.canary_draft(request) };
     require(!request.has("draft") || !draft.is_null(), 404)?;
-    for (key, row) in edits(draft) {
+    // Versions from before a restore know only the flags.
+    let is_lock_key = |key: &String, row: &Value| match request.number("at") {
+        _ if !model.spares_locks() => false,
+        None => model.belongs_to_lock(key, row),
+        Some(at) if at < tables.epoch => has_lock_flags(row),
+        Some(at) => past.at_revision(at).belongs_to_lock(key, row),
+    };
+    let mut locks =
+        Vec::from_iter(under(&keys, prefix).filter(|(key, row)| is_lock_key(key, row)).map(|it| it.0.clone()));
+    if request.has("contains") {
+        locks.clear();
+    }
+    keys.retain(|key, _| !locks.contains(key));
+    for (key, row) in edits(draft).filter(|(key, row)| !model.skips_in_draft(key, row)) {
+        locks.retain(|lock| lock != key);
         let row =
             json!({"Value": row["Value"], "Flags": row["Flags"], "ModifyIndex": draft["Revision"], "Kept": row["Key"]});
         if row["Kept"].is_null() {
@@ -175,6 +202,7 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
         (sees(key) && (key.contains(&wanted) || value.contains(&wanted))).then_some(shown)
     };
     let all = Vec::from_iter(under(&keys, prefix).filter_map(shown));
+    let locks = Value::from_iter(locks.iter().filter(|key| sees(key)).map(|key| json!({"Key": key})));
     let answer = |keys: Vec<&Value>, deleted: Vec<&String>, is_complete: bool| {
         ok(json!({
             "Revision": request.number("at").map_or(at_least(model.last_change(prefix)), Value::from),
@@ -184,13 +212,14 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
             "Complete": is_complete,
             "Keys": keys,
             "Deleted": deleted,
+            "Locks": if is_complete { &locks } else { &Value::Null },
         }))
     };
     let complete = answer(all.iter().collect(), Vec::new(), true);
     let Some(since) = request.number("since").filter(|since| draft.is_null() && *since >= tables.epoch) else {
         return Ok(complete);
     };
-    let gone = tables.folders.changed.iter().filter(|(key, revision)| **revision > since && !keys.contains_key(*key));
+    let gone = model.changes().iter().filter(|(key, revision)| **revision > since && model.file(key).is_none());
     let deleted = gone.map(|(key, _)| key).filter(|key| key.starts_with(prefix) && sees(key)).collect();
     Ok(answer(all.iter().filter(|row| number(&row["ModifyIndex"]) > since).collect(), deleted, false).or(complete))
 }
@@ -301,14 +330,15 @@ fn push(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expect
         return Ok(model.write_edits(prefix, body));
     }
     require(request.number("cas").is_none_or(|cas| cas == number(&model.draft(request)["Revision"])), 409)?;
-    let mut draft = body.clone();
-    draft["Bases"] = model.bases(body);
+    let (mut draft, skipped) = model.leave_out(body, Model::skips_in_draft);
+    draft["Bases"] = model.bases(&draft);
+    draft["Since"] = model.revision.into();
     draft["Authors"] =
         list(&model.draft(request)["Authors"]).iter().cloned().chain([client(model, request, write)]).collect();
     (draft["Prefix"], draft["Folder"]) = (prefix.into(), model.indexes_under(prefix));
     (draft["Revision"], draft["Stamp"]) = (model.revision.into(), model.stamp.clone());
     model.tables.folders.drafts.insert(row_key(request), draft.into());
-    Ok(ok(json!({"Revision": model.revision})))
+    Ok(ok(json!({"Revision": model.revision, "Skipped": skipped})).unordered())
 }
 
 fn publish(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {
@@ -316,7 +346,13 @@ fn publish(model: &mut Model, request: &Request, write: &Write) -> Refusable<Exp
     require(draft["Revision"].as_u64() == request.number("revision"), 409)?;
     match write.is_merge {
         true => model.refuse_diverged(&draft)?,
-        false => require(draft["Folder"] == model.indexes_under(&request.name), 409)?,
+        false if draft["Folder"] == model.indexes_under(&request.name) => {}
+        false => {
+            // A server may have forgotten that only locks have changed.
+            let since = number(&draft["Since"]);
+            let is_forgotten = write.is_conflict && model.may_be_trimmed(since, model.revision, write.history_floor);
+            require(model.spares_locks() && model.last_change(&request.name) <= since && !is_forgotten, 409)?;
+        }
     }
     if list(&draft["Authors"]).contains(&client(model, request, write)) {
         require(edits(&draft).all(|(key, _)| model.refuse_reviewed(key).is_ok()), 403)?;

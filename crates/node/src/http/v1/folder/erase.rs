@@ -9,7 +9,9 @@ use memchr::memmem::Finder;
 
 use super::prefix;
 use crate::acl::{self, Authorizer};
+use crate::api::fence::FENCED_OFF;
 use crate::api::{folder as api, json};
+use crate::http::middleware::fence;
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{self, Failure};
 use crate::http::v1::kv;
@@ -31,6 +33,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     // Before the search, whose result tells of values.
     let permitted = |state: &State, sight: &Authorizer| {
         acl::permit(state, sight.rights(), &command(Erasure::default()))?;
+        fence::check(&call.caller, state)?;
         Ok(Box::new(state.clone()))
     };
     let state = call.glance(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
@@ -51,9 +54,14 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         .map(|part| FolderChange::EraseCopies { keys: Vec::new(), bases: part.into() });
     // The copies come first, because the repetition of a failed request finds only what is still here.
     let copies = keys.chain(bases).map(Command::from);
-    for command in Vec::from_iter(copies.chain(versions.chain(drafts).chain(history).map(command))) {
+    let commands = Vec::from_iter(copies.chain(versions.chain(drafts).chain(history).map(command)));
+    for (done, command) in commands.into_iter().enumerate() {
         match call.store.writer(&call.caller).write(command).await? {
             Reply::Done(true) => {}
+            Reply::FencedOff { .. } if done > 0 => {
+                let text = format!("{FENCED_OFF}: the lock was lost after a part was erased. Repeat the request");
+                return Err(Failure::new(StatusCode::CONFLICT, text));
+            }
             refused => return kv::done(refused),
         }
     }

@@ -15,7 +15,7 @@ mod write;
 use http::{Method, StatusCode};
 
 use crate::api::time;
-use crate::http::parameters::{FRESH, Parameter, WAIT, flag, number, text, texts};
+use crate::http::parameters::{FRESH, Parameter, UNDER, WAIT, flag, number, text, texts};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, ServerHandler, boxed};
 use crate::http::server::reply::Failure;
 use crate::http::{ServerCall, extract};
@@ -53,14 +53,14 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/rule/{*prefix}", OPERATE),
         "Sets the rule of a folder: versions, a format, a schema, secrecy, review.",
-        (&[], Content::Json("A rule.")),
+        (&[UNDER], Content::Json("A rule.")),
         |call, body| boxed(write::set_rule(call, body)),
     ),
     change(
         Method::DELETE,
         ("/v1/folder/rule/{*prefix}", OPERATE),
         "Removes the rule of a folder, and the versions that no other rule keeps.",
-        (&[], Content::Nothing),
+        (&[UNDER], Content::Nothing),
         |call, _| boxed(write::delete_rule(call)),
     ),
     Route::summary(
@@ -86,7 +86,7 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/content/{*prefix}", WRITE),
         "Writes and deletes keys of a folder in one revision, or stores that change as a draft.",
         (
-            &[&[number("cas", "The revision of the draft to replace, or 0 for a new draft.")]],
+            &[UNDER, &[number("cas", "The revision of the draft to replace, or 0 for a new draft.")]],
             Content::Json("The change."),
         ),
         |call, body| boxed(write::push(call, body)),
@@ -118,10 +118,13 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/amend/{*prefix}", WRITE),
         "Merges a change into a draft.",
         (
-            &[&[
-                number("cas", "The draft's current revision, or 0 for a new draft."),
-                flag("overwrite", "Replaces the draft's earlier changes to the same keys."),
-            ]],
+            &[
+                UNDER,
+                &[
+                    number("cas", "The draft's current revision, or 0 for a new draft."),
+                    flag("overwrite", "Replaces the draft's earlier changes to the same keys."),
+                ],
+            ],
             Content::Json("The change."),
         ),
         |call, body| boxed(draft::amend(call, body)),
@@ -138,12 +141,18 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/draft/{*prefix}", WRITE),
         "Publishes a draft as one revision.",
         (
-            &[&[
-                DRAFT,
-                number("revision", "The revision of the draft that was reviewed."),
-                flag("force", "Publishes even if the draft has failed on a canary host."),
-                text("merge", "Merges with later changes of the folder, if the result has this digest. Can be empty."),
-            ]],
+            &[
+                UNDER,
+                &[
+                    DRAFT,
+                    number("revision", "The revision of the draft that was reviewed."),
+                    flag("force", "Publishes even if the draft has failed on a canary host."),
+                    text(
+                        "merge",
+                        "Merges with later changes of the folder, if the result has this digest. Can be empty.",
+                    ),
+                ],
+            ],
             Content::Nothing,
         ),
         |call, _| boxed(write::publish(call)),
@@ -152,7 +161,7 @@ pub static ROUTES: &[Route] = &[
         Method::DELETE,
         ("/v1/folder/draft/{*prefix}", WRITE),
         "Discards a draft.",
-        (&[&[DRAFT]], Content::Nothing),
+        (&[UNDER, &[DRAFT]], Content::Nothing),
         |call, _| boxed(write::discard(call)),
     ),
     change(
@@ -160,7 +169,7 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/erase/{*key}", OPERATE),
         "Removes a leaked value from the versions, the drafts and the history.",
         (
-            &[&[flag("recurse", "Applies to all keys with this prefix.")]],
+            &[UNDER, &[flag("recurse", "Applies to all keys with this prefix.")]],
             Content::Bytes("The leaked bytes, or nothing for all old values."),
         ),
         |call, body| boxed(erase::put(call, body)),
