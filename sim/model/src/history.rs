@@ -253,6 +253,7 @@ impl History {
                 etcd_revision,
                 compacted,
                 history_floor: state.kv().history().floor(),
+                version: state.cluster_version(),
                 zookeeper_sessions: state.zookeeper().sessions().map(|session| session.id).collect(),
                 zxid: state.zookeeper().zxid().cast_signed(),
                 znode_writes,

@@ -1,4 +1,4 @@
-//! A semaphore never has more believers than its limit (G1), in true time.
+//! A semaphore never has more believers than its limit (L1), in true time.
 
 use super::verdict::Verdict;
 use crate::record::book::Claim;
@@ -10,7 +10,7 @@ pub fn check(claims: &[Claim], limit: usize) -> Verdict {
         let at_once: Vec<String> = at_once.map(Claim::to_string).collect();
         if at_once.len() > limit {
             let sentence = format!("more than {limit} believe at once: {}", at_once.join(", and "));
-            return Verdict::violation("G1", sentence, []);
+            return Verdict::violation("L1", sentence, []);
         }
     }
     Verdict::Ok

@@ -68,7 +68,8 @@ fn reach(scene: &Scene, focus: Option<Focus>, point: FaultPoint) -> Reach {
         FaultPoint::StreamWait => rare(plays("readers")),
         FaultPoint::EtcdLockWait => rare(plays("etcd-locks")),
         FaultPoint::LeafCertificate => rare(plays("mesh")),
-        FaultPoint::PushPart | FaultPoint::HeavyEntry => rare(scene.limits == Limits::Tiny),
+        FaultPoint::PushPart => rare(scene.limits == Limits::Tiny),
+        FaultPoint::HeavyEntry => rare(scene.limits == Limits::Tiny || plays("witnesses")),
         // Scripted clients do not expect all of its refusals.
         FaultPoint::Budget => rare(scene.scenario.is_some_and(|scenario| scenario.name == model::UNDER_FAULTS)),
         _ => Reach::Common,

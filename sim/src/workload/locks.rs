@@ -4,12 +4,16 @@
 //! hold it writes once more, which nobody may see. `check::locks` judges the holds, in true time. The model has the
 //! requests that this lock never sends, such as those with a lock-delay.
 //!
+//! In most runs [a person](super::meddler) destroys their sessions and deletes their keys. Half of the holders do not watch
+//! their key, and learn of that only from a renewal.
+//!
 //! The clients also check these rules:
 //!
-//! - While a lease runs, its session can be renewed, and a read of the lock shows it as the holder (L5, L6, L19).
+//! - While a lease runs, its session can be renewed, and a read of the lock shows it as the holder. If a person has ended
+//!   the session, the read shows its hold as revoked (L5, L6, L19).
 //! - A session that is renewed at the last moment gets its whole lease, and that is no longer than its life (G1).
 //! - In calm, every session that is not renewed expires within 20 s, or within 2 s if its TTL is 1 s. Every lock is
-//!   granted within 20 s (L14, L20).
+//!   granted within 20 s. A revoked lock passes on within a second after its lease, or after its release (L14, L20).
 
 use std::collections::BTreeMap;
 use std::sync::Mutex;
@@ -23,10 +27,11 @@ use quorate::client::kv::{Delete, PutOptions, ReadOptions, Under};
 use quorate::client::lock::{Guard, Lock};
 use quorate::client::session::SessionOptions;
 use quorate::world::{Instant, World};
+use quorate_base::probe;
 use serde_json::Value;
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload, display};
+use super::{About, Calm, Client, Workload, display, meddler};
 use crate::check::{self, Checker, Report};
 use crate::event;
 use crate::record::book::{Book, Claim, FencedWrite};
@@ -57,6 +62,8 @@ pub struct Locks {
     pub locks: u64,
     /// Longest TTL, in seconds.
     pub ttl: u64,
+    /// Whether one more client takes their locks away.
+    pub has_meddler: bool,
     book: Mutex<Book>,
 }
 
@@ -70,25 +77,30 @@ impl Workload for Locks {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "locks");
         let (lockers, locks, ttl) = (rng.between(2, 4) as u32, rng.between(1, 2), rng.between(1, 4));
-        Locks { lockers, locks, ttl, book: Mutex::default() }
+        Locks { lockers, locks, ttl, has_meddler: rng.chance(600), book: Mutex::default() }
     }
 
     fn about(&self) -> About {
         let what = "take locks with the Rust client and TTLs of 1 s or more, and rely on them as long as their leases \
                     allow, each by its own clock. They send fenced writes and read who holds the lock. Then they \
-                    release it, delete its key, or let their session expire. Others renew a session at the last moment";
+                    release it, delete its key, or let their session expire. Others renew a session at the last moment. \
+                    A person destroys their sessions, and deletes, rolls back and prunes their keys";
         About { name: "locks", letter: "l", what, verdict: "no lock had two holders", checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
-        self.lockers
+        self.lockers + u32::from(self.has_meddler)
     }
 
     fn drawn(&self) -> String {
-        format!("which contend for locks, with TTLs of up to {} s", self.ttl)
+        let meddler = if self.has_meddler { ", while the last one meddles" } else { "" };
+        format!("which contend for locks, with TTLs of up to {} s{meddler}", self.ttl)
     }
 
     async fn play(&self, mut client: Client) {
+        if client.player.nth > self.lockers {
+            return meddler::play(client, "lock/").await;
+        }
         while client.goes_on() {
             client.turn();
             let (http, began) = (client.library(), trace::now());
@@ -98,7 +110,7 @@ impl Workload for Locks {
             // The audit knows these sessions by their empty name. Some clients hang up while they wait.
             let lock = Lock::new(&http, &key).session("", ttl);
             if let Some(Ok(Some(guard))) = client.world.timeout(timeout, lock.acquire(Some(wait))).await
-                && let Some(holder) = Holder::new(&mut client, http, &self.book, &guard, began)
+                && let Some(holder) = Holder::new(&mut client, http, self, &guard, began)
             {
                 holder.hold(guard).await;
             } else if client.rng.chance(400) {
@@ -134,6 +146,9 @@ impl Workload for Locks {
             calm.world.sleep(RETRY).await;
         }
         ends_in_time(&mut client).await?;
+        if self.has_meddler {
+            passes_on_in_time(&mut client).await?;
+        }
         if let Some(most) = calm.shared.setup.sessions_per_client {
             limit_holds(&mut client, most as usize).await?;
         }
@@ -155,7 +170,7 @@ impl Workload for Locks {
                 late(&format!("{lock} is not granted"))?;
                 calm.world.sleep(RETRY).await;
             };
-            client.send(Method::PUT, &format!("/v1/session/destroy/{session}"), "", LONG).await;
+            leave(&mut client, &lock, &session).await;
             let last = hold(&self.book).last_fence(&lock);
             if fence <= last {
                 return Err(format!("L2: {lock} was granted under fence {last}, and later under {fence}"));
@@ -192,7 +207,7 @@ struct Holder<'a> {
     client: &'a mut Client,
     world: World,
     http: Http,
-    book: &'a Mutex<Book>,
+    of: &'a Locks,
     /// The position of this hold among the claims of the book.
     claim: usize,
     under: Under,
@@ -205,21 +220,23 @@ struct Holder<'a> {
 
 impl<'a> Holder<'a> {
     /// Records the hold at once, because a violation can end the run during it. `None` if the lease has run out already.
-    fn new(client: &'a mut Client, http: Http, book: &'a Mutex<Book>, guard: &Guard, began: Duration) -> Option<Self> {
+    fn new(client: &'a mut Client, http: Http, of: &'a Locks, guard: &Guard, began: Duration) -> Option<Self> {
         let (world, under, deadline) = (client.world.clone(), guard.under()?, guard.until()?);
         let [from, until] = [world.clock.now(), deadline].map(|local| client.machine.drift.true_time(local));
         event!("claim", "{} fence {}", under.lock, under.fence);
-        let claims = &mut hold(book).claims;
+        let claims = &mut hold(&of.book).claims;
         claims.push(Claim { client: client.player, lock: under.lock.clone(), fence: under.fence, from, until });
         let (claim, session) = (claims.len() - 1, guard.keeper().session().to_string());
-        Some(Holder { client, world, http, book, claim, under, session, began, deadline })
+        Some(Holder { client, world, http, of, claim, under, session, began, deadline })
     }
 
     /// Works, and ends the hold in one of the ways there are.
     async fn hold(mut self, guard: Guard) {
+        let watches = !self.of.has_meddler || self.client.rng.chance(500);
         let loss = tokio::select! {
             biased;
-            loss = guard.lost() => Some(loss),
+            loss = guard.lost(), if watches => Some(loss),
+            loss = guard.keeper().lost() => Some(loss),
             () = self.work(&guard) => None,
         };
         self.deadline = guard.until().unwrap_or(self.deadline);
@@ -230,6 +247,10 @@ impl<'a> Holder<'a> {
                 self.check_refusal().await;
             }
             self.check_holder().await;
+            // It has stopped, so its successor need not wait for the lease.
+            if self.of.has_meddler && self.client.rng.chance(500) {
+                let _ = guard.release().await;
+            }
         } else if self.client.rng.chance(500) {
             let _ = guard.release().await;
         } else if self.client.rng.chance(250) {
@@ -266,7 +287,7 @@ impl<'a> Holder<'a> {
 
     /// Sets the end of the hold, which is a moment of this client's clock.
     fn rely_until(&self, end: Instant) {
-        hold(self.book).claims[self.claim].until = self.client.machine.drift.true_time(end);
+        hold(&self.of.book).claims[self.claim].until = self.client.machine.drift.true_time(end);
     }
 
     /// Whether the servers still owe it the lock.
@@ -275,16 +296,32 @@ impl<'a> Holder<'a> {
     }
 
     /// Reads who holds the lock.
-    async fn check_holder(&self) {
-        let Under { lock, fence } = &self.under;
+    async fn check_holder(&mut self) {
+        let Under { lock, fence } = &self.under.clone();
         let Some(Ok(read)) = self.world.timeout(PATIENCE, self.http.kv_get(lock, &ReadOptions::default())).await else {
             return;
         };
         let holder = read.data.and_then(|pair| pair.session);
-        if holder.as_ref() != Some(&self.session) && self.is_leased() {
+        if holder.as_ref() != Some(&self.session) && !self.may_be_revoked().await && self.is_leased() {
             let (player, holder) = (self.client.player, display::listed(holder));
             let sentence = format!("{player} holds {lock} under fence {fence}, but a read shows the holder {holder}");
             self.client.shared.contradict("L19", sentence);
+        }
+    }
+
+    /// Whether the lock shows this hold as revoked, or cannot be read.
+    async fn may_be_revoked(&mut self) -> bool {
+        if !self.of.has_meddler {
+            return false;
+        }
+        match self.client.send(Method::GET, &format!("/v1/lock/{}", self.under.lock), "", PATIENCE).await {
+            Reply::Answer { status: 200, body, .. } => {
+                let is_revoked =
+                    serde_json::from_slice::<Value>(&body).is_ok_and(|it| it["RevokedSession"] == self.session);
+                probe!(is_revoked && self.is_leased(), "a holder finds its hold revoked while its lease runs");
+                is_revoked
+            }
+            reply => !matches!(reply, Reply::Answer { status: 404, .. }),
         }
     }
 
@@ -314,7 +351,7 @@ impl<'a> Holder<'a> {
             && let Some(pair) = read.data
             && let Ok(fence) = String::from_utf8_lossy(&pair.value).parse()
         {
-            hold(self.book).writes.push(FencedWrite { lock: lock.clone(), fence, revision: pair.modify_index });
+            hold(&self.of.book).writes.push(FencedWrite { lock: lock.clone(), fence, revision: pair.modify_index });
         }
     }
 }
@@ -364,6 +401,37 @@ async fn ends_in_time(client: &mut Client) -> Result<(), String> {
         }
         _ => Ok(()),
     }
+}
+
+/// A revoked lock goes to its waiter soon after the lease, and at once if its holder releases it (G4).
+async fn passes_on_in_time(client: &mut Client) -> Result<(), String> {
+    const LOCK: &str = "revoked-lock";
+    for (ttl, releases) in [("1s", false), ("60s", true)] {
+        let (Some(next), Some(first)) = (session(client, "60s").await, session(client, ttl).await) else {
+            return Ok(());
+        };
+        let queue = |session: &str, wait: &str| format!("/v1/lock/{LOCK}?session={session}&wait={wait}");
+        let is_held = client.put(&queue(&first, "0s"), Value::Null).await.is_ok();
+        let is_destroyed = client.put(&format!("/v1/session/destroy/{first}"), Value::Null).await.is_ok();
+        if releases {
+            leave(client, LOCK, &first).await;
+        }
+        let reply = client.send(Method::PUT, &queue(&next, if releases { "1s" } else { "2s" }), "", LONG).await;
+        leave(client, LOCK, &next).await;
+        if is_held && is_destroyed && matches!(reply, Reply::Answer { status: 423, .. }) {
+            let cause = if releases { "its release" } else { "its lease" };
+            return Err(format!(
+                "G4: the lock of a destroyed session has not passed on a second after {cause}: {reply}"
+            ));
+        }
+    }
+    Ok(())
+}
+
+/// Releases a lock and ends its session. The end alone would keep the lock from others for the rest of the lease.
+async fn leave(client: &mut Client, lock: &str, session: &str) {
+    client.send(Method::DELETE, &format!("/v1/lock/{lock}?session={session}"), "", LONG).await;
+    client.send(Method::PUT, &format!("/v1/session/destroy/{session}"), "", LONG).await;
 }
 
 /// A client gets no more sessions than `limits.sessions_per_client`, whichever nodes it asks.

@@ -9,6 +9,7 @@
 pub mod backups;
 pub mod bystanders;
 pub mod client;
+pub mod consul_locks;
 pub mod counters;
 pub mod crowd;
 pub mod datacenters;
@@ -23,6 +24,7 @@ pub mod http;
 pub mod locks;
 pub mod machines;
 pub mod majority;
+pub mod meddler;
 pub mod members;
 pub mod mesh;
 pub mod minority;
@@ -42,6 +44,7 @@ pub mod services;
 pub mod shared;
 pub mod tokens;
 pub mod watchers;
+pub mod witnesses;
 pub mod zookeeper;
 
 use std::any::Any;
@@ -81,6 +84,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<bystanders::Bystanders>,
     draw::<minority::Minority>,
     draw::<semaphores::Semaphores>,
+    draw::<consul_locks::ConsulLocks>,
     draw::<misconfigured::Misconfigured>,
     draw::<backups::Backups>,
     draw::<mesh::Mesh>,
@@ -93,6 +97,7 @@ pub const WORKLOADS: &[Drawn] = &[
     draw::<revocations::Revocations>,
     draw::<drills::Drills>,
     draw::<processes::Processes>,
+    draw::<witnesses::Witnesses>,
 ];
 
 fn draw<W: Workload>(seed: u64) -> Arc<dyn Workload> {

@@ -1,8 +1,11 @@
-//! Semaphores by Consul's recipe, with the requests of its Go client (G1, G1.8, G1.9).
+//! Semaphores by Consul's recipe, with the requests of its Go client (L1, G1.8, G1.9).
 //!
 //! A contender locks `PREFIX/SESSION`, lists the prefix, drops the holders without a session, and adds itself to
 //! `PREFIX/.lock` by a check-and-set. It then relies on its slot for as long as its lease allows, like a holder that is
 //! cut off: no answer ends its belief.
+//!
+//! In half of the runs all sessions have exact leases, and some contenders use the Rust client. There [a person](super::meddler)
+//! destroys sessions, and deletes and overwrites the contenders' keys and the list. That must free no slot before its lease ends.
 //!
 //! After a restore, a slot that is still held must not be granted. After a recovery, no slot may be granted.
 
@@ -15,13 +18,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use hyper::Method;
 use quorate::client::lock::SEMAPHORE_FLAGS;
+use quorate::client::semaphore;
 use quorate::state::QUOTA_EXCEEDED;
 use quorate::world::Instant;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::http::Reply;
-use super::{About, Calm, Client, Workload};
+use super::{About, Calm, Client, Workload, meddler};
 use crate::check::{self, Checker, Report};
 use crate::event;
 use crate::record::book::Claim;
@@ -30,7 +34,7 @@ use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
 
-const CHECKER: Checker = ("semaphores", "G1: no more clients rely on a semaphore than its limit allows");
+const CHECKER: Checker = ("semaphores", "L1: no more clients rely on a semaphore than its limit allows");
 const TIMEOUT: Duration = Duration::from_secs(3);
 /// How soon in calm a slot is free: the longest lease, the delay of a restore, and an election.
 const FREE: Duration = Duration::from_secs(30);
@@ -38,7 +42,9 @@ const FREE: Duration = Duration::from_secs(30);
 /// What the seed drew, and what came of it.
 #[derive(Debug)]
 pub struct Semaphores {
-    clients: u32,
+    contenders: u32,
+    /// Whether their sessions have exact leases, and one more client takes their slots away.
+    has_meddler: bool,
     semaphore: Semaphore,
     claims: Mutex<Vec<Claim>>,
 }
@@ -48,28 +54,37 @@ impl Workload for Semaphores {
     fn draw(seed: u64) -> Self {
         let mut rng = Rng::named(seed, "semaphores");
         let limit = rng.between(1, 2) as usize;
-        let clients = if rng.chance(500) { limit as u32 + 2 } else { 0 };
-        Semaphores { clients, semaphore: Semaphore { prefix: "pool", limit }, claims: Mutex::default() }
+        let contenders = if rng.chance(600) { limit as u32 + 2 } else { 0 };
+        let has_meddler = contenders > 0 && rng.chance(500);
+        Semaphores { contenders, has_meddler, semaphore: Semaphore { prefix: "pool", limit }, claims: Mutex::default() }
     }
 
     fn about(&self) -> About {
-        let what =
-            "share a semaphore as Consul's Go client does, and rely on their slots as long as their leases allow";
+        let what = "share a semaphore as Consul's Go client does, and rely on their slots as long as their leases allow. \
+                    If the leases are exact, a person destroys their sessions, and deletes and overwrites their keys";
         let verdict = "no semaphore had too many holders";
         About { name: "semaphores", letter: "se", what, verdict, checkers: &[CHECKER] }
     }
 
     fn clients(&self) -> u32 {
-        self.clients
+        self.contenders + u32::from(self.has_meddler)
     }
 
     fn drawn(&self) -> String {
-        format!("which contend for a semaphore with a limit of {}", self.semaphore.limit)
+        let meddler = if self.has_meddler { ", while the last one meddles" } else { "" };
+        format!("which contend for a semaphore with a limit of {}{meddler}", self.semaphore.limit)
     }
 
     async fn play(&self, mut client: Client) {
+        if client.player.nth > self.contenders {
+            return meddler::play(client, &format!("{}/", self.semaphore.prefix)).await;
+        }
         while client.goes_on() {
-            match self.contend(&mut client).await {
+            let outcome = match self.has_meddler && client.rng.chance(400) {
+                true => self.contend_with_library(&mut client).await,
+                false => self.contend(&mut client).await,
+            };
+            match outcome {
                 Ok(()) => {}
                 Err(why) if why.contains(QUOTA_EXCEEDED) => client.shared.contradict("quota", why),
                 Err(_) => client.turn(),
@@ -100,7 +115,7 @@ impl Workload for Semaphores {
 impl Semaphores {
     /// The life of one session.
     async fn contend(&self, client: &mut Client) -> Result<(), String> {
-        let (born, mut lease) = (trace::now(), Lease::create(client).await?);
+        let (born, mut lease) = (trace::now(), Lease::create(client, self.has_meddler).await?);
         let fence = self.semaphore.enter(client, &lease.session).await?;
         let mut index = 0;
         while !self.semaphore.take(client, &lease.session, &mut index).await? {
@@ -115,35 +130,69 @@ impl Semaphores {
         }
         let releases = client.rng.chance(800);
         let until = if releases { lease.until.min(client.world.clock.now()) } else { lease.until };
+        if from < until && client.shared.restored_since(born) {
+            probe!("a restore ends the session of a semaphore's holder");
+        }
+        self.record(client, fence, from, until);
+        if !releases {
+            return Ok(());
+        }
+        // Without this step, an exact session keeps its slot from others for the rest of its lease.
+        if self.has_meddler && client.rng.chance(800) {
+            let (prefix, session) = (self.semaphore.prefix, &lease.session);
+            client
+                .put(&format!("/v1/kv/{prefix}/{session}?release={session}&flags={SEMAPHORE_FLAGS}"), Value::Null)
+                .await?;
+        }
+        self.semaphore.release(client, &lease.session).await
+    }
+
+    /// The same with the Rust client. Its holder does not watch the list, and so learns of a loss only from a renewal.
+    async fn contend_with_library(&self, client: &mut Client) -> Result<(), String> {
+        let ttl = Duration::from_millis(client.rng.between(1_000, 3_000));
+        let own = semaphore::Semaphore::new(&client.library(), self.semaphore.prefix, self.semaphore.limit);
+        let acquired = own.session("pool", ttl).acquire(Some(TIMEOUT)).await.map_err(|error| error.to_string())?;
+        let Some(place) = acquired else { return Ok(()) };
+        let from = client.world.clock.now();
+        let (Some(fence), Some(mut deadline)) = (place.fence(), place.until()) else { return Ok(()) };
+        let stop = from + client.rng.within(Duration::from_secs(4));
+        while let Some(until) = place.until()
+            && client.world.clock.now() < stop
+        {
+            deadline = until;
+            client.pause(20, 100).await;
+        }
+        self.record(client, fence, from, deadline.min(client.world.clock.now()));
+        place.release().await.map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Records that a client has relied on a slot between two moments of its own clock.
+    fn record(&self, client: &Client, fence: u64, from: Instant, until: Instant) {
         if from < until {
             let [from, until] = [from, until].map(|moment| client.machine.drift.true_time(moment));
             let claim = Claim { client: client.player, lock: self.semaphore.prefix.into(), fence, from, until };
             event!("claim", "{claim}");
             hold(&self.claims).push(claim);
-            if client.shared.restored_since(born) {
-                probe!("a restore ends the session of a semaphore's holder");
-            }
         }
-        if releases { self.semaphore.release(client, &lease.session).await } else { Ok(()) }
     }
 }
 
-/// A session of a client that was written for Consul.
+/// A session that its client renews itself.
 struct Lease {
     session: String,
-    /// Twice the TTL, less what two clocks may differ by.
+    /// The TTL if it is exact and otherwise twice that, less what two clocks may differ by.
     life: Duration,
     until: Instant,
 }
 
 impl Lease {
-    async fn create(client: &mut Client) -> Result<Lease, String> {
+    async fn create(client: &mut Client, is_exact: bool) -> Result<Lease, String> {
         let (ttl, sent) = (Duration::from_millis(client.rng.between(1_000, 3_000)), client.world.clock.now());
-        let life = (ttl * 2).mul_f64(0.98) - Duration::from_millis(10);
-        Ok(Lease { session: create_session(client, ttl).await?, life, until: sent + life })
+        let life = (if is_exact { ttl } else { ttl * 2 }).mul_f64(0.98) - Duration::from_millis(10);
+        Ok(Lease { session: create_session(client, ttl, is_exact).await?, life, until: sent + life })
     }
 
-    /// Renews it after half of its TTL. Returns whether it still runs.
+    /// Renews it after a quarter of its life. Returns whether it still runs.
     async fn renew(&mut self, client: &mut Client) -> bool {
         let sent = client.world.clock.now();
         if sent < self.until && self.until.since(sent) < self.life * 3 / 4 {
@@ -156,10 +205,11 @@ impl Lease {
     }
 }
 
-async fn create_session(client: &mut Client, ttl: Duration) -> Result<String, String> {
+async fn create_session(client: &mut Client, ttl: Duration, is_exact: bool) -> Result<String, String> {
     let ttl = format!("{}ms", ttl.as_millis());
     let body = json!({"Name": "Consul API Semaphore", "TTL": ttl, "Behavior": "delete", "NodeChecks": []});
-    Ok(client.put("/v1/session/create", body).await?["ID"].as_str().unwrap_or_default().to_owned())
+    let path = if is_exact { "/v1/session/create?exact" } else { "/v1/session/create" };
+    Ok(client.put(path, body).await?["ID"].as_str().unwrap_or_default().to_owned())
 }
 
 /// The keys of a semaphore.
@@ -182,7 +232,7 @@ struct Listing {
 impl Semaphore {
     /// Asks once, with a new session that lives for a minute. Returns the session if it has got a slot.
     pub async fn try_acquire(self, client: &mut Client) -> Result<Option<String>, String> {
-        let session = create_session(client, Duration::from_secs(30)).await?;
+        let session = create_session(client, Duration::from_secs(30), false).await?;
         self.enter(client, &session).await?;
         if self.take(client, &session, &mut 0).await? {
             return Ok(Some(session));

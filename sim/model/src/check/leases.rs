@@ -3,6 +3,7 @@
 //! - A lease expires no earlier than its whole time after its grant, each acknowledged renewal, and the last election.
 //! - Only the term that has decided an expiry applies it.
 //! - Without a fault, a lease expires soon after that time. A refused renewal does not extend it.
+//! - The same holds for the lease of a revoked hold: the end of its session neither shortens nor restarts it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -68,7 +69,11 @@ impl Checker<'_> {
             if let Err(violation) = self.check_not_early(tenure, own) {
                 self.report(self.time_of(tenure.moments.end), violation);
             }
-            self.verdict.count(format!("expiry in {}", tenure.lease.protocol()));
+            let is_revoked = self.moments[tenure.moments.end - 1].model.is_revoked(&tenure.lease);
+            self.verdict.count(match is_revoked {
+                true => "expiry of a revoked hold".into(),
+                false => format!("expiry in {}", tenure.lease.protocol()),
+            });
         }
     }
 

@@ -11,8 +11,8 @@ use crate::request::Request;
 const NO_ID: &str = "0e0e0e0e-0000-4000-8000-000000000000";
 
 pub const KEYS: &[&str] = &["gen-/a", "gen-/a/x", "gen-/a/y", "gen-/ab", "gen-/b/c/d", "gen-/b/e"];
-/// Locks use fewer keys, so that sessions meet.
-pub const LOCKS: &[&str] = &["gen-/a", "gen-/a", "gen-/a/x", "gen-/b/e"];
+/// Locks use fewer keys, so that sessions meet. The last two are twins.
+pub const LOCKS: &[&str] = &["gen-/a", "gen-/a", "gen-/a", "gen-/a/x", "gen-/b/e", "gen-/b/e/.lock"];
 pub const PREFIXES: &[&str] = &["gen-/", "gen-/a", "gen-/a/", "gen-/b/", "gen-/b/c"];
 pub const NODES: &[&str] = &["gen-a", "gen-a", "gen-b", "gen-c"];
 /// Only requests that create no node use another spelling.

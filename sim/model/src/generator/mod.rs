@@ -22,6 +22,7 @@ mod memory;
 mod operations;
 mod races;
 mod repeats;
+mod semaphores;
 mod types;
 mod zookeeper;
 

@@ -37,8 +37,14 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
             rights.demand("key", name, Level::Read)?;
             let queue = model.queue(name).iter().map(|own| json!({"Session": own.session, "Place": own.place}));
             let (holder, fence) = (model.holder(name), model.tables.fences.get(name));
-            require(holder.is_some() || queue.len() > 0, 404)?;
-            Ok(ok(json!({"Key": name, "Session": holder, "Fence": fence, "Queue": Value::from_iter(queue)})))
+            require(model.users_of(name).next().is_some(), 404)?;
+            Ok(ok(json!({
+                "Key": name,
+                "Session": holder,
+                "Fence": fence,
+                "RevokedSession": model.tables.revoked.get(name).map(|hold| &hold.session),
+                "Queue": Value::from_iter(queue),
+            })))
         }
     }
 }
@@ -61,14 +67,17 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     let done = match (request.method, request.route) {
         (_, "/v1/session/create") => return create_session(model, request, write.id.clone()),
         (_, "/v1/session/destroy/{*id}") => {
-            model.end_session(name);
+            model.destroy_session(name);
             true
         }
         ("PUT", _) => {
             let wait = model.setup.wait_of(request).unwrap_or_default();
             return enqueue(model, name, session, wait.as_millis() as u64);
         }
-        _ => model.release(name, None, session, request.number("fence")),
+        _ => {
+            model.release_revoked(name, session, request.number("fence"));
+            model.release(name, None, session, request.number("fence"))
+        }
     };
     Ok(at_once(ok(done)))
 }
@@ -100,6 +109,13 @@ fn create_session(model: &mut Model, request: &Request, id: String) -> Refusable
 fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable<Outcome> {
     let granted = |fence: u64| ok(json!({"Fence": fence})).fenced(Some(fence));
     model.validate_lock(lock)?;
+    if model.has_twin(lock, session) {
+        return Err(if model.tables.sessions.contains_key(session) {
+            status(400)
+        } else {
+            status(400).or(status(500))
+        });
+    }
     if let Some(fence) = model.lock(lock, None, session)? {
         return Ok(at_once(granted(fence)));
     }
@@ -134,11 +150,26 @@ impl Model {
         self.tables.keys.get(lock).map(|row| text(&row["Session"])).filter(|session| !session.is_empty())
     }
 
+    /// Whether a lock has a holder or a revoked hold.
+    pub(super) fn is_taken(&self, lock: &str) -> bool {
+        self.holder(lock).is_some() || self.tables.revoked.contains_key(lock)
+    }
+
+    /// The sessions that hold a lock, have a revoked hold of it, or wait for it.
+    pub(super) fn users_of(&self, lock: &str) -> impl Iterator<Item = &str> {
+        let revoked = self.tables.revoked.get(lock).map(|hold| &*hold.session);
+        self.holder(lock).into_iter().chain(revoked).chain(self.queue(lock).iter().map(|own| &*own.session))
+    }
+
+    pub(super) fn locks_of(&self, session: &str) -> Vec<String> {
+        self.tables.fences.keys().filter(|key| self.holder(key) == Some(session)).cloned().collect()
+    }
+
     fn queue(&self, lock: &str) -> &[Waiter] {
         self.tables.queues.get(lock).map_or(&[], Vec::as_slice)
     }
 
-    fn place(&self, lock: &str, session: &str) -> Option<u64> {
+    pub(super) fn place(&self, lock: &str, session: &str) -> Option<u64> {
         self.queue(lock).iter().find(|own| own.session == session).map(|own| own.place)
     }
 
@@ -150,6 +181,10 @@ impl Model {
     }
 
     pub(super) fn is_delayed(&self, lock: &str) -> bool {
+        self.has_own_delay(lock) || self.all_delayed_until() > self.time
+    }
+
+    pub(super) fn has_own_delay(&self, lock: &str) -> bool {
         self.tables.delays.get(lock).is_some_and(|until| *until > self.time)
     }
 
@@ -160,14 +195,30 @@ impl Model {
 
     /// Returns the fence, if the session has the lock now. Nobody overtakes a queue.
     pub(super) fn lock(&mut self, key: &str, content: Option<Content<'_>>, session: &str) -> Refusable<Option<u64>> {
+        self.lock_unless(self.is_delayed(key), key, content, session)
+    }
+
+    /// `?acquire` gives the contender for a semaphore its own key even during a delay.
+    pub(super) fn acquire(&mut self, key: &str, content: Content<'_>, session: &str) -> Refusable<Option<u64>> {
+        let is_contender = content.1 == super::SEMAPHORE_FLAGS && key.ends_with(session) && self.queue(key).is_empty();
+        self.lock_unless(self.is_delayed(key) && !is_contender, key, Some(content), session)
+    }
+
+    fn lock_unless(
+        &mut self,
+        is_delayed: bool,
+        key: &str,
+        content: Option<Content<'_>>,
+        session: &str,
+    ) -> Refusable<Option<u64>> {
         require(self.tables.sessions.contains_key(session), 500)?;
         match self.holder(key) {
             Some(holder) if holder == session => self.update(key, content, |_| {}),
-            Some(_) => return Ok(None),
-            None if self.is_delayed(key) || self.queue(key).first().is_some_and(|own| own.session != session) => {
+            _ if self.is_taken(key) => return Ok(None),
+            _ if is_delayed || self.queue(key).first().is_some_and(|own| own.session != session) => {
                 return Ok(None);
             }
-            None => {
+            _ => {
                 // Its fence would not rise.
                 require(self.granted.insert(key.into()), 500)?;
                 self.update(key, content, |row| {
@@ -196,13 +247,16 @@ impl Model {
         holds
     }
 
-    /// Gives each lock that this entry has freed to its first waiter, unless it is delayed.
+    /// Gives each lock that this entry has freed to its first waiter, unless it is revoked or delayed.
     pub(super) fn hand_over(&mut self) -> Refusable<()> {
         while let Some(lock) = self.freed.pop_first() {
+            if self.is_taken(&lock) {
+                continue;
+            }
             if !self.tables.keys.contains_key(&lock) && !self.is_delayed(&lock) && self.checks_creation(&lock) {
                 self.keep_waiters(|own, _| own != lock);
             }
-            if let Some(first) = self.queue(&lock).first().filter(|_| self.holder(&lock).is_none()).cloned() {
+            if let Some(first) = self.queue(&lock).first().cloned() {
                 self.lock(&lock, None, &first.session)?;
             }
         }
@@ -225,7 +279,7 @@ impl Model {
         let Some(session) = self.tables.sessions.remove(id) else { return };
         self.keep_waiters(|_, waiter| waiter.session != id);
         self.tables.queries.retain(|_, query| query["Session"] != id);
-        for key in Vec::from_iter(self.tables.fences.keys().filter(|key| self.holder(key) == Some(id)).cloned()) {
+        for key in self.locks_of(id) {
             match text(&session["Behavior"]) {
                 "delete" => self.delete(&key, None),
                 _ => self.release(&key, None, id, None),

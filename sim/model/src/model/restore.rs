@@ -1,13 +1,38 @@
 //! The restore of a backup (R4, G1.8): its rows get one new index, all sessions end, and their locks are delayed.
+//! After a backup of another cluster, all locks are delayed (G1.9).
 
 use std::sync::Arc;
 
+use super::etcd::is_claim_delay;
 use super::locks::{life, lock_delay};
 use super::{Model, Tables};
 
+/// The name under which all locks are delayed.
+const ALL: &str = "";
+
 impl Model {
+    /// When the delay of all locks ends. That can be in the past.
+    pub(super) fn all_delayed_until(&self) -> u64 {
+        self.tables.delays.get(ALL).copied().unwrap_or_default()
+    }
+
+    /// Replaces the delay of all locks. Zero also ends the delays of etcd's locks.
+    pub(super) fn delay_all_locks(&mut self, duration: u64) {
+        if duration == 0 {
+            self.tables.delays.retain(|name, _| !is_claim_delay(name));
+        }
+        self.tables.delays.insert(ALL.into(), self.time + duration);
+    }
+
     /// `backup` is the model at the log time `then`. If it had no tokens, those of the cluster stay.
-    pub(super) fn restore(&mut self, backup: &Model, then: u64, has_tokens: bool, is_foreign: bool) {
+    pub(super) fn restore(
+        &mut self,
+        backup: &Model,
+        then: u64,
+        has_tokens: bool,
+        is_foreign: bool,
+        delay_of_all: Option<u64>,
+    ) {
         let (own, mut tables) = (self.clone(), backup.tables.clone());
         if !has_tokens {
             let Tables { tokens, policies, roles, methods, rules, .. } = own.tables.clone();
@@ -27,17 +52,28 @@ impl Model {
         for row in all.into_iter().flat_map(|table| table.values_mut()).map(Arc::make_mut) {
             (row["CreateIndex"], row["ModifyIndex"]) = (self.revision.into(), self.revision.into());
         }
-        let (fences, sessions, queues, delays) = Default::default();
-        self.tables = Tables { fences, sessions, queues, delays, epoch: self.revision, ..tables };
+        let (fences, revoked, sessions, queues, delays) = Default::default();
+        self.tables = Tables { fences, revoked, sessions, queues, delays, epoch: self.revision, ..tables };
         self.restore_leases(&own, is_foreign);
         self.restore_folders(backup, then);
-        for (from, time) in [(&own, own.time), (backup, then)] {
-            for (lock, until) in &from.tables.delays {
+        if let Some(duration) = delay_of_all {
+            self.delay(ALL, duration);
+        }
+        // The delay of all locks replaces those of the backup, except for etcd's.
+        for (from, time, is_covered) in [(&own, own.time, false), (backup, then, delay_of_all.is_some())] {
+            for (lock, until) in from.tables.delays.iter().filter(|(lock, _)| !is_covered || is_claim_delay(lock)) {
                 self.delay(lock, until.saturating_sub(time));
             }
+            if is_covered {
+                continue;
+            }
             for lock in from.tables.fences.keys() {
-                let session = from.holder(lock).map(|id| &from.tables.sessions[id]);
-                self.delay(lock, session.map_or(0, |session| life(session).max(lock_delay(session))));
+                let id = from.holder(lock).expect("a key with a fence has a holder");
+                let session = &from.tables.sessions[id];
+                self.delay_hold(lock, id, life(session).max(lock_delay(session)));
+            }
+            for (lock, hold) in &from.tables.revoked {
+                self.delay_hold(lock, &hold.session, hold.life.max(hold.lock_delay));
             }
         }
     }

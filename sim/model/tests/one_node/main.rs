@@ -6,7 +6,7 @@
 //!
 //! - Every verb of a transaction is generated.
 //! - Every field of a request type is generated wherever it can occur. `fields.rs` lists the exceptions.
-//! - At least one lease expires in each protocol.
+//! - At least one lease expires in each protocol, and so does that of a revoked hold.
 //! - For each way of revoking a permission, at least one request races with the revocation.
 
 #![allow(clippy::unwrap_used, reason = "a test")]
@@ -41,7 +41,8 @@ const ZOOKEEPER_CLIENTS: usize = 3;
 const DURATION: Duration = Duration::from_secs(30);
 
 /// The model must have judged each of these.
-const SITUATIONS: [&str; 11] = [
+const SITUATIONS: [&str; 12] = [
+    "expiry of a revoked hold",
     "expiry in Consul",
     "expiry in etcd",
     "expiry in ZooKeeper",

@@ -1,12 +1,13 @@
 //! Rules, versions and expiries: what a folder adds to every write of its keys (C1, C3 to C5).
 //!
-//! `routes.rs` has `/v1/folder` itself, and `merge.rs` the drafts whose folder has changed.
+//! `routes.rs` has `/v1/folder` itself, `merge.rs` the drafts whose folder has changed, and `locks.rs` the keys of locks.
 
+mod locks;
 mod merge;
 mod rollouts;
 mod routes;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -27,6 +28,10 @@ pub struct Folders {
     versions: Versions,
     /// The revision of the last change of each key, also if it was a deletion.
     changed: BTreeMap<String, u64>,
+    /// The same without the changes of locks.
+    changed_files: BTreeMap<String, u64>,
+    /// The keys that taking their lock has created, and that nobody has written while it was free.
+    made_by_locks: BTreeSet<String>,
     /// These two by prefix and name.
     drafts: Table,
     reports: Table,
@@ -164,6 +169,7 @@ impl Model {
 
     /// Follows each change of a key. `old` is the row that it had.
     pub(super) fn track(&mut self, key: &str, old: Option<&Arc<Value>>) {
+        self.track_file(key, old);
         let new = self.tables.keys.get(key);
         if new != old {
             self.tables.folders.changed.insert(key.into(), self.revision);
@@ -176,7 +182,11 @@ impl Model {
     }
 
     fn record_version(&mut self, key: &str) {
-        let (revision, row) = (self.revision, content(self.tables.keys.get(key)));
+        let (revision, row) = (self.revision, content(self.file(key)));
+        let newest = self.tables.folders.versions.get(key).and_then(|own| own.last());
+        if self.spares_locks() && row.is_null() && newest.is_none_or(|version| version.row.is_null()) {
+            return;
+        }
         let versions = self.tables.folders.versions.entry(key.into()).or_default();
         // Only the last change of an entry counts.
         *versions = self.earlier_versions.entry(key.into()).or_insert_with(|| versions.clone()).clone();
@@ -188,7 +198,7 @@ impl Model {
     /// A deleted key keeps as many values as one that exists.
     fn trim_versions(&mut self, key: &str) {
         let kept = self.versions_kept(key);
-        let kept = kept + usize::from(kept > 0 && !self.tables.keys.contains_key(key));
+        let kept = kept + usize::from(kept > 0 && self.file(key).is_none());
         let all = &mut self.tables.folders.versions;
         all.get_mut(key).into_iter().for_each(|own| drop(own.drain(..own.len().saturating_sub(kept))));
         all.retain(|_, own| !own.is_empty());
@@ -197,7 +207,7 @@ impl Model {
     /// The keys at a revision. Beyond the history only versions can answer, which know neither locks nor indexes.
     pub(super) fn keys_at(&self, prefix: &str, at: u64, past: Past<'_>) -> Refusable<Table> {
         require(at <= past.last().revision.max(1), 400)?;
-        let (is_versioned, keys) = (self.versions_kept(prefix) > 0, &past.at_revision(at).tables.keys);
+        let (is_versioned, then) = (self.versions_kept(prefix) > 0, past.at_revision(at));
         if at < self.tables.epoch {
             require(is_versioned, 410)?;
             let then = |(key, versions): (&String, &Vec<Arc<Version>>)| {
@@ -206,9 +216,18 @@ impl Model {
             };
             return Ok(self.tables.folders.versions.iter().filter_map(then).collect());
         }
+        let mut keys = then.tables.keys.clone();
+        if self.spares_locks() && is_versioned && at < past.last().history_floor {
+            let is_unchanged = |key: &str| (1..=at).contains(&super::modify_index(self.tables.keys.get(key)));
+            let has_version = |key: &str| {
+                let own = self.tables.folders.versions.get(key).into_iter().flatten();
+                own.rev().find(|version| version.revision <= at).is_some_and(|version| !version.row.is_null())
+            };
+            keys.retain(|key, row| !then.belongs_to_lock(key, row) || is_unchanged(key) || has_version(key));
+        }
         match is_versioned && self.is_beyond_history(at, past) {
             true => Ok(keys.iter().map(|(key, row)| (key.clone(), content(Some(row)).into())).collect()),
-            false => Ok(keys.clone()),
+            false => Ok(keys),
         }
     }
 
@@ -218,18 +237,17 @@ impl Model {
         let mut prefixes = under(rules, prefix).map(|(own, _)| &**own).chain([prefix]);
         let mut oldest = versions.iter().filter(|(key, _)| key.starts_with(prefix)).map(|(_, own)| &own[0]);
         *ruled <= at
+            && !self.is_lock_key(prefix)
             && prefixes.all(|own| self.versions_kept(own) > 0)
             && oldest.all(|version| version.is_first || version.revision <= at)
     }
 
     pub(super) fn expire(&mut self) {
         let (now, Timers { keys, reports }) = (self.time, self.timers.clone());
-        for (key, _) in keys.iter().filter(|(_, until)| **until <= now) {
-            // The next waiter needs another revision for its fence.
-            if !(self.granted.contains(key) && self.tables.queues.contains_key(key)) {
-                self.delete(key, None);
-            }
-        }
+        let mut due = Vec::from_iter(keys.into_iter().filter(|(_, until)| *until <= now).map(|(key, _)| key));
+        // The next waiter needs another revision for its fence.
+        due.retain(|key| !(self.granted.contains(key) && self.tables.queues.contains_key(key)));
+        self.delete_all(&due);
         reports.iter().filter(|(_, until)| **until <= now).for_each(|(name, _)| self.set_report(name, None));
         self.timers.reports.retain(|_, until| *until > now);
     }
@@ -245,6 +263,7 @@ impl Model {
         for draft in self.tables.folders.drafts.values_mut().map(Arc::make_mut) {
             if draft["Folder"] == backup.indexes_under(text(&draft["Prefix"])) {
                 draft["Folder"].as_object_mut().into_iter().flatten().for_each(|(_, own)| *own = self.revision.into());
+                draft["Since"] = self.revision.into();
             }
         }
     }

@@ -1,0 +1,86 @@
+//! Revoked holds: only its holder frees the lock of a leased session before the lease ends (G1).
+//!
+//! Whatever else ends a hold ends the session, and keeps its locks from all others until the lease has run out.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+
+use super::Model;
+use super::locks::{life, lock_delay};
+
+/// The first cluster version that revokes holds, and that refuses twins.
+const SINCE: u8 = 13;
+
+/// A lock that has no holder, and on which a client may still rely.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RevokedHold {
+    pub session: String,
+    fence: u64,
+    /// These two are those of the session, in milliseconds.
+    pub life: u64,
+    pub lock_delay: u64,
+    /// Whether it counts towards the limit of a semaphore.
+    pub is_slot: bool,
+}
+
+impl Model {
+    /// The session, if its holds are revoked and not freed.
+    fn leased(&self, id: &str) -> Option<&Value> {
+        let row = self.tables.sessions.get(id)?;
+        (self.version >= SINCE && row["Exact"] == true && life(row) > 0).then_some(row)
+    }
+
+    /// Ends a session before its lease does.
+    pub(super) fn destroy_session(&mut self, id: &str) {
+        self.revoke_holds(id);
+        self.end_session(id);
+    }
+
+    /// Returns whether the session is leased. It must then end.
+    fn revoke_holds(&mut self, id: &str) -> bool {
+        let Some((life, lock_delay)) = self.leased(id).map(|row| (life(row), lock_delay(row))) else { return false };
+        for lock in self.locks_of(id) {
+            let (fence, is_slot) = (self.tables.fences[&lock], self.is_slot(&lock, id));
+            self.tables.revoked.insert(lock, RevokedHold { session: id.into(), fence, life, lock_delay, is_slot });
+        }
+        true
+    }
+
+    /// Revokes the holds that depend on a key which is about to get this value, or with `None` to be deleted. Returns their
+    /// sessions, which end after the write.
+    pub(super) fn revoke_displaced(&mut self, key: &str, value: Option<&str>) -> BTreeSet<String> {
+        let mut displaced = self.dropped_holders(key, value);
+        if value.is_none() {
+            displaced.extend(self.holder(key).map(String::from));
+        }
+        displaced.retain(|id| self.revoke_holds(id));
+        displaced
+    }
+
+    pub(super) fn expire_session(&mut self, id: &str) {
+        self.end_session(id);
+        for (lock, hold) in Vec::from_iter(self.tables.revoked.extract_if(.., |_, hold| hold.session == id)) {
+            self.delay(&lock, hold.lock_delay);
+            self.freed.insert(lock);
+        }
+    }
+
+    /// Passes a revoked lock on, if the release names its hold.
+    pub(super) fn release_revoked(&mut self, lock: &str, session: &str, fence: Option<u64>) {
+        let is_named = |hold: &RevokedHold| hold.session == session && fence.is_none_or(|fence| fence == hold.fence);
+        if self.tables.revoked.get(lock).is_some_and(is_named) {
+            self.tables.revoked.remove(lock);
+            self.freed.insert(lock.into());
+        }
+    }
+
+    /// Whether a session may not queue for `K` because of `K/.lock`, or the other way round.
+    pub(super) fn has_twin(&self, lock: &str, session: &str) -> bool {
+        if self.version < SINCE || self.holder(lock) == Some(session) || self.place(lock, session).is_some() {
+            return false;
+        }
+        let twin = lock.strip_suffix("/.lock").map_or_else(|| format!("{lock}/.lock"), String::from);
+        self.has_own_delay(&twin) || self.users_of(&twin).any(|user| user != session)
+    }
+}
