@@ -254,6 +254,8 @@ pub(crate) const DRAFTS_PER_CLIENT: usize = 1_000;
 /// At the storage quota, a draft that only deletes keys is accepted while all drafts together are smaller than this. A
 /// folder that requires review needs a draft to free space.
 pub(crate) const DRAFTS_BEYOND_QUOTA: u64 = 8 * MIB as u64;
+/// The bytes of the names in the response to a change of a folder that has skipped keys. Further keys are only counted.
+pub(crate) const SKIPPED_NAMES: usize = MIB;
 /// User-facing: Staged bytes of unfinished folder pushes: in total, and per token or address. The storage quota does
 /// not count them.
 pub(crate) const MAX_UPLOADS: u64 = 256 * MIB as u64;
@@ -342,8 +344,9 @@ pub const ROTATION_NAMES: usize = 50;
 
 // --- Recovery from a lost quorum -------------------------------------------------------------------------------------
 
-/// User-facing: A recovery delays all locks by at least this. It covers unknown sessions with a TTL of up to 30 s, and
-/// gives the holders of sessions without a TTL the time to notice.
+/// User-facing: A recovery, or a restore of another cluster's backup, delays all locks by at least this. It covers
+/// unknown sessions with a TTL of up to 30 s, and gives the holders of sessions without a TTL the time to
+/// notice.
 pub(crate) const MIN_RECOVERY_DELAY: Duration = Duration::from_secs(60);
 /// User-facing: Longest time for which a recovery delays all locks: the lifetime of the longest session, plus its
 /// lock-delay.

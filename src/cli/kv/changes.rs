@@ -2,18 +2,19 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
+use std::sync::Arc;
 
 use clap::Args;
 use quorate_cluster::validation::display_text;
 use serde::Serialize;
 use similar::{ChangeTag, TextDiff};
 
+use super::locks::Skipped;
 use super::{Base64, printable};
 use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying};
 use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
-use crate::client::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS};
 use crate::limits;
 
 #[derive(Clone)]
@@ -35,17 +36,6 @@ pub fn values(prefix: &str, content: &Content) -> Values {
 /// An empty key that ends with a slash. Tools create one to show an empty folder, and no file corresponds to it.
 pub fn is_marker(name: &str, value: &[u8]) -> bool {
     value.is_empty() && (name.is_empty() || name.ends_with('/'))
-}
-
-/// Whether a key with these flags belongs to a lock or a semaphore.
-pub fn is_lock(flags: u64) -> bool {
-    [LOCK_FLAGS, SEMAPHORE_FLAGS].contains(&flags)
-}
-
-/// Removes the keys of locks and semaphores from both sides of a change, which must not take them from their holders.
-pub fn leave_out_locks(old: &mut Values, new: &mut Values) {
-    new.retain(|name, value| !is_lock(value.flags) && !old.get(name).is_some_and(|old| is_lock(old.flags)));
-    old.retain(|_, value| !is_lock(value.flags));
 }
 
 /// How much of a difference is printed.
@@ -118,6 +108,10 @@ impl<'a> Changes<'a> {
         let before = self.0.len();
         self.0.retain(|difference| difference.new.is_some());
         before - self.0.len()
+    }
+
+    pub fn drop_skipped(&mut self, skipped: &Skipped) {
+        self.0.retain(|difference| !skipped.contains(&difference.key));
     }
 
     /// The request that turns the old state into the new one.
@@ -225,6 +219,8 @@ pub struct Secrets(Vec<ExtendedRule>);
 
 impl Secrets {
     pub async fn read(http: &Http, content: &Content, options: &ReadOptions) -> anyhow::Result<Secrets> {
+        // The rules of other folders are no results of the command, so it must not warn that they are hidden.
+        let http = http.another().noting_hidden(Arc::default());
         let mut rules = http.folder_extended_rules(options).await?.data;
         // The list can lack the rule of a folder above, which the token may not read.
         rules.extend(content.rule.clone().map(ExtendedRule::from));

@@ -7,7 +7,8 @@ use anyhow::bail;
 use clap::{ArgGroup, Args};
 use serde_json::json;
 
-use super::changes::{Changes, Detail, Secrets, is_marker, leave_out_locks, values};
+use super::changes::{Changes, Detail, Secrets, is_marker, values};
+use super::locks::Folder;
 use super::review::Review;
 use super::{directory, folder};
 use crate::cli::context::Context;
@@ -18,7 +19,7 @@ use crate::client::kv::ReadOptions;
 /// Compares a folder with an earlier revision, a draft, another folder or a local directory
 ///
 /// Lines marked `-` come from PREFIX, in its current state or at the revision given by -from. Lines marked `+` come
-/// from the revision, draft, folder or directory that you compare PREFIX with.
+/// from the revision, draft, folder or directory that you compare PREFIX with. The keys of locks are left out.
 #[derive(Args)]
 #[command(group(ArgGroup::new("sides").required(true).multiple(true)))]
 #[command(after_help = "Examples:\n  \
@@ -78,18 +79,21 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
                 review.preview.merge
             )?;
         }
-        cx.print_json(&review.json(&diff.detail))?;
+        let mut data = review.json(&diff.detail, &review.changes());
+        if !review.skipped().is_empty() {
+            data["Skipped"] = json!(review.skipped());
+        }
+        cx.print_json(&data)?;
         return Ok(exit_code(diff.exit_code, &review.changes()));
     }
-    let base =
-        client.folder_content(&prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?.data;
-    let mut old = values(&prefix, &base);
+    let base = Folder::read(&client, &prefix, &Selection { at: diff.from, ..Selection::default() }, &options).await?;
+    let mut old = values(&prefix, &base.files);
     let mut data = json!({ "Prefix": prefix });
     let new = match &diff.dir {
         Some(dir) => {
             old.retain(|name, value| !is_marker(name, &value.bytes));
             let mut new = directory::read(cx, dir, &mut old, diff.gitignore).await?.values;
-            leave_out_locks(&mut old, &mut new);
+            base.spare_locks(&prefix, &mut new);
             new
         }
         None => {
@@ -97,7 +101,7 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
             let selection = Selection { at: diff.to, draft: diff.draft.clone(), ..Selection::default() };
             let datacenter = diff.to_datacenter.or(options.datacenter.clone());
             let options = ReadOptions { datacenter, ..options.clone() };
-            let content = client.folder_content(&other, &selection, &options).await?.data;
+            let content = Folder::read(&client, &other, &selection, &options).await?.files;
             if let Some(draft) = &diff.draft {
                 writeln!(cx.text_out(), "Draft {draft:?} has revision {}.", content.draft_revision)?;
                 data["DraftRevision"] = content.draft_revision.into();
@@ -111,7 +115,7 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
         );
     }
     let changes = Changes::between(&prefix, &old, &new);
-    let secrets = Secrets::read(&client, &base, &options).await?;
+    let secrets = Secrets::read(&client, &base.files, &options).await?;
     data["Changes"] = json!(changes.listed(&diff.detail, &secrets));
     cx.print(&data, |out| changes.print(out, &diff.detail, &secrets))?;
     Ok(exit_code(diff.exit_code, &changes))

@@ -7,6 +7,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 
 use super::changes::Detail;
+use super::locks::Skipped;
 use super::review::Review;
 use super::rollout::{Target, Wait, Waited};
 use super::{folder, printable};
@@ -124,13 +125,21 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
         bail!("the draft now merges into another result: review it again with kv diff -draft, which prints its -merge");
     }
     review.print(cx.text_out(), &publish.detail)?;
-    let changes = review.changes();
-    let request = client.folder_publish_merged(&prefix, &name, &review.preview, publish.force);
-    let revision = super::busy(cx, "publishing", request).await?;
-    writeln!(cx.text_out(), "Success! Published revision {revision} of {prefix}")?;
+    let mut changes = review.changes();
+    let request = client.folder_extended_publish(&prefix, &name, &review.preview, publish.force);
+    let written = super::busy(cx, "publishing", request).await?;
+    let revision = written.revision;
+    let mut skipped = Skipped::default();
+    skipped.add_written(cx, &written)?;
+    changes.drop_skipped(&skipped);
+    if changes.is_empty() && !written.skipped.is_empty() {
+        writeln!(cx.text_out(), "No key was written, and the draft is gone. The folder has revision {revision}.")?;
+    } else {
+        writeln!(cx.text_out(), "Success! Published revision {revision} of {prefix}")?;
+    }
     let target = Target { revision, change: changes.request() };
     let waited = publish.wait.run(cx, &client, &prefix, &target).await.unwrap_or_else(Waited::aborted);
-    let mut data = review.json(&publish.detail);
+    let mut data = skipped.added_to(review.json(&publish.detail, &changes));
     data["Revision"] = revision.into();
     waited.finish(cx, data)
 }

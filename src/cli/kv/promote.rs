@@ -5,8 +5,9 @@ use std::process::ExitCode;
 use anyhow::{bail, ensure};
 use clap::Args;
 
-use super::changes::{Changes, Secrets, Value, is_marker, leave_out_locks, values};
+use super::changes::{Changes, Secrets, Value, is_marker, values};
 use super::folder;
+use super::locks::{Folder, Skipped};
 use super::push::{Submit, check_collisions, unwritten};
 use crate::api::glob;
 use crate::cli::context::Context;
@@ -16,7 +17,8 @@ use crate::client::folder::Selection;
 /// Creates a draft that copies the changes in one folder to another folder
 ///
 /// The command prints the differences and stores them as a draft of TARGET, without publishing the draft. Without
-/// -draft, the draft is named after the revision of SOURCE. Patterns can contain * and **, as in .gitignore.
+/// -draft, the draft is named after the revision of SOURCE. Patterns can contain * and **, as in .gitignore. The keys
+/// of locks are skipped in both folders.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv promote -dry-run staging/ prod/\n  \
@@ -55,33 +57,41 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
     );
     let client = http.client(cx).await?;
     let options = http.read_options();
-    let promoted =
-        client.folder_content(&source, &Selection { at: from, ..Selection::default() }, &options).await?.data;
+    let origin = Folder::read(&client, &source, &Selection { at: from, ..Selection::default() }, &options).await?;
+    let promoted = &origin.files;
     ensure!(!promoted.keys.is_empty(), "there is no key under {source:?}: name the folder that has the changes");
     submit.draft.get_or_insert_with(|| format!("promote-{}", promoted.revision));
     submit.message.get_or_insert_with(|| format!("Promote revision {} of {source}", promoted.revision));
     let now = submit.base(&client, &target, &http).await?;
 
-    let mut all = values(&target, &now);
-    all.retain(|name, value| !is_marker(name, &value.bytes));
-    let mut old = all.clone();
-    let mut new = values(&source, &promoted);
-    leave_out_locks(&mut old, &mut new);
+    let mut old = values(&target, &now.files);
+    old.retain(|name, value| !is_marker(name, &value.bytes));
+    let mut new = values(&source, promoted);
+    let mut spared = now.spare_locks(&target, &mut new);
     for pattern in exclude.iter().chain(&only) {
-        if !old.keys().chain(new.keys()).any(|name| glob::matches(pattern, name.as_bytes())) {
+        let files = old.keys().chain(new.keys()).map(String::as_str);
+        let mut names = files.chain(origin.locks(&source)).chain(now.locks(&target));
+        if !names.any(|name| glob::matches(pattern, name.as_bytes())) {
             writeln!(cx.err, "Warning: the pattern {pattern:?} matches no file of either folder")?;
         }
     }
-    let is_chosen = |name: &str, value: &Value| {
+    let is_named = |name: &str| {
         let matches = |patterns: &[String]| patterns.iter().any(|pattern| glob::matches(pattern, name.as_bytes()));
-        !is_marker(name, &value.bytes) && !matches(&exclude) && (only.is_empty() || matches(&only))
+        !matches(&exclude) && (only.is_empty() || matches(&only))
     };
+    let is_chosen = |name: &str, value: &Value| !is_marker(name, &value.bytes) && is_named(name);
     new.retain(|name, value| is_chosen(name, value));
-    let staying = all.iter().filter(|(name, value)| !(prune && old.contains_key(*name) && is_chosen(name, value)));
-    check_collisions(&target, staying.map(|(name, _)| name), &old, &new, "use -prune")?;
-    old.retain(|name, value| is_chosen(name, value));
+    let staying = old.keys().map(String::as_str).filter(|name| !(prune && is_named(name)));
+    check_collisions(&target, staying.chain(now.locks(&target)), &old, &new, "use -prune")?;
+    old.retain(|name, _| is_named(name));
+    if prune {
+        spared.extend(now.locks(&target).filter(|name| !new.contains_key(*name)).map(String::from));
+    }
+    let mut skipped = Skipped::default();
+    skipped.add(cx, origin.locks(&source).filter(|name| is_named(name)).map(|name| format!("{source}{name}")))?;
+    skipped.add(cx, spared.iter().filter(|name| is_named(name)).map(|name| format!("{target}{name}")))?;
 
-    let secrets = Secrets::read(&client, &now, &options).await?;
+    let secrets = Secrets::read(&client, &now.files, &options).await?;
     if let Some((name, _)) =
         new.iter().find(|(name, value)| value.secret && !secrets.covers(&format!("{target}{name}")))
     {
@@ -95,8 +105,9 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
         writeln!(cx.err, "Keys that {source} lacks stay: {kept}. -prune deletes them.")?;
     }
     if changes.is_empty() {
-        cx.print(&unwritten(&target, now.revision), |out| writeln!(out, "No differences, so no draft was stored."))?;
+        let data = skipped.added_to(unwritten(&target, now.files.revision));
+        cx.print(&data, |out| writeln!(out, "No differences, so no draft was stored."))?;
         return Ok(ExitCode::SUCCESS);
     }
-    submit.run(cx, &client, &http, &target, &now, (&new, &changes)).await
+    submit.run(cx, &client, &http, &target, &now.files, (&new, changes, skipped)).await
 }

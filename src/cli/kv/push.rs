@@ -1,6 +1,6 @@
 //! `quorate kv push` and `quorate kv rollback`. Both print a difference, and then write it as one revision.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -9,7 +9,8 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
-use super::changes::{Changes, Detail, Secrets, Values, is_marker, leave_out_locks, values};
+use super::changes::{Changes, Detail, Secrets, Values, is_marker, values};
+use super::locks::{Folder, Skipped};
 use super::rollout::{Target, Wait, Waited};
 use super::sync::collides;
 use super::{directory, folder};
@@ -23,7 +24,7 @@ use crate::client::http::Http;
 ///
 /// The command prints the differences and writes only the keys that differ. Nothing is written if somebody changes the
 /// folder concurrently, or if a file violates the folder's rule (see `kv rule`). Version control directories, such as
-/// .git, are skipped.
+/// .git, are skipped. So is each key that a lock uses, and the command names it.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv push -dry-run ./config app/\n  \
@@ -50,7 +51,8 @@ pub struct Push {
 /// Rolls a folder back to an earlier revision, by writing one new revision
 ///
 /// The command prints the differences and writes only the keys that differ. Keys that were created after the target
-/// revision are deleted. Nothing is written if somebody changes the folder concurrently.
+/// revision are deleted. Nothing is written if somebody changes the folder concurrently. Each key that a lock uses is
+/// skipped, and the command names it.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv rollback -to=812 -dry-run app/\n  \
@@ -100,59 +102,71 @@ pub struct Submit {
 pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     let (client, prefix) = (push.http.client(cx).await?, folder(&push.prefix));
     let now = push.submit.base(&client, &prefix, &push.http).await?;
-    let mut all = values(&prefix, &now);
-    all.retain(|name, value| !is_marker(name, &value.bytes));
-    let source = directory::read(cx, &push.dir, &mut all, push.gitignore).await?;
-    source.warn_of_private_files(cx, &prefix, &Secrets::read(&client, &now, &push.http.read_options()).await?)?;
-    let mut old = all.clone();
+    let mut old = values(&prefix, &now.files);
+    old.retain(|name, value| !is_marker(name, &value.bytes));
+    let source = directory::read(cx, &push.dir, &mut old, push.gitignore).await?;
+    source.warn_of_private_files(cx, &prefix, &Secrets::read(&client, &now.files, &push.http.read_options()).await?)?;
     let mut new = source.values;
-    leave_out_locks(&mut old, &mut new);
+    let mut spared = now.spare_locks(&prefix, &mut new);
     if new.is_empty() {
         bail!("{} has no files: to empty a folder, use kv delete -recurse", push.dir.display());
     }
-    let staying = all.keys().filter(|name| !push.prune || !old.contains_key(*name));
-    check_collisions(&prefix, staying, &old, &new, "use -prune")?;
+    let mut staying = Vec::from_iter(now.locks(&prefix));
+    if push.prune {
+        spared.extend(now.locks(&prefix).filter(|name| !new.contains_key(*name)).map(String::from));
+    } else {
+        staying.extend(old.keys().map(String::as_str));
+    }
+    check_collisions(&prefix, staying.into_iter(), &old, &new, "use -prune")?;
     let mut changes = Changes::between(&prefix, &old, &new);
     let kept = if push.prune { 0 } else { changes.drop_deletions() };
     if kept > 0 {
         writeln!(cx.err, "Keys without a file stay: {kept}. -prune deletes them.")?;
     }
-    push.submit.run(cx, &client, &push.http, &prefix, &now, (&new, &changes)).await
+    let mut skipped = Skipped::default();
+    skipped.add(cx, spared.iter().map(|name| format!("{prefix}{name}")))?;
+    push.submit.run(cx, &client, &push.http, &prefix, &now.files, (&new, changes, skipped)).await
 }
 
 pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Result<ExitCode> {
     let (client, prefix, to) = (rollback.http.client(cx).await?, folder(&rollback.prefix), rollback.to);
     let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
     let past = Selection { at: Some(to), ..Selection::default() };
-    let all = values(&prefix, &now);
-    let (mut old, mut new) = (all.clone(), Values::new());
+    let mut old = values(&prefix, &now.files);
+    let mut new = Values::new();
+    let mut locks = BTreeSet::from_iter(now.locks(&prefix).map(String::from));
     // With -only it reads just these prefixes, because other keys may lack a version of that revision.
     for name in rollback.only.iter().map(String::as_str).chain(rollback.only.is_empty().then_some("")) {
-        let then = client.folder_content(&format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
-        new.extend(values(&prefix, &then.data));
+        let then = Folder::read(&client, &format!("{prefix}{name}"), &past, &rollback.http.read_options()).await?;
+        new.extend(values(&prefix, &then.files));
+        locks.extend(then.locks(&prefix).filter(|name| !old.contains_key(*name)).map(String::from));
     }
-    leave_out_locks(&mut old, &mut new);
-    if old.is_empty() && new.is_empty() {
+    now.spare_locks(&prefix, &mut new);
+    if old.is_empty() && new.is_empty() && locks.is_empty() {
         bail!("there is no key under {prefix:?}, now or at revision {to}: name a folder, and one key of it with -only");
     }
-    if let Some(name) = rollback.only.iter().find(|name| !old.contains_key(*name) && !new.contains_key(*name)) {
+    let is_known = |name: &String| old.contains_key(name) || new.contains_key(name) || locks.contains(name);
+    if let Some(name) = rollback.only.iter().find(|name| !is_known(name)) {
         bail!("-only: there is no key {:?}, now or at revision {to}", format!("{prefix}{name}"));
     }
     if !rollback.only.is_empty() {
         new.retain(|name, _| rollback.only.contains(name));
-        let others = all.keys().filter(|name| !rollback.only.contains(name));
-        check_collisions(&prefix, others, &old, &new, "name it with -only, too")?;
+        let others = old.keys().filter(|name| !rollback.only.contains(name)).map(String::as_str);
+        check_collisions(&prefix, others.chain(now.locks(&prefix)), &old, &new, "name it with -only, too")?;
         old.retain(|name, _| rollback.only.contains(name));
+        locks.retain(|name| rollback.only.contains(name));
     }
+    let mut skipped = Skipped::default();
+    skipped.add(cx, locks.iter().filter(|name| !new.contains_key(*name)).map(|name| format!("{prefix}{name}")))?;
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
     let changes = Changes::between(&prefix, &old, &new);
-    rollback.submit.run(cx, &client, &rollback.http, &prefix, &now, (&new, &changes)).await
+    rollback.submit.run(cx, &client, &rollback.http, &prefix, &now.files, (&new, changes, skipped)).await
 }
 
 /// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.
 pub fn check_collisions<'a>(
     prefix: &str,
-    kept: impl Iterator<Item = &'a String>,
+    kept: impl Iterator<Item = &'a str>,
     old: &Values,
     new: &Values,
     cure: &str,
@@ -170,17 +184,21 @@ pub fn check_collisions<'a>(
 
 impl Submit {
     /// The folder as it is now.
-    pub async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Content> {
+    pub async fn base(&self, client: &Http, prefix: &str, http: &HttpFlags) -> anyhow::Result<Folder> {
         if self.wait.watch.wait && self.draft.is_some() && self.canary.is_none() {
             bail!("no host applies a draft without -canary, so -wait would never end");
         }
-        let now = client.folder_content(prefix, &Selection::default(), &http.read_options()).await?.data;
-        match self.base {
-            Some(base) if base != now.revision => {
-                bail!("the folder has revision {}, and not {base}: see what has changed with kv log", now.revision)
-            }
-            _ => Ok(now),
-        }
+        let now = Folder::read(client, prefix, &Selection::default(), &http.read_options()).await?;
+        let revision = now.files.revision;
+        let Some(base) = self.base.filter(|base| *base != revision) else { return Ok(now) };
+        // The revision of a folder without versions also rises with its locks.
+        let past = Selection { at: Some(base), ..Selection::default() };
+        let has_same_files = base < revision
+            && Folder::read(client, prefix, &past, &http.read_options()).await.is_ok_and(|then| {
+                Changes::between(prefix, &values(prefix, &then.files), &values(prefix, &now.files)).is_empty()
+            });
+        ensure!(has_same_files, "the folder has revision {revision}, and not {base}: see what has changed with kv log");
+        Ok(now)
     }
 
     pub async fn run(
@@ -190,7 +208,7 @@ impl Submit {
         http: &HttpFlags,
         prefix: &str,
         now: &Content,
-        (new, changes): (&Values, &Changes<'_>),
+        (new, mut changes, mut skipped): (&Values, Changes<'_>, Skipped),
     ) -> anyhow::Result<ExitCode> {
         let secrets = Secrets::read(client, now, &http.read_options()).await?;
         changes.print(cx.text_out(), &self.detail, &secrets)?;
@@ -201,10 +219,10 @@ impl Submit {
             // A job that is repeated still learns whether the hosts have the folder.
             let change = Changes::between(prefix, &Values::new(), new).request();
             let waited = self.wait.watch.run(cx, client, prefix, &Target { revision: now.revision, change }).await?;
-            return waited.finish(cx, unwritten(prefix, now.revision));
+            return waited.finish(cx, skipped.added_to(unwritten(prefix, now.revision)));
         }
         let mut change = api::Push {
-            base: Some(now.revision),
+            base: self.base.or(Some(now.revision)),
             message: self.message.unwrap_or_default(),
             draft: self.draft.unwrap_or_default(),
             canary: self.canary.unwrap_or_default(),
@@ -215,18 +233,24 @@ impl Submit {
         let is_guarded = !change.draft.is_empty() && !self.replace;
         let cas =
             if is_guarded { Some(super::review::replaceable(cx, client, prefix, now, &change).await?) } else { None };
-        let revision = super::busy(cx, "writing", client.folder_push_cas(prefix, &change, cas)).await?;
+        let written = super::busy(cx, "writing", client.folder_extended_push(prefix, &change, cas)).await?;
+        let revision = written.revision;
+        skipped.add_written(cx, &written)?;
+        skipped.remove_from(&mut change);
+        changes.drop_skipped(&skipped);
+        let is_written = !change.dry_run && !(changes.is_empty() && change.draft.is_empty());
         let out = cx.text_out();
         match (change.dry_run, &change.draft) {
             (true, _) => writeln!(out, "Valid, and not written. The folder has revision {}.", now.revision)?,
+            _ if !is_written => writeln!(out, "Nothing was written. The folder has revision {revision}.")?,
             (_, draft) if draft.is_empty() => writeln!(out, "Success! Published revision {revision} of {prefix}")?,
             (_, draft) => writeln!(out, "Success! Stored the draft {draft:?} of {prefix} as revision {revision}")?,
         }
         let target = Target { revision, change };
         let waited = self.wait.run(cx, client, prefix, &target).await.unwrap_or_else(Waited::aborted);
-        let mut data = unwritten(prefix, now.revision);
+        let mut data = skipped.added_to(unwritten(prefix, now.revision));
         data["Changes"] = json!(changes.listed(&self.detail, &secrets));
-        if !self.dry_run {
+        if is_written {
             data["Written"] = true.into();
             data["Revision"] = revision.into();
             data["Draft"] = target.change.draft.into();

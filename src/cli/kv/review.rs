@@ -37,8 +37,10 @@ impl<'a> Review<'a> {
 
     pub fn print(&self, out: &mut dyn Write, detail: &Detail) -> io::Result<()> {
         self.changes().print(out, detail, &self.secrets)?;
-        for PreviewKey { key, merged, conflict, .. } in &self.preview.keys {
-            if *merged {
+        for PreviewKey { key, merged, conflict, skipped, .. } in &self.preview.keys {
+            if *skipped {
+                writeln!(out, "Publishing skips this key while a lock uses it: {}", printable(key))?;
+            } else if *merged {
                 writeln!(out, "Merged with a later change: {}", printable(key))?;
             } else if !conflict.is_empty() {
                 writeln!(out, "Conflict in {}: {conflict}", printable(key))?;
@@ -47,13 +49,17 @@ impl<'a> Review<'a> {
         Ok(())
     }
 
+    /// The keys that publishing would skip now.
+    pub fn skipped(&self) -> Vec<&String> {
+        self.preview.keys.iter().filter(|key| key.skipped).map(|key| &key.key).collect()
+    }
+
     /// What [`Review::print`] shows, for `-format=json`. The preview itself has the values of secrets.
-    pub fn json(&self, detail: &Detail) -> Value {
+    pub fn json(&self, detail: &Detail, changes: &Changes<'_>) -> Value {
         let Preview { draft_revision, merge, keys, .. } = &self.preview;
         let merged = Vec::from_iter(keys.iter().filter(|key| key.merged).map(|key| &key.key));
         let conflicts = keys.iter().filter(|key| !key.conflict.is_empty());
         let conflicts = Vec::from_iter(conflicts.map(|key| json!({ "Key": key.key, "Conflict": key.conflict })));
-        let changes = self.changes();
         json!({
             "Prefix": self.prefix,
             "Changes": changes.listed(detail, &self.secrets),

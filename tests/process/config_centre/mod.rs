@@ -2,6 +2,7 @@
 
 mod drafts;
 mod files;
+mod locks;
 mod rights;
 mod rollouts;
 mod sync;

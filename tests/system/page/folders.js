@@ -127,9 +127,11 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
       await page.click(w('Cancel', '取消'));
       await page.click(w('Roll back to this', '回滚到此修订'));
       await page.sees(w('1 created, 1 changed, 2 deleted', '新建 1 个，修改 1 个，删除 2 个'));
+      await page.sees(w(`Skipped, because a lock uses this key: ${folder}.lock`, `以下键正被锁使用，已跳过：${folder}.lock`));
       await page.click(w('Roll back', '回滚'));
       await page.seesNo(w('Cancel', '取消'));
-      assert.deepEqual(await values(folder), { ...first, '.lock': 'held' });
+      assert.deepEqual(await values(folder), first);
+      assert.equal((await operator.get(`/v1/kv/${folder}.lock`))[0].Value, btoa('held'));
       assert.equal((await log(folder))[0].Keys.length, 4, 'a rollback is one revision');
     };
     await at(developer, '', story, language);

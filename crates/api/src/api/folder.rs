@@ -112,10 +112,31 @@ pub struct Content {
     pub draft_revision: u64,
     /// `false` if the answer has only the changes after `since`.
     pub complete: bool,
-    /// The keys, with their values.
+    /// The keys, with their values. Those of locks are left out, except from the results of a search.
     pub keys: Vec<Entry>,
-    /// The keys that were deleted after `since`.
+    /// The keys that were deleted after `since`, or have become keys of locks.
     pub deleted: Vec<String>,
+}
+
+/// A [`Content`] with all its fields.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ExtendedContent {
+    #[serde(flatten)]
+    pub content: Content,
+    /// The keys of locks, which `Keys` leaves out. Only a complete response has them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub locks: Vec<LockKey>,
+}
+
+/// A key that has the flags of a lock or a semaphore, or that taking a lock has created.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct LockKey {
+    pub key: String,
+    pub flags: u64,
 }
 
 /// A key of a folder.
@@ -167,6 +188,21 @@ pub struct Set {
 pub struct Written {
     /// The revision of the folder, or of the draft if one was stored.
     pub revision: u64,
+}
+
+/// A [`Written`] with all its fields.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+#[non_exhaustive]
+pub struct ExtendedWritten {
+    /// The revision of the folder, or of the draft if one was stored.
+    pub revision: u64,
+    /// The keys that the change has left alone, because they belong to locks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub skipped: Vec<String>,
+    /// The number of further skipped keys, if their names exceed 1 MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub more_skipped: Option<u64>,
 }
 
 /// An element of `GET /v1/folder/log/:prefix`.
@@ -278,6 +314,9 @@ pub struct PreviewKey {
     /// For a conflict of lines, the merged text with conflict markers.
     #[serde(with = "value")]
     pub marked: Vec<u8>,
+    /// Whether publishing would leave the key alone, because it belongs to a lock.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub skipped: bool,
 }
 
 /// What the filter of a canary can ask about.

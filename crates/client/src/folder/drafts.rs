@@ -4,7 +4,7 @@ use bytes::Bytes;
 use hyper::Method;
 
 use super::{Http, Request, json, number, path};
-use crate::api::folder::{Preview, Push, Written};
+use crate::api::folder::{ExtendedWritten, Preview, Push};
 use crate::error::Result;
 use crate::limits;
 
@@ -31,10 +31,24 @@ impl Http {
         approved: &Preview,
         force: bool,
     ) -> Result<u64> {
+        Ok(self.folder_extended_publish(prefix, draft, approved, force).await?.revision)
+    }
+
+    /// [`Http::folder_publish_merged`], which also returns the keys that were skipped because of their locks.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn folder_extended_publish(
+        &self,
+        prefix: &str,
+        draft: &str,
+        approved: &Preview,
+        force: bool,
+    ) -> Result<ExtendedWritten> {
         let path = path("draft", prefix).with("name", Some(draft)).with("merge", Some(&approved.merge));
         let path =
             number(if force { path.with("force", None) } else { path }, "revision", Some(approved.draft_revision));
-        Ok(self.outcome::<Written>(&self.change_folder(Method::PUT, path, Bytes::new()).await?)?.revision)
+        self.outcome(&self.change_folder(Method::PUT, path, Bytes::new()).await?)
     }
 
     /// [`Http::folder_push`], which with `cas` replaces only the draft of that revision. 0 stands for no draft.
@@ -42,7 +56,15 @@ impl Http {
     /// # Errors
     /// The same.
     pub async fn folder_push_cas(&self, prefix: &str, push: &Push, cas: Option<u64>) -> Result<u64> {
+        Ok(self.folder_extended_push(prefix, push, cas).await?.revision)
+    }
+
+    /// [`Http::folder_push_cas`], which also returns the keys that were skipped because of their locks.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn folder_extended_push(&self, prefix: &str, push: &Push, cas: Option<u64>) -> Result<ExtendedWritten> {
         let reply = self.change_folder(Method::PUT, number(path("content", prefix), "cas", cas), json(push)?).await?;
-        Ok(self.outcome::<Written>(&reply)?.revision)
+        self.outcome(&reply)
     }
 }

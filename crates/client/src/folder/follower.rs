@@ -12,7 +12,8 @@ use crate::http::Http;
 use crate::kv::{Consistency, ReadOptions};
 use crate::limits;
 
-/// A folder as one host must apply it: the published keys, or a draft that has this host as a canary.
+/// A folder as one host must apply it: the published keys, or a draft that has this host as a canary. The keys of
+/// locks are no part of it.
 pub struct Follower {
     http: Http,
     prefix: String,
@@ -110,11 +111,18 @@ impl Follower {
             for key in &content.deleted {
                 changed |= self.keys.remove(key).is_some();
             }
-            changed |= keys.len() > 0;
-            self.keys.extend(keys);
+            for (key, entry) in keys {
+                // A file comes again if its lock has changed.
+                changed |= self.keys.get(&key).is_none_or(|old| !is_same_file(old, &entry));
+                self.keys.insert(key, entry);
+            }
         }
         self.incremental = draft.is_none();
         (self.revision, self.draft) = (content.revision, draft);
         changed
     }
+}
+
+fn is_same_file(old: &Entry, new: &Entry) -> bool {
+    (old.flags, old.secret, &old.value) == (new.flags, new.secret, &new.value)
 }

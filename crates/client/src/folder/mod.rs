@@ -18,7 +18,9 @@ use serde::de::DeserializeOwned;
 use super::http::{Http, Reply, Request};
 use super::kv::{Answer, ReadOptions, key_after};
 use super::path::Path;
-use crate::api::folder::{Content, Draft, Erased, Host, LogEntry, Push, Report, Rule, Status, Written};
+use crate::api::folder::{
+    Content, Draft, Erased, ExtendedContent, Host, LogEntry, Push, Report, Rule, Status, Written,
+};
 use crate::error::{Error, Result};
 use crate::limits;
 
@@ -35,6 +37,22 @@ pub struct Selection {
     pub draft: Option<String>,
     /// With the draft that has this host as a canary.
     pub host: Option<Host>,
+}
+
+impl Selection {
+    fn path(&self, prefix: &str) -> Path {
+        let mut path = number(number(path("content", prefix), "at", self.at), "since", self.since);
+        if let Some(draft) = &self.draft {
+            path = path.with("draft", Some(draft));
+        }
+        if let Some(host) = &self.host {
+            path = path.with("host", Some(&host.host));
+            for (name, value) in &host.meta {
+                path = path.with("host-meta", Some(&format!("{name}:{value}")));
+            }
+        }
+        path
+    }
 }
 
 impl Http {
@@ -62,7 +80,7 @@ impl Http {
         self.change_folder(Method::DELETE, path("rule", prefix), Bytes::new()).await.map(drop)
     }
 
-    /// Reads the keys of a folder, all at one revision.
+    /// Reads the keys of a folder, all at one revision. The keys of locks are not among them.
     ///
     /// # Errors
     /// As [`Http::folder_rules`]. The status is 410 if the revision is no longer known.
@@ -72,20 +90,24 @@ impl Http {
         selection: &Selection,
         options: &ReadOptions,
     ) -> Result<Answer<Content>> {
-        let mut path = number(number(path("content", prefix), "at", selection.at), "since", selection.since);
-        if let Some(draft) = &selection.draft {
-            path = path.with("draft", Some(draft));
-        }
-        if let Some(host) = &selection.host {
-            path = path.with("host", Some(&host.host));
-            for (name, value) in &host.meta {
-                path = path.with("host-meta", Some(&format!("{name}:{value}")));
-            }
-        }
-        self.read(path, options).await
+        self.read(selection.path(prefix), options).await
     }
 
-    /// Writes and deletes keys as one revision, or stores that as a draft. Returns the revision.
+    /// [`Http::folder_content`] with the names of the keys of locks.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn folder_extended_content(
+        &self,
+        prefix: &str,
+        selection: &Selection,
+        options: &ReadOptions,
+    ) -> Result<Answer<ExtendedContent>> {
+        self.read(selection.path(prefix), options).await
+    }
+
+    /// Writes and deletes keys as one revision, or stores that as a draft. Returns the revision. The servers skip the keys
+    /// of locks, and [`Http::folder_extended_push`] returns their names.
     ///
     /// # Errors
     /// As [`Http::folder_rules`]. The status is 409 if the folder has changed since the base, and 400 if a value breaks

@@ -38,7 +38,8 @@ impl Builder {
             return Err("the key is there twice".into());
         }
         let (lock_index, holder) = (lock.0, lock.1.map(|session| Holder { session, fence: 1 }));
-        self.0.kv.load(key, KvRow { value, flags, lock_index, holder, create_index: 1, modify_index: 1 });
+        let row = KvRow { value, flags, lock_index, holder, create_index: 1, modify_index: 1, is_made_by_lock: false };
+        self.0.kv.load(key, row);
         Ok(())
     }
 

@@ -216,7 +216,7 @@ impl<R: Row> Insert for Rows<R> {
             _ => None,
         };
         let mut difference = Digest::default();
-        if stamp.is_some() || bytes.first() != Some(&R::VERSION) {
+        if stamp.is_some() || bytes.first().is_none_or(|version| ![R::OLDEST, R::VERSION].contains(version)) {
             difference = stored_digest(&key, &row, bytes);
             if let Some((stamp, revision)) = stamp {
                 stamp(&mut row, revision);

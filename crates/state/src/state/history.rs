@@ -19,7 +19,6 @@ use serde::{Deserialize, Serialize};
 use super::digest::{Digest, RowHash};
 use super::table::{self, Row, Table, seal};
 use super::{Key, KvRow, StoredRow};
-use crate::codec::Stored;
 use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS, LARGE_REVISION};
 
 /// A row of a table with a history.
@@ -56,11 +55,6 @@ pub struct Change<R = KvRow> {
 pub(super) struct Replaced<R = KvRow> {
     pub key: Key,
     pub before: Option<Arc<R>>,
-}
-
-impl<R: Stored> Stored for Replaced<R> {
-    const NAME: &'static str = "change of a key";
-    const VERSION: u8 = 1;
 }
 
 /// The limits of the history. Both apply.

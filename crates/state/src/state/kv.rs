@@ -17,8 +17,7 @@ use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Rows, Table};
 use super::tombstones::Tombstones;
 use super::txn::KvVerb;
-use super::{Key, Step, Subject};
-use crate::codec::stored;
+use super::{Key, Step, Subject, semaphore};
 use crate::limits::{COPIED_VALUE, MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -35,16 +34,20 @@ pub struct KvRow {
     pub create_index: u64,
     /// The revision of the last change of this row.
     pub modify_index: u64,
+    /// Whether taking the lock has created the key, and nobody has written it since while the lock was free. This tells
+    /// the key of an election from a file that a program locks.
+    #[serde(default)]
+    pub is_made_by_lock: bool,
 }
 
+// Packed, so that the flag of a row fits beside it. Otherwise every key would take more memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[repr(Rust, packed)]
 pub struct Holder {
     pub session: Uuid,
     /// The revision that granted the lock (G2). It does not change when the holder acquires the lock again.
     pub fence: u64,
 }
-
-stored!(KvRow, "key row", version 1);
 
 impl Row for KvRow {
     const TABLE: u8 = table::id::KV;
@@ -57,6 +60,9 @@ impl Row for KvRow {
         hash.number(self.holder.map_or(0, |holder| holder.fence));
         hash.number(self.create_index);
         hash.number(self.modify_index);
+        if self.is_made_by_lock {
+            hash.number(1);
+        }
         true
     }
 
@@ -73,6 +79,12 @@ impl KvRow {
             Some(old) => KvRow { modify_index, ..KvRow::clone(old) },
             None => KvRow { create_index: step.revision, modify_index, ..KvRow::default() },
         }
+    }
+
+    /// The same for a write that takes the lock.
+    fn next_locked(old: Option<&Arc<KvRow>>, step: &Step<'_>) -> KvRow {
+        let is_made_by_lock = old.map_or(step.spares_locks, |old| old.is_made_by_lock);
+        KvRow { is_made_by_lock, ..KvRow::next(old, step) }
     }
 
     fn holds(&self, value: &Bytes, flags: u64) -> bool {
@@ -96,6 +108,10 @@ pub struct KvTable {
 impl KvTable {
     pub fn get(&self, key: &[u8]) -> Option<&Arc<KvRow>> {
         self.rows.get(key)
+    }
+
+    pub fn holder(&self, key: &Key) -> Option<Holder> {
+        self.get(key.as_bytes())?.holder
     }
 
     /// The rows with a prefix, in the order of their keys. The cost depends on the rows that the caller takes, not on
@@ -188,9 +204,19 @@ impl KvTable {
             return Ok(true);
         }
         let value = if value.len() <= COPIED_VALUE { Bytes::copy_from_slice(value) } else { value.clone() };
-        let row = KvRow { value, flags, ..KvRow::next(old, step) };
+        let is_made_by_lock = old.is_some_and(|old| old.is_made_by_lock && old.holder.is_some());
+        let row = KvRow { value, flags, is_made_by_lock, ..KvRow::next(old, step) };
         self.put(key, row, step);
         Ok(true)
+    }
+
+    /// Turns a key that a lock has created into an ordinary one.
+    pub(super) fn adopt(&mut self, key: &Key, step: &mut Step<'_>) {
+        if let Some(old) = self.rows.get(key.as_bytes()).filter(|old| old.is_made_by_lock) {
+            let row = KvRow { is_made_by_lock: false, ..KvRow::next(Some(old), step) };
+            Tracking::changed(&mut self.tracking, key, Some(&row), step);
+            self.put(key, row, step);
+        }
     }
 
     /// Executes a verb that writes and takes no lock.
@@ -218,7 +244,7 @@ impl KvTable {
         check_key(key)?;
         check_value(value)?;
         let old = self.rows.get(key.as_bytes());
-        let mut row = KvRow { value: value.clone(), flags, ..KvRow::next(old, step) };
+        let mut row = KvRow { value: value.clone(), flags, ..KvRow::next_locked(old, step) };
         let fence = match (old, old.and_then(|old| old.holder)) {
             (_, Some(holder)) if holder.session != session => return Ok(None),
             (Some(old), Some(holder)) if old.holds(value, flags) => return Ok(Some(holder.fence)),
@@ -260,7 +286,7 @@ impl KvTable {
     /// Gives a free lock to a session. The value stays. If the key does not exist, it is created with an empty value.
     pub(super) fn grant(&mut self, key: &Key, session: Uuid, step: &mut Step<'_>) -> Result<u64> {
         step.grant(key)?;
-        let mut row = KvRow::next(self.rows.get(key.as_bytes()), step);
+        let mut row = KvRow::next_locked(self.rows.get(key.as_bytes()), step);
         row.lock_index += 1;
         row.holder = Some(Holder { session, fence: step.revision });
         self.put(key, row, step);
@@ -340,7 +366,14 @@ impl KvTable {
         if count == 0 {
             return Ok(true);
         }
-        for (session, key) in self.holds_under(bytes) {
+        let holds = self.holds_under(bytes);
+        // Only these lists can name a session that loses something here.
+        let lists = holds.iter().filter_map(|(session, key)| semaphore::list_of(key, *session));
+        for list in lists.chain([semaphore::list_beside(prefix)]).filter(|list| list.as_bytes().starts_with(bytes)) {
+            self.get(list.as_bytes()).into_iter().for_each(|old| step.broken.note_replaced(&list, old));
+        }
+        for (session, key) in holds {
+            self.holder(&key).into_iter().for_each(|holder| step.broken.note_deleted_lock(&key, holder));
             step.free(&key);
             self.held.remove(&(session, key));
         }
@@ -363,7 +396,7 @@ impl KvTable {
     }
 
     /// The locks under a prefix. It visits all locks or all these keys, whichever are fewer.
-    fn holds_under(&self, prefix: &[u8]) -> Vec<(Uuid, Key)> {
+    pub(super) fn holds_under(&self, prefix: &[u8]) -> Vec<(Uuid, Key)> {
         if self.held.len() < self.rows.count(prefix) {
             self.held.iter().filter(|(_, key)| key.as_bytes().starts_with(prefix)).cloned().collect()
         } else {
@@ -376,6 +409,7 @@ impl KvTable {
         let before = self.replace(key.clone(), row.clone());
         let (old, new) = (before.as_ref().and_then(|row| row.holder), row.holder);
         if before.as_ref().is_none_or(|before| !before.holds(&row.value, row.flags)) {
+            before.iter().for_each(|before| step.broken.note_replaced(key, before));
             Tracking::changed(&mut self.tracking, key, Some(&row), step);
         }
         self.history.note(step.revision, key.clone(), before, Some(row));
@@ -410,8 +444,10 @@ impl KvTable {
         let Some(row) = self.rows.remove(key.as_bytes()) else { return };
         if let Some(holder) = row.holder {
             self.held.remove(&(holder.session, key.clone()));
+            step.broken.note_deleted_lock(key, holder);
             step.free(key);
         }
+        step.broken.note_replaced(key, &row);
         Tracking::changed(&mut self.tracking, key, None, step);
         self.history.note(step.revision, key.clone(), Some(row), None);
     }

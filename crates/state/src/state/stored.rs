@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::ClusterSettings;
 use super::declared::Declared;
 use super::digest::{Digest, RowHash};
+use super::formats::check_layout;
 use super::history::{self, History, Replaced};
 use super::lifecycle::Backup;
 use super::subject::Indexes;
@@ -183,6 +184,7 @@ impl Loader {
             self.header = Some(open(&bytes)?);
             return Ok(());
         }
+        check_layout(self.format, row.table, &bytes).map_err(damaged)?;
         let declared = TABLES.iter().find(|table| table.id() == row.table);
         let declared = declared.ok_or_else(|| {
             Error::Operator(format!(

@@ -19,7 +19,8 @@ use quorate_base::backoff::Backoff;
 use quorate_client::folder::reporter::Reporter;
 use serde_json::json;
 
-use super::changes::{is_lock, is_marker};
+use super::changes::is_marker;
+use super::locks::is_lock;
 use super::{folder, printable};
 use crate::api::duration::GoDuration;
 use crate::api::folder::{self as api, Entry, Report};
@@ -38,9 +39,9 @@ pub use names::{RESERVED, collides, parents};
 /// Mirrors a folder of keys to a local directory, and runs a command after each change
 ///
 /// Each key becomes a file, and all files change atomically. While the cluster is unreachable, the last synced files
-/// stay in place. Files that sync did not write are never deleted. Sync reports each revision and the result of COMMAND
-/// to the cluster, for `kv status`. A failed COMMAND is retried every minute, unless -revert has restored the previous
-/// files.
+/// stay in place. Files that sync did not write are never deleted. The keys of locks and elections get no files. Sync
+/// reports each revision and the result of COMMAND to the cluster, for `kv status`. A failed COMMAND is retried every
+/// minute, unless -revert has restored the previous files.
 ///
 /// A COMMAND given as a single argument is run by the shell. COMMAND gets the environment variables
 /// QUORATE_SYNC_REVISION, QUORATE_SYNC_DRAFT and QUORATE_SYNC_DIR (a directory with the files of exactly that
@@ -341,6 +342,7 @@ fn fingerprint(files: &Files<'_>, command: &[String]) -> u64 {
     hasher.finish()
 }
 
+/// The servers leave out the keys of locks, but not before their upgrade is finished.
 fn is_file(name: &str, entry: &Entry) -> bool {
     !is_marker(name, &entry.value) && !is_lock(entry.flags)
 }

@@ -303,7 +303,9 @@ pub async fn versions(call: ServerCall) -> Outcome {
             KeyVersion { version, time, estimated, author: stamp.author, accessor, message: stamp.message, erased }
         };
         let kept = Vec::from_iter(state.versions().of(key.as_bytes()));
-        if !kept.is_empty() {
+        // The key of a lock has no versions, or only those of a file that had its name.
+        let is_lock_key = state.kv().get(key.as_bytes()).is_some_and(|row| state.is_lock_key(row));
+        if !kept.is_empty() && !is_lock_key {
             return part.list(kept.into_iter().rev(), |kept| {
                 let (index, size) = (kept.revision, kept.value().map_or(0, |value| value.bytes.len()));
                 let exists = kept.content != Content::Deleted;

@@ -1,7 +1,8 @@
 //! Changes of a whole folder: pushes, rollbacks and drafts (C2, C4).
 //!
 //! A change is a list of [`Edit`]s. What does not fit into one entry is staged first, as an upload. One entry then
-//! commits it: it writes all keys in one revision, or stores them as a draft, which a later entry publishes.
+//! commits it: it writes all keys in one revision, or stores them as a draft, which a later entry publishes. Each of
+//! them skips the keys of locks (`locks.rs`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -262,7 +263,7 @@ impl State {
         }
         match draft {
             None => self.write_edits(prefix, edits, step),
-            Some(draft) => self.store_draft(prefix, draft, &edits, step),
+            Some(draft) => self.store_draft(prefix, draft, edits, step),
         }
     }
 
@@ -270,17 +271,26 @@ impl State {
         Refusal::FolderChanged { prefix: prefix.clone(), base, current: self.folder_revision(prefix.as_bytes()) }
     }
 
-    fn write_edits(&mut self, prefix: &Key, edits: Vec<&Edit>, step: &mut Step<'_>) -> Result<Outcome> {
+    fn write_edits(&mut self, prefix: &Key, mut edits: Vec<&Edit>, step: &mut Step<'_>) -> Result<Outcome> {
+        let skipped = self.leave_out(&mut edits, State::skips);
         for Edit { key, value } in edits {
             match value {
                 Some(Value { bytes, flags }) => self.kv.set(key, bytes, *flags, None, step)?,
                 None => self.kv.delete(key, None, step)?,
             };
+            // A former holder may have left the same value, and the hosts must get it now.
+            self.kv.adopt(key, step);
         }
-        Ok(Outcome::Written(self.folder_revision(prefix.as_bytes())))
+        Ok(skipped.outcome(self.folder_revision(prefix.as_bytes())))
     }
 
-    fn store_draft(&mut self, prefix: &Key, new: &NewDraft, edits: &[&Edit], step: &mut Step<'_>) -> Result<Outcome> {
+    fn store_draft(
+        &mut self,
+        prefix: &Key,
+        new: &NewDraft,
+        mut edits: Vec<&Edit>,
+        step: &mut Step<'_>,
+    ) -> Result<Outcome> {
         check_name(Entity::Draft, &new.name)?;
         if new.canary.len() > FILTER_TEXT {
             return Err(Refusal::CanaryFilterTooLong);
@@ -301,18 +311,21 @@ impl State {
         if heads.len() >= MAX_DRAFTS || own >= DRAFTS_PER_CLIENT {
             return Err(Refusal::TooManyDrafts);
         }
-        let (id, base) = (step.revision, self.folder_revision(prefix.as_bytes()));
+        let skipped = self.leave_out(&mut edits, State::skips_in_draft);
+        let id = step.revision;
+        // Taking a lock can have written a row after the folder's revision.
+        let base = self.folder_revision(prefix.as_bytes()).max(self.kv.rows.newest(prefix.as_bytes()).unwrap_or(0));
         let base_keys = count(&self.kv.rows, prefix.as_bytes()) as u64;
         let NewDraft { name, canary, .. } = new.clone();
         let draft = Draft { prefix: prefix.clone(), name, id, revision: id, base, base_keys, canary, stamp, authors };
         let drafts = &mut self.folders_mut().drafts;
         drafts.load(row_key(prefix.as_bytes(), new.name.as_bytes()), draft);
-        for edit in edits {
+        for &edit in &edits {
             drafts.edits.insert(edit_key(id, &edit.key), Edit::clone(edit));
         }
-        self.store_bases(id, edits);
+        self.store_bases(id, &edits);
         step.touch(Subject::Folder, prefix.clone());
-        Ok(Outcome::Written(id))
+        Ok(skipped.outcome(id))
     }
 
     /// The draft with a name, which must have this revision.
@@ -326,7 +339,9 @@ impl State {
 
     pub(super) fn publish(&mut self, prefix: &Key, name: &str, revision: u64, step: &mut Step<'_>) -> Result<Outcome> {
         let Some(draft) = self.reviewed(prefix, name, revision)? else { return Ok(Outcome::NoDraft) };
-        if !self.is_base_of(&draft) {
+        let has_same_files =
+            || self.semantics().folders_spare_locks() && self.is_unchanged(prefix.as_bytes(), draft.base.max(draft.id));
+        if !self.is_base_of(&draft) && !has_same_files() {
             return Err(self.outdated(prefix, draft.base));
         }
         let edits = Vec::from_iter(self.edits_of(&draft).cloned());

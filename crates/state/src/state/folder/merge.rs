@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::drafts::edit_key;
-use super::{Commit, Draft, Edit, Outcome, Value};
+use super::{Commit, Draft, Edit, Outcome, Value, row_key};
 use crate::codec::stored;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, id};
@@ -42,7 +42,7 @@ impl State {
         let is_at_base = match self.folders.drafts.bases.get(edit_key(draft.id, key).as_bytes()) {
             Some(base) => base.0 == published,
             // A deletion, a draft that was stored without bases, or an erased base.
-            None => self.exists_since(key, draft.base) || self.is_base_of(draft),
+            None => self.exists_since(key, draft.base) || self.is_base_of(draft) || self.was_only_locked(key, draft),
         };
         !is_at_base && *value != published
     }
@@ -50,6 +50,15 @@ impl State {
     /// Whether a key exists, and has not changed after a revision.
     fn exists_since(&self, key: &Key, revision: u64) -> bool {
         self.kv.get(key.as_bytes()).is_some_and(|row| row.modify_index <= revision)
+    }
+
+    /// Whether the versions of a file show that no more than its lock has changed since a draft was stored.
+    fn was_only_locked(&self, key: &Key, draft: &Draft) -> bool {
+        let newest = self.versions().rows.newest(row_key(key.as_bytes(), b"").as_bytes());
+        self.semantics().folders_spare_locks()
+            && self.is_file(key)
+            && self.rules().versions_of(key.as_bytes()) > 0
+            && newest.is_some_and(|revision| revision < draft.id)
     }
 
     /// A deletion cannot be merged, and must take no room at the quota, so it has no base.
@@ -76,6 +85,8 @@ impl State {
         let results = staged.iter().flat_map(|part| &part.edits).chain(&merged.edits);
         let results = BTreeMap::from_iter(results.map(|edit| (&edit.key, edit)));
         let resolve = |edit: &Edit| match results.get(&edit.key) {
+            // It is not written, so it cannot conflict.
+            _ if self.skips(edit) => Ok(edit.clone()),
             Some(result) if self.exists_since(&edit.key, merged.base.unwrap_or(0)) => Ok(Edit::clone(result)),
             None if !self.has_diverged(&draft, edit) => Ok(edit.clone()),
             _ => Err(Refusal::DraftNotMerged { name: name.into(), key: edit.key.clone() }),

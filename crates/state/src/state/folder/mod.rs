@@ -4,12 +4,14 @@
 //! the table of keys (`Tracking`). Drafts and reports only refer to keys (`Folders`). Nothing here parses a value:
 //! the store validates before the log.
 //!
-//! Start at [`FolderChange`]. `revision.rs` has the reads of a whole folder.
+//! Start at [`FolderChange`]. `revision.rs` has the reads of a whole folder, and `locks.rs` the keys that are none of its
+//! files.
 
 mod drafts;
 mod expiry;
 mod incidents;
 mod instances;
+mod locks;
 mod merge;
 mod protection;
 mod reports;
@@ -35,6 +37,7 @@ use crate::state::refusal::{Entity, Refusal, Result};
 
 pub use drafts::{Commit, Draft, Edit, NewDraft};
 pub(super) use incidents::Incident;
+pub use locks::Skipped;
 pub use protection::Protection;
 pub use reports::{Report, ReportRow};
 pub use review::{KeyWrite, REVIEW_REQUIRED};
@@ -141,6 +144,8 @@ impl FolderChange {
 pub enum Outcome {
     /// The revision of the folder, or of the stored draft.
     Written(u64),
+    /// The same for a change that has left the keys of locks alone.
+    WrittenInPart(u64, Skipped),
     /// The draft needs a review, and the client is one of its authors.
     OwnDraft,
     NoDraft,

@@ -1,10 +1,11 @@
 //! A folder as a unit: its revision, what it has lost since another one, and how it was (C2).
 //!
-//! The index of a list rises whenever any tombstone ends. The revision of a folder with versions rises only when the
-//! folder changes.
+//! The index of a list rises whenever any tombstone ends. The revision of a folder with versions rises only when one of
+//! its files changes. That of any other folder also rises with its locks, and [`State::is_unchanged`] looks past them.
 
 use std::collections::BTreeSet;
 
+use super::locks::is_lock_flags;
 use super::{Content, Version, escaped, split};
 use crate::state::table::Table;
 use crate::state::{Key, KvRow, KvTable, State};
@@ -20,66 +21,99 @@ pub enum Unreachable {
 }
 
 impl State {
-    /// The newest change of the keys with a prefix. At least 1.
+    /// At least the newest change of the files with a prefix, and at least 1.
     pub fn folder_revision(&self, prefix: &[u8]) -> u64 {
-        let deleted = match self.rules().versioned_since(prefix) {
-            Some(since) => self.versions().rows.newest(&escaped(prefix)).unwrap_or(0).max(since),
-            None => self.kv.tombstones.newest_around(prefix),
+        let written = || self.kv.rows.newest(prefix).unwrap_or(0);
+        let newest = match self.rules().versioned_since(prefix) {
+            Some(since) => {
+                let versioned = self.versions().rows.newest(&escaped(prefix)).unwrap_or(0).max(since);
+                if self.semantics().folders_spare_locks() { versioned } else { versioned.max(written()) }
+            }
+            None => self.kv.tombstones.newest_around(prefix).max(written()),
         };
-        self.kv.rows.newest(prefix).unwrap_or(0).max(deleted).max(self.epoch).max(1)
+        newest.max(self.epoch).max(1)
     }
 
-    /// Whether it is certain that no key with the prefix has changed after a revision.
+    /// The index of a read of a folder. Unlike its revision, it rises with every change of a lock, too.
+    pub fn folder_index(&self, prefix: &[u8]) -> u64 {
+        let revision = self.folder_revision(prefix);
+        if !self.semantics().folders_spare_locks() {
+            return revision;
+        }
+        revision.max(self.kv.rows.newest(prefix).unwrap_or(0)).max(self.kv.tombstones.newest_around(prefix))
+    }
+
+    /// Whether it is certain that no file with the prefix has changed after a revision.
     pub fn is_unchanged(&self, prefix: &[u8], revision: u64) -> bool {
         let history = self.kv.history();
         let newest = self.folder_revision(prefix);
-        let is_quiet = |after: u64| !history.after(after).any(|change| change.key.as_bytes().starts_with(prefix));
+        let is_quiet = |after: u64| {
+            !history.after(after).any(|change| change.key.as_bytes().starts_with(prefix) && self.changes_file(change))
+        };
         // The folder's revision is usually that of a change, which ends the search at once.
         revision <= self.revision.max(1)
             && (newest <= revision || (revision >= history.floor() && is_quiet(newest - 1) && is_quiet(revision)))
     }
 
-    /// The keys with a prefix that were deleted after a revision, and do not exist now. `None` if that is not known.
+    /// The files with a prefix that were deleted after a revision, or have become keys of locks, and are no files now.
+    /// `None` if that is not known.
     pub fn deleted_since(&self, prefix: &[u8], revision: u64) -> Option<BTreeSet<Key>> {
         self.deleted_within(prefix, revision, usize::MAX)
     }
 
     /// The same, but also `None` if it would have to look at more than `most` changes.
     pub fn deleted_within(&self, prefix: &[u8], revision: u64, most: usize) -> Option<BTreeSet<Key>> {
-        let is_gone = |key: &Key| key.as_bytes().starts_with(prefix) && self.kv.get(key.as_bytes()).is_none();
-        let gone = |changed: &mut dyn Iterator<Item = Key>| {
-            let found = (&mut *changed).take(most).filter(is_gone).collect();
+        let is_gone = |key: &Key| key.as_bytes().starts_with(prefix) && !self.is_file(key);
+        // A change without a key is not one of a file.
+        let gone = |changed: &mut dyn Iterator<Item = Option<Key>>| {
+            let found = (&mut *changed).take(most).flatten().filter(is_gone).collect();
             changed.next().is_none().then_some(found)
         };
         let history = self.kv.history();
         if revision < self.epoch || revision > self.revision.max(1) {
             None
-        } else if self.kv.tombstones.newest_around(prefix) <= revision || self.folder_revision(prefix) <= revision {
+        } else if self.folder_revision(prefix) <= revision || self.has_lost_no_file(prefix, revision, most) {
             Some(BTreeSet::new())
         } else if self.rules().versioned_since(prefix).is_some_and(|since| since <= revision) {
-            gone(&mut self.versions().rows.newer(&escaped(prefix), revision).map(|(key, _)| split(key).0))
+            gone(&mut self.versions().rows.newer(&escaped(prefix), revision).map(|(key, _)| Some(split(key).0)))
         } else if revision >= history.floor() {
-            gone(&mut history.after(revision).map(|change| change.key.clone()))
+            gone(&mut history.after(revision).map(|change| self.changes_file(change).then(|| change.key.clone())))
         } else {
             None
         }
     }
 
+    /// Whether that is certain without the past. A file that gets the flags of a lock leaves no tombstone.
+    fn has_lost_no_file(&self, prefix: &[u8], revision: u64, most: usize) -> bool {
+        let mut written = self.kv.written_since(prefix, revision).enumerate();
+        self.kv.tombstones.newest_around(prefix) <= revision
+            && (!self.semantics().folders_spare_locks()
+                || written.all(|(position, (_, row))| position < most && !is_lock_flags(row.flags)))
+    }
+
     /// The keys with a prefix as they were at a revision, or without `recurse` only that one key. The table can have
-    /// other keys too.
+    /// other keys too. Beyond the history, it lacks the keys of locks that have changed since.
     ///
     /// # Errors
     /// If neither the history nor the versions have them.
     pub fn keys_at(&self, prefix: &[u8], recurse: bool, revision: u64) -> Result<KvTable, Unreachable> {
-        if revision >= self.kv.history().floor() || self.folder_revision(prefix) <= revision {
+        if revision >= self.kv.history().floor() || self.folder_index(prefix) <= revision {
             return Ok(self.kv.as_of(revision, prefix));
         }
         if self.rules().versioned_since(prefix).is_none_or(|since| since > revision) {
             return Err(Unreachable::Unversioned);
         }
+        let mut rows = Table::default();
+        let current = self.kv.prefix(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix);
+        for (key, row) in current.filter(|(_, row)| self.is_lock_key(row)) {
+            if row.modify_index <= revision {
+                rows.insert(key.clone(), row.clone());
+            } else if !recurse {
+                return Err(Unreachable::Unversioned);
+            }
+        }
         let mut versions =
             self.versions().under(prefix).take_while(|(key, _)| recurse || key.as_bytes() == prefix).peekable();
-        let mut rows = Table::default();
         while let Some((key, oldest)) = versions.next() {
             let mut then: Option<&Version> = Some(oldest).filter(|version| version.revision <= revision);
             while let Some((_, version)) = versions.next_if(|(next, _)| *next == key) {

@@ -59,7 +59,7 @@ impl State {
                 trims.remove(prefix.as_bytes());
                 return;
             };
-            let exists = self.kv.rows.get(key.as_bytes()).is_some();
+            let exists = super::versions::is_versioned(&self.kv.rows, &key, step);
             work += versions.trim(&key, rules.versions_of(key.as_bytes()), exists).len().max(1);
             after = Some(key);
         }

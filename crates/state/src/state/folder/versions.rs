@@ -1,6 +1,6 @@
 //! The versions of the keys under a rule. Each key has its own, so no key can push out those of another (C1).
 //!
-//! The newest version of a key is its current value, or its deletion.
+//! The newest version of a key is its current value, or its deletion. The key of a lock counts as deleted (`locks.rs`).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -101,6 +101,11 @@ impl Versions {
 /// Versions that a key has lost, with their stamps.
 pub(in crate::state) type Displaced = Vec<(Version, Option<Arc<Stamp>>)>;
 
+/// Whether the versions of a key take it for one that exists.
+pub(super) fn is_versioned(rows: &Table<KvRow>, key: &Key, step: &Step<'_>) -> bool {
+    rows.get(key.as_bytes()).is_some_and(|row| !(step.spares_locks && row.belongs_to_lock()))
+}
+
 fn version_key(key: &[u8], revision: u64) -> Key {
     row_key(key, &revision.to_be_bytes())
 }
@@ -146,6 +151,11 @@ impl Versions {
     /// Adds a version, and drops those beyond the most that the key keeps.
     pub(super) fn record(&mut self, key: &Key, row: Option<&KvRow>, most: u32, step: &mut Step<'_>) {
         let revision = step.revision;
+        let is_lock_key = step.spares_locks && row.is_some_and(KvRow::belongs_to_lock);
+        let row = if is_lock_key { None } else { row };
+        if step.spares_locks && row.is_none() && !self.ends_with_value(key) {
+            return;
+        }
         let value = row.map(|row| Value { bytes: row.value.clone(), flags: row.flags });
         // A transaction can change a key twice. Only the last change is a version, and may push out another.
         for (version, stamp) in step.displaced.remove(key).into_iter().flatten() {
@@ -155,6 +165,11 @@ impl Versions {
         let version = Version { revision, content: value.map_or(Content::Deleted, Content::Value), is_first };
         self.insert(key, version, step.stamp.clone());
         step.displaced.insert(key.clone(), self.trim(key, most, row.is_some()));
+    }
+
+    fn ends_with_value(&self, key: &Key) -> bool {
+        let newest = self.rows.newest(row_key(key.as_bytes(), b"").as_bytes());
+        newest.and_then(|revision| self.get(key.as_bytes(), revision)).is_some_and(|it| it.content != Content::Deleted)
     }
 
     fn insert(&mut self, key: &Key, version: Version, stamp: Option<Arc<Stamp>>) {
@@ -239,7 +254,7 @@ impl State {
                 self.wake_timekeeper(step);
                 return Ok(());
             }
-            keys.iter().for_each(|key| drop(versions.trim(key, most, rows.get(key.as_bytes()).is_some())));
+            keys.iter().for_each(|key| drop(versions.trim(key, most, is_versioned(rows, key, step))));
         }
         Ok(())
     }

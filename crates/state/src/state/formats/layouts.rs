@@ -4,13 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, CodecError, Grown, Stored};
+use crate::state::facts::Facts;
 use crate::state::folder::{Incident, ReportRow, RuleRow};
 use crate::state::stored::Header;
 use crate::state::subject::Indexes;
-use crate::state::{Entry, LogTime, SessionRow, history, restore};
+use crate::state::table::id;
+use crate::state::{Entry, KvRow, LogTime, SessionRow, history, restore};
 
 /// The structs that have gained fields, and that entries, rows or messages contain.
 pub const GROWN: &[Grown] = &[
@@ -20,6 +22,7 @@ pub const GROWN: &[Grown] = &[
     Grown { name: "Entry", until: 3, fields: 3 },
     Grown { name: "Entry", until: 9, fields: 4 },
     Grown { name: "EncodedResponse", until: 9, fields: 2 },
+    Grown { name: "KvRow", until: 12, fields: 6 },
 ];
 
 impl Stored for Entry {
@@ -31,6 +34,34 @@ impl Stored for Entry {
     fn written_version(&self) -> u8 {
         if self.guard.is_some() { Self::VERSION } else { 4 }
     }
+}
+
+impl Stored for KvRow {
+    const NAME: &'static str = "key row";
+    const VERSION: u8 = 13;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = &[Grown { name: "KvRow", until: 12, fields: 6 }];
+}
+
+/// A key row for the releases that knew only its first layout.
+#[derive(Serialize, Deserialize)]
+struct FirstKvRow;
+
+codec::stored!(FirstKvRow, "key row", version 1);
+
+/// Refuses a later layout of a key row in a backup as a cluster of format 9 did, which has stored the refusal's sentence.
+pub(in crate::state) fn check_layout(format: u8, table: u8, row: &[u8]) -> Result<(), CodecError> {
+    if format <= 9 && table == id::KV && codec::version(row) > FirstKvRow::VERSION {
+        codec::open::<FirstKvRow>(row)?;
+    }
+    Ok(())
+}
+
+impl<R: Stored> Stored for history::Replaced<R> {
+    const NAME: &'static str = "change of a key";
+    const VERSION: u8 = 13;
+    const OLDEST: u8 = 1;
+    const GROWN: &'static [Grown] = KvRow::GROWN;
 }
 
 impl Stored for SessionRow {
@@ -65,6 +96,13 @@ impl Stored for restore::Plan {
     const VERSION: u8 = 11;
     const OLDEST: u8 = 10;
     const GROWN: &'static [Grown] = &[Grown { name: "Plan", until: 10, fields: 3 }];
+}
+
+impl Stored for Facts {
+    const NAME: &'static str = "facts of the cluster";
+    const VERSION: u8 = 13;
+    const OLDEST: u8 = 9;
+    const GROWN: &'static [Grown] = &[Grown { name: "Facts", until: 12, fields: 4 }];
 }
 
 impl Stored for Header {

@@ -29,6 +29,7 @@ mod responses;
 mod semantics;
 
 pub use layouts::GROWN;
+pub(super) use layouts::check_layout;
 pub use responses::EncodedResponse;
 pub(super) use semantics::Semantics;
 

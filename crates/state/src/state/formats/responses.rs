@@ -26,7 +26,7 @@ pub struct EncodedResponse {
 
 impl Stored for EncodedResponse {
     const NAME: &'static str = "remembered answer";
-    const VERSION: u8 = 10;
+    const VERSION: u8 = 13;
     const OLDEST: u8 = 3;
     const GROWN: &'static [Grown] = GROWN;
 }
@@ -58,6 +58,7 @@ enum StoredOutcome {
     Conflict(String),
     OwnDraft,
     NoDraft,
+    WrittenInPart(u64, folder::Skipped),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -117,6 +118,9 @@ impl From<Reply> for StoredReply {
             Reply::RightsChanged => StoredReply::RightsChanged,
             Reply::Etcd(outcome) => StoredReply::Etcd(outcome),
             Reply::Folder(folder::Outcome::Written(revision)) => StoredReply::Folder(StoredOutcome::Written(revision)),
+            Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)) => {
+                StoredReply::Folder(StoredOutcome::WrittenInPart(revision, skipped))
+            }
             Reply::Folder(folder::Outcome::OwnDraft) => StoredReply::Folder(StoredOutcome::OwnDraft),
             Reply::Folder(folder::Outcome::NoDraft) => StoredReply::Folder(StoredOutcome::NoDraft),
             Reply::ZooKeeper(outcome) => StoredReply::ZooKeeper(outcome),
@@ -149,6 +153,9 @@ impl StoredReply {
             StoredReply::Etcd(outcome) => Ok(Reply::Etcd(outcome)),
             StoredReply::Folder(StoredOutcome::Written(revision)) => {
                 Ok(Reply::Folder(folder::Outcome::Written(revision)))
+            }
+            StoredReply::Folder(StoredOutcome::WrittenInPart(revision, skipped)) => {
+                Ok(Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)))
             }
             StoredReply::Folder(StoredOutcome::OwnDraft) => Ok(Reply::Folder(folder::Outcome::OwnDraft)),
             StoredReply::Folder(StoredOutcome::NoDraft) => Ok(Reply::Folder(folder::Outcome::NoDraft)),

@@ -123,6 +123,15 @@ rules! {
     rotation_ends_join_tokens since 12;
     /// Before, a rebuild forgot that its backup had replaced the root of the mesh.
     rebuild_keeps_mesh_rotation since 12;
+
+    /// Before, anybody who destroyed a session or deleted its key passed its lock on at once.
+    revokes_holds since 13;
+    /// Before, the queues of `K` and `K/.lock` knew nothing of each other.
+    refuses_twin_locks since 13;
+    /// Before, a folder took the keys of locks for files: its changes wrote them, and they had versions.
+    folders_spare_locks since 13;
+    /// Before, the restore of another cluster's backup delayed only the locks that it knew.
+    foreign_restore_delays_all_locks since 13;
 }
 
 impl Semantics {

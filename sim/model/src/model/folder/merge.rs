@@ -13,7 +13,7 @@ use crate::model::{Model, Rights};
 use crate::request::{number, text};
 
 /// A key as drafts compare it. Null if it does not exist.
-fn side(row: &Value) -> Value {
+pub(super) fn side(row: &Value) -> Value {
     if row.is_null() {
         return Value::Null;
     }
@@ -33,7 +33,7 @@ fn merge(base: &Value, ours: &Value, theirs: &Value) -> Option<Value> {
 }
 
 impl Model {
-    fn published(&self, key: &str) -> Value {
+    pub(super) fn published(&self, key: &str) -> Value {
         self.tables.keys.get(key).map_or(Value::Null, |row| side(row))
     }
 
@@ -47,9 +47,20 @@ impl Model {
         let has_old_index = self.tables.keys.get(key).is_some_and(|now| now["ModifyIndex"] == draft["Folder"][key]);
         let is_at_base = match draft["Bases"].get(key) {
             Some(base) => *base == self.published(key),
-            None => has_old_index || draft["Folder"] == self.indexes_under(text(&draft["Prefix"])),
+            None => {
+                has_old_index
+                    || draft["Folder"] == self.indexes_under(text(&draft["Prefix"]))
+                    || self.was_only_locked(key, draft)
+            }
         };
-        !is_at_base && side(row) != self.published(key)
+        !is_at_base && side(row) != self.published(key) && !self.skips(key, row)
+    }
+
+    fn was_only_locked(&self, key: &str, draft: &Value) -> bool {
+        let newest = self.tables.folders.versions.get(key).and_then(|own| own.last());
+        self.spares_locks()
+            && self.file(key).is_some()
+            && newest.is_some_and(|version| version.revision < number(&draft["Revision"]))
     }
 
     /// What publishing writes into a key of a draft. `None` for a conflict.
@@ -66,7 +77,9 @@ impl Model {
             let merged = self.merged(draft, key, row);
             let is_merged = merged.is_some() && self.has_diverged(draft, key, row);
             let after = merged.unwrap_or_else(|| side(row));
-            (key.to_owned(), json!({"Key": key, "Before": self.published(key), "After": after, "Merged": is_merged}))
+            let mut shown = json!({"Key": key, "Before": self.published(key), "After": after, "Merged": is_merged});
+            shown["Skipped"] = (self.skips(key, row) && self.would_change(key, row)).into();
+            (key.to_owned(), shown)
         };
         let keys =
             BTreeMap::from_iter(edits(draft).filter(|(key, _)| rights.allows("key", key, Level::Read)).map(shown));

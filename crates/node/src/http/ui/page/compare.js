@@ -1,11 +1,11 @@
 // Two folders side by side, such as two environments. The chosen files of one become a draft of the other.
 
-import { changesToWrite, content } from './folder.js';
+import { changesToWrite, content, locksOf } from './folder.js';
 import { html, useState } from './html.js';
 import { useTask } from './live.js';
 import { Field, Tick, Trouble } from './parts.js';
 import { refine } from './place.js';
-import { Differences, Proposal } from './proposal.js';
+import { Differences, Proposal, Skipped } from './proposal.js';
 import { effective, useRules } from './rules.js';
 import { t } from './texts.js';
 
@@ -22,7 +22,9 @@ async function differences(source, target) {
   const moved = from.Keys.map((one) => ({ ...one, Key: target + one.Key.slice(source.length) }));
   // An empty key that ends with a slash only shows an empty folder.
   const isFile = (/** @type {import('./folder.js').Entry} */ { Key, Value }) => Value || !Key.endsWith('/');
-  return { revision: from.Revision, changes: changesToWrite(to.Keys.filter(isFile), moved.filter(isFile)) };
+  const changes = changesToWrite(to.Keys.filter(isFile), moved.filter(isFile));
+  const skipped = [...locksOf(from), ...locksOf(to)].filter((lock) => !changes.some(({ key }) => key === lock));
+  return { revision: from.Revision, changes, skipped };
 }
 
 /** @param {{ folder: string, target?: string }} properties */
@@ -58,6 +60,7 @@ export function Compare({ folder, target }) {
       </p>
     </form>
     <${Trouble} error=${error} />
+    <${Skipped} keys=${data?.skipped ?? []} />
     ${data && html`<${Differences} changes=${data.changes} titles=${[target, folder]} tools=${tools} />`}
     ${asking &&
     html`<${Proposal}

@@ -6,9 +6,10 @@ import { t } from './texts.js';
 
 /**
  * @typedef {{ Key: string, Value: string | null, Flags: number | string, Secret?: boolean }} Entry `Value` is in base64.
- * @typedef {{ Revision: number, Keys: Entry[] }} Content
+ * @typedef {{ Revision: number, Keys: Entry[], Locks?: { Key: string }[] }} Content `Keys` lacks the keys of locks.
+ * @typedef {{ Revision: number, Skipped?: string[] }} Written
  * @typedef {{ key: string, before?: Entry, after?: Entry }} Change A side is missing where the key does not exist.
- * @typedef {Change & { merged: boolean, conflict: string, marked: string | null }} Previewed A key of a draft.
+ * @typedef {Change & { merged: boolean, conflict: string, marked: string | null, skipped: boolean }} Previewed A key of a draft.
  * @typedef {{ Prefix: string, Name: string, Base: number, Revision: number, Time: string, Author: string,
  *   Accessor: string, Message: string, Canary: string, Keys: number }} Draft
  */
@@ -66,6 +67,31 @@ export function changesToWrite(from, to) {
 }
 
 /**
+ * The names of the keys of locks. During an upgrade, the servers still list them among the files.
+ * @param {Pick<Content, 'Keys' | 'Locks'>} content
+ */
+export function locksOf({ Keys, Locks = [] }) {
+  return [...Locks, ...Keys.filter(isLockKey)].map(({ Key }) => Key);
+}
+
+/**
+ * Says that a change leaves these keys alone.
+ * @param {string[]} keys
+ */
+export function skippedText(keys) {
+  return t('lock.skipped', { n: keys.length, names: keys.join(', ') });
+}
+
+/**
+ * The news of a write, with the keys that the servers have skipped.
+ * @param {string} text
+ * @param {Written} [written]
+ */
+export function withSkipped(text, written) {
+  return written?.Skipped ? `${text} ${skippedText(written.Skipped)}` : text;
+}
+
+/**
  * A key with this text or these bytes.
  * @param {string} key
  * @param {string | Uint8Array} value
@@ -92,12 +118,13 @@ export function stringify(value, indent) {
  * @param {Change[]} changes
  * @param {{ Base: number, Message: string, Draft?: string, Canary?: string }} head
  * @param {{ cas: number, overwrite?: boolean }} [draft] The revision of the draft that gets the changes, or 0 for a new one.
+ * @returns {Promise<Written>}
  */
-export function push(folder, changes, head, draft) {
+export async function push(folder, changes, head, draft) {
   const set = changes.flatMap(({ key, after }) => (after ? [{ Key: key, Value: after.Value ?? '', Flags: after.Flags }] : []));
   const gone = changes.filter(({ after }) => !after).map(({ key }) => key);
   const path = folderPath(draft?.cas ? 'amend' : 'content', folder, draft);
-  return act('PUT', path, stringify({ ...head, Set: set, Delete: gone }));
+  return (await act('PUT', path, stringify({ ...head, Set: set, Delete: gone }))).json();
 }
 
 /**
@@ -108,13 +135,14 @@ export function push(folder, changes, head, draft) {
 export async function preview(draft) {
   const { data } = await get(folderPath('draft', draft.Prefix, { name: draft.Name }));
   if (data?.DraftRevision !== draft.Revision) throw new Error(t('folder.changed'));
-  const all = data.Keys.map(({ Key, Before, After, Merged, Conflict, Marked }) => ({
+  const all = data.Keys.map(({ Key, Before, After, Merged, Conflict, Marked, Skipped }) => ({
     key: Key,
     before: Before ?? undefined,
     after: After ?? undefined,
     merged: Merged,
     conflict: Conflict,
     marked: Marked,
+    skipped: Boolean(Skipped),
   }));
   return {
     changes: all.filter((one) => !one.conflict && !same(one.before, one.after)),
@@ -134,7 +162,8 @@ export async function preview(draft) {
 export async function addToDraft(folder, changes, head, draft) {
   const [now, { data: drafts }] = await Promise.all([content(folder), get(folderPath('drafts', folder))]);
   const current = new Map(now.Keys.map((one) => [one.Key, one]));
-  if (changes.some(({ key, before }) => !same(before, current.get(key)))) throw new Error(t('folder.changed'));
+  const locks = new Set(locksOf(now));
+  if (changes.some(({ key, before }) => !locks.has(key) && !same(before, current.get(key)))) throw new Error(t('folder.changed'));
   const old = drafts.find((/** @type {Draft} */ one) => one.Prefix === folder && one.Name === head.Draft);
   if ((old?.Revision ?? 0) !== draft.cas) throw new Error(t('draft.changed', { name: head.Draft }));
   return push(folder, changes, { ...head, Message: head.Message || (old?.Message ?? ''), Base: now.Revision }, draft);

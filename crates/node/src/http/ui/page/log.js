@@ -1,6 +1,6 @@
 // The history of a folder: who changed what and why, and the way back to any revision.
 
-import { changesBetween, changesToWrite, content, folderPath } from './folder.js';
+import { changesBetween, changesToWrite, content, folderPath, locksOf } from './folder.js';
 import { html, useState } from './html.js';
 import { useLive, useTask } from './live.js';
 import { Choices, Trouble } from './parts.js';
@@ -92,7 +92,9 @@ function Revision({ folder, at, commit, newest, close }) {
   const propose = async () => {
     setFailure(undefined);
     const [now, then] = await Promise.all([content(folder), content(folder, { at })]);
-    setRollback({ base: now.Revision, changes: changesToWrite(now.Keys, then.Keys) });
+    const changes = changesToWrite(now.Keys, then.Keys);
+    const skipped = [...locksOf(now), ...locksOf(then)].filter((lock) => !changes.some(({ key }) => key === lock));
+    setRollback({ base: now.Revision, changes, skipped });
   };
   const titles = against === 'now' ? [t('version.then'), t('version.now')] : [t('version.before'), t('version.then')];
   return html`

@@ -2,7 +2,7 @@
 
 import { Difference } from './difference.js';
 import { textOf } from './encoding.js';
-import { addToDraft, folderPath, push } from './folder.js';
+import { addToDraft, folderPath, push, skippedText, withSkipped } from './folder.js';
 import { html, useMemo, useState } from './html.js';
 import { useOnce } from './live.js';
 import { Field, Grow, Question, Tick, say } from './parts.js';
@@ -19,13 +19,13 @@ import { number } from './time.js';
 /**
  * With `base`, the changes are written as one revision of a folder that is still at this revision, and its side `show`
  * opens. Otherwise `write` writes the change of one key. `onDone` is told whether they went into a draft. With
- * `draft`, they always do, and that is its first name.
+ * `draft`, they always do, and that is its first name. `skipped` has the keys of locks that `changes` leave out.
  *
  * @param {{ title: string, action: string, folder: string, changes: Change[], base?: number, show?: string, message?: string,
  *   write?: (message: string) => Promise<unknown>, onDone?: (drafted: boolean) => void, onEnd: () => void,
- *   draft?: string, children?: unknown }} properties
+ *   draft?: string, skipped?: string[], children?: unknown }} properties
  */
-export function Proposal({ title, action, folder, changes, base, show, message: first = '', draft, write, onDone, onEnd, children }) {
+export function Proposal({ title, action, folder, changes, base, show, message: first = '', draft, skipped = [], write, onDone, onEnd, children }) {
   const rule = useRule(write ? changes[0].key : folder);
   // The changes of single keys meet in the drafts of their rule.
   const home = write && rule ? rule.Prefix : folder;
@@ -43,7 +43,7 @@ export function Proposal({ title, action, folder, changes, base, show, message: 
 
   const add = async () => {
     try {
-      await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary }, { cas: old?.Revision ?? 0, overwrite });
+      return await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary }, { cas: old?.Revision ?? 0, overwrite });
     } catch (failure) {
       // The question stays open, and shows the draft as it is now.
       setFailures(failures + 1);
@@ -52,20 +52,21 @@ export function Proposal({ title, action, folder, changes, base, show, message: 
   };
   const yes = async () => {
     const go = goLater();
-    if (drafted) await add();
+    let stored;
+    if (drafted) stored = await add();
     else if (write) await write(message);
     else {
-      await push(folder, changes, { Base: base, Message: message });
-      say(t('saved'));
+      say(withSkipped(t('saved'), await push(folder, changes, { Base: base, Message: message })));
       go('keys', folder, { show });
     }
     onDone?.(drafted);
     if (!drafted) return;
-    say(t('draft.stored', { name }));
+    say(withSkipped(t('draft.stored', { name }), stored));
     go('keys', home, { show: 'drafts', draft: name });
   };
   return html`<${Question} wide gentle title=${title} action=${drafted ? t('draft.store') : action} disabled=${!changes.length} onYes=${yes} onNo=${onEnd}>
     ${children}
+    <${Skipped} keys=${skipped} />
     <${Differences} changes=${changes} titles=${[t('version.now'), t('version.after')]} />
     ${changes.some(({ before, after }) => before && after) && html`<p class="faint">${t('save.expiry')}</p>`}
     ${drafted || rule?.Versions > 0
@@ -82,6 +83,11 @@ export function Proposal({ title, action, folder, changes, base, show, message: 
       html`<p class="faint" role="status">${t('draft.adds', { author: old.Author || old.Accessor })}</p>
         <${Tick} label=${t('draft.overwrite')} checked=${overwrite} onChange=${setOverwrite} />`}`}
   <//>`;
+}
+
+/** @param {{ keys: string[] }} properties */
+export function Skipped({ keys }) {
+  return keys.length > 0 && html`<p class="notice">${skippedText([...new Set(keys)].sort())}</p>`;
 }
 
 /** @param {{ value: string, onType: (text: string) => void }} properties */

@@ -1,7 +1,7 @@
 // The drafts that the server has for a folder: review one, try it on canaries, publish or discard it.
 
 import { act } from './api.js';
-import { addToDraft, folderPath, preview } from './folder.js';
+import { addToDraft, folderPath, preview, withSkipped } from './folder.js';
 import { html, useLayoutEffect, useState } from './html.js';
 import { useLive, useTask } from './live.js';
 import { Authored, authorColumn } from './log.js';
@@ -91,7 +91,8 @@ function Review({ draft }) {
       }
       throw failure;
     });
-    say(t('draft.published', { name, n: (await answer.json()).Revision }));
+    const written = await answer.json();
+    say(withSkipped(t('draft.published', { name, n: written.Revision }), written));
     go('keys', folder, { show: status?.Hosts.length ? 'rollout' : 'history' });
   };
   const discard = async () => {
@@ -113,6 +114,7 @@ function Review({ draft }) {
   const titles = [t('version.now'), t('draft')];
   const tools = (/** @type {import('./folder.js').Previewed} */ change) => html`
     ${change.merged && html`<span class="faint">· ${t('draft.merged.key')}</span>`}
+    ${change.skipped && html`<span class="faint">· ${t('lock.skipped.key')}</span>`}
     ${ready && html`<button type="button" class="quiet" onClick=${() => setEditing([change])}>${t('draft.edit')}</button>`}
   `;
   return html`

@@ -2,7 +2,7 @@
 
 import { parse } from './api.js';
 import { folderOf } from './entry.js';
-import { changesToWrite, content, stringify } from './folder.js';
+import { changesToWrite, content, locksOf, stringify } from './folder.js';
 import { html, useState } from './html.js';
 import { Field, Question, Tick, Trouble, say } from './parts.js';
 import { link } from './place.js';
@@ -91,7 +91,8 @@ export function Import({ folder }) {
     setError(undefined);
     const now = await content(folder);
     const changes = changesToWrite(now.Keys, entries.map(moved)).filter(({ after }) => after || prune);
-    setProposal({ base: now.Revision, changes });
+    const locks = [...locksOf({ Keys: entries.map(moved) }), ...(prune ? locksOf(now) : [])];
+    setProposal({ base: now.Revision, changes, skipped: locks.filter((lock) => !changes.some(({ key }) => key === lock)) });
   };
   return html`
     <header class="detail-head">

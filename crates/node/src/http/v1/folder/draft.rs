@@ -34,12 +34,18 @@ fn readable<'a>(state: &'a State, authorizer: &Authorizer, draft: &Draft) -> imp
     state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes()))
 }
 
-/// Merges on another thread, in the client's turn.
-async fn merge(call: &ServerCall, seen: Seen, draft: Draft) -> Result<Merges, Failure> {
+/// Merges on another thread, in the client's turn. An edit that the state `skips` needs no merge.
+async fn merge(
+    call: &ServerCall,
+    seen: Seen,
+    draft: Draft,
+    skips: fn(&State, &Edit) -> bool,
+) -> Result<Merges, Failure> {
     let mut merger = Merger::new(call.edge.config.max_value);
     let merge_all = move || {
         let (state, authorizer) = &*seen;
         let diverged = readable(state, authorizer, &draft).filter(|edit| state.has_diverged(&draft, edit));
+        let diverged = diverged.filter(|edit| !skips(state, edit));
         let mut size = 0;
         Merges::from_iter(diverged.map(|Edit { key, value }| {
             let published = state.published(key);
@@ -97,7 +103,7 @@ pub async fn preview(call: ServerCall) -> Outcome {
         |draft: &&Draft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
     let draft = state.draft(&prefix, &name).filter(is_listed).ok_or_else(|| no_draft(&prefix, &name))?.clone();
     let position = state.author_position(&draft, &call.store.stamp(&call.caller, state, ""));
-    let merges = Arc::new(merge(&call, seen.clone(), draft.clone()).await?);
+    let merges = Arc::new(merge(&call, seen.clone(), draft.clone(), State::skips).await?);
     let preview = move || {
         let (state, authorizer) = &*seen;
         let mut preview = api::Preview::default();
@@ -129,7 +135,7 @@ pub async fn preview(call: ServerCall) -> Outcome {
 fn preview_key(
     state: &State,
     draft: &Draft,
-    Edit { key, value }: &Edit,
+    edit @ Edit { key, value }: &Edit,
     merged: Option<&Result<Value, Conflict>>,
 ) -> api::PreviewKey {
     let secret = state.rules().is_secret(key.as_bytes());
@@ -146,6 +152,7 @@ fn preview_key(
     shown.before = state.kv().get(key.as_bytes()).map(|row| entry(&row.value, row.flags, row.modify_index));
     shown.after = result.or(value.as_ref()).map(|value| entry(&value.bytes, value.flags, draft.revision));
     shown.merged = result.is_some();
+    shown.skipped = state.skips(edit) && state.would_change(edit);
     if let Some(Err(conflict)) = merged {
         shown.conflict = conflict.to_string();
         if let Conflict::Lines(marked) = conflict {
@@ -165,7 +172,7 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
         return written(call, call.write(unmerged).await?, name);
     };
     crate::acl::permit(state, authorizer.rights(), &unmerged)?;
-    let merges = merge(call, seen.clone(), draft.clone()).await?;
+    let merges = merge(call, seen.clone(), draft.clone(), State::skips).await?;
     let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
     let edits = resolved(merges, name)?;
     if !is_approved {
@@ -193,7 +200,7 @@ pub async fn amend(call: ServerCall, body: Body) -> Outcome {
     }
     // The state refuses any other draft.
     if let Some(draft) = seen.0.draft(&commit.prefix, name).filter(|draft| draft.revision == *cas).cloned() {
-        let merges = merge(&call, seen.clone(), draft.clone()).await?;
+        let merges = merge(&call, seen.clone(), draft.clone(), State::skips_in_draft).await?;
         let merger = (!call.query.has("overwrite")).then(|| Merger::new(call.edge.config.max_value));
         let added = commit.edits;
         let combine = move || amended(&seen, &draft, merges, added, merger);
@@ -234,8 +241,9 @@ fn amended(
         };
         values.insert(key, value);
     }
-    values.retain(|key, value| state.published(key) != *value);
-    let edits = Vec::from_iter(values.into_iter().map(|(key, value)| Edit { key, value }));
+    let edits = Vec::from_iter(
+        values.into_iter().map(|(key, value)| Edit { key, value }).filter(|edit| state.would_change(edit)),
+    );
     if edits.iter().map(Edit::size).sum::<usize>() > limits::MAX_PUSH {
         let text = format!("Draft {name:?} would have more than {} MiB: begin another", limits::MAX_PUSH / limits::MIB);
         return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));

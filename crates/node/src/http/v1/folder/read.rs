@@ -16,7 +16,7 @@ use crate::http::server_call::{Reuse, Seen, no_state, seen};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
-use crate::state::{Key, State, Subject};
+use crate::state::{Key, KvRow, State, Subject};
 use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
 
 /// What a read of a folder waits for, beside its keys.
@@ -49,7 +49,7 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer
         call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
         // With the revocations, because a change of rights changes what the client sees.
         let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
-        let index = others.into_iter().fold(state.folder_revision(prefix.as_bytes()), u64::max);
+        let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
         Ok(Found { value: Some(seen(state, sight)), index })
     };
     let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &found));
@@ -249,12 +249,24 @@ impl Selection {
         // The edits of the draft hide the stored keys. A deletion has no row.
         let mut edits = BTreeMap::new();
         if let Some(draft) = draft {
-            for edit in state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix)) {
+            let own = state.edits_of(draft).filter(|edit| edit.key.as_bytes().starts_with(prefix));
+            for edit in own.filter(|edit| !state.skips_in_draft(edit)) {
                 edits.insert(&edit.key, edit.value.as_ref().map(|value| (&value.bytes, value.flags, draft.revision)));
             }
         }
         let stored = table.written_since(prefix, after).filter(|(key, _)| !edits.contains_key(key));
-        let stored = stored.map(|(key, row)| (key, (&row.value, row.flags, row.modify_index)));
+        // The keys of locks are no files. A search still finds them.
+        let is_left_out = |row: &KvRow| self.contains.is_none() && state.is_lock_key(row);
+        let mut locks = Vec::new();
+        let stored = stored.filter_map(|(key, row)| {
+            if !is_left_out(row) {
+                return Some((key, (&row.value, row.flags, row.modify_index)));
+            }
+            if deleted.is_none() && sight.key(key.as_bytes()) {
+                locks.push((key.clone(), row.flags));
+            }
+            None
+        });
         let all = stored.chain(edits.iter().filter_map(|(key, row)| Some((*key, (*row)?))));
         let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|search| search.is_match(bytes));
         let wanted =
@@ -294,7 +306,7 @@ impl Selection {
             deleted: Vec::new(),
         };
         let deleted = deleted.into_iter().flatten().filter(|key| sight.key(key.as_bytes()));
-        Ok(Document::envelope(&content, [("Keys", keys), ("Deleted", Document::list(deleted, Key::to_string))]))
+        Ok(envelope(content, keys, Document::list(deleted, Key::to_string), locks))
     }
 
     /// The draft that the client names, or the newest with keys of this folder whose canary selects the host.
@@ -307,6 +319,25 @@ impl Selection {
             |draft: &&Draft| self.canaries.selects(&draft.canary, host) && state.draft_affects(draft, &self.prefix);
         Ok(state.drafts_around(self.prefix.as_bytes()).filter(selects).max_by_key(|draft| draft.revision))
     }
+}
+
+/// The response with its lists. `locks` has names and flags.
+fn envelope(content: api::Content, keys: Document, deleted: Document, mut locks: Vec<(Key, u64)>) -> Document {
+    if locks.is_empty() {
+        return Document::envelope(&content, [("Keys", keys), ("Deleted", deleted)]);
+    }
+    locks.sort_unstable();
+    let locks = Document::list(locks, |(key, flags)| {
+        let mut lock = api::LockKey::default();
+        lock.key = key.to_string();
+        lock.flags = *flags;
+        lock
+    });
+    let mut extended = api::ExtendedContent::default();
+    extended.content = content;
+    // An empty list would have no field to replace.
+    extended.locks.push(api::LockKey::default());
+    Document::envelope(&extended, [("Keys", keys), ("Deleted", deleted), ("Locks", locks)])
 }
 
 pub(super) fn accessor(stamp: &Stamp) -> String {

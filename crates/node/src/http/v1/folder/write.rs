@@ -14,7 +14,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
-use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Value};
+use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Skipped, Value};
 use crate::state::{Key, Reply};
 use crate::store::{ReadOptions, WriteOptions};
 
@@ -132,11 +132,8 @@ fn without_values(error: &serde_json::Error) -> String {
 
 pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
     match reply {
-        Reply::Folder(folder::Outcome::Written(revision)) => Ok(reply::json(
-            &call.head.headers,
-            HeaderMap::new(),
-            json::to_vec(&api::Written { revision }, call.style()),
-        )),
+        Reply::Folder(folder::Outcome::Written(revision)) => Ok(succeeded(call, revision, &Skipped::default())),
+        Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)) => Ok(succeeded(call, revision, &skipped)),
         Reply::Folder(folder::Outcome::NoDraft) => Err(no_draft(&prefix(call)?, draft)),
         Reply::Folder(folder::Outcome::OwnDraft) => Err(Failure::new(
             StatusCode::FORBIDDEN,
@@ -148,6 +145,14 @@ pub(super) fn written(call: &ServerCall, reply: Reply, draft: &str) -> Outcome {
         )),
         reply => kv::done(reply),
     }
+}
+
+fn succeeded(call: &ServerCall, revision: u64, skipped: &Skipped) -> reply::Response {
+    let mut written = api::ExtendedWritten::default();
+    written.revision = revision;
+    written.skipped = skipped.keys.iter().map(Key::to_string).collect();
+    written.more_skipped = (skipped.more > 0).then_some(skipped.more);
+    reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&written, call.style()))
 }
 
 pub(super) fn required(call: &ServerCall, name: &str) -> Result<String, Failure> {

@@ -1,4 +1,4 @@
-//! The commands of scripts for folders. An edit is `KEY:VALUE`, or `KEY` to delete.
+//! The commands of scripts for folders. An edit is `KEY:VALUE`, `KEY:VALUE:FLAGS`, or `KEY` to delete.
 //!
 //! ```text
 //! rule PREFIX [versions=N] [review=true] [format=F]       drop-rule PREFIX       erase KEY REVISION [history=N]
@@ -74,7 +74,11 @@ pub fn change(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
 
 fn edits(args: Args<'_, '_>) -> Vec<Edit> {
     let edit = |text: &str| match text.split_once(':') {
-        Some((key, value)) => Edit { key: key.into(), value: Some(Value { bytes: value.to_owned().into(), flags: 0 }) },
+        Some((key, value)) => {
+            let flagged = value.rsplit_once(':').and_then(|(value, flags)| Some((value, flags.parse().ok()?)));
+            let (value, flags) = flagged.unwrap_or((value, 0));
+            Edit { key: key.into(), value: Some(Value { bytes: value.to_owned().into(), flags }) }
+        }
         None => Edit { key: text.into(), value: None },
     };
     args.rest_pos().into_iter().map(edit).collect()
