@@ -89,6 +89,35 @@ fn only_an_operator_ends_the_wait_without_a_backup() {
 }
 
 #[test]
+fn a_restore_and_its_dry_run_name_the_delay_of_locks_and_what_it_assumes() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, filled().get("/v1/snapshot").body).unwrap();
+    let restore = |agent: &Agent, flags: &[&str]| {
+        agent.run(&[&["snapshot", "restore"], flags, &[file.path().to_str().unwrap()]].concat())
+    };
+    let delay = |agent: &Agent, flags: &[&str]| {
+        let output = restore(agent, &[flags, &["-format=json"]].concat());
+        serde_json::from_str::<serde_json::Value>(&stdout(&output)).unwrap()["LockDelay"].take()
+    };
+    let assumed = json!({"Duration": "1m0s", "AssumedTTL": "30s"});
+
+    let agent = Agent::start(&["-dev", "-await-restore"]);
+    assert_eq!(delay(&agent, &["-dry-run"]), assumed);
+    for text in [stdout(&restore(&agent, &["-dry-run"])), stderr(&restore(&agent, &[]))] {
+        for words in ["granted for 1m0s", "TTL above 30s", "-lock-delay=DURATION", "-lock-delay=0s"] {
+            assert!(text.contains(words), "{text}");
+        }
+    }
+    wait_until("the log", || agent.log().contains("TTL above 30s"));
+    assert_eq!([delay(&agent, &["-dry-run"]), delay(&agent, &[])], [assumed.clone(), assumed]);
+
+    let agent = Agent::start(&["-dev", "-await-restore"]);
+    assert!(agent.run(&["operator", "cluster", "set", "-lock-delay=0s"]).status.success());
+    let none = json!({"Duration": "0s"});
+    assert_eq!([delay(&agent, &["-dry-run"]), delay(&agent, &[])], [none.clone(), none]);
+}
+
+#[test]
 fn a_server_waits_before_it_has_a_cluster_but_not_in_one_that_exists() {
     let dir = tempfile::tempdir().unwrap();
     let data = format!("-data-dir={}", dir.path().display());

@@ -73,5 +73,5 @@ fn the_deleted_tokens_that_return_are_named() {
     assert_eq!(client.must("PUT", "/v1/snapshot", &backup).text(), "", "Consul's clients get no report");
     let warnings = restore(&plain(), &backup, &["-token", ROOT]);
     assert!(warnings.contains("of another cluster"), "{warnings}");
-    assert_eq!(warnings.lines().count(), 1, "a new cluster has deleted none: {warnings}");
+    assert_eq!(warnings.matches("Warning").count(), 1, "a new cluster has deleted none: {warnings}");
 }

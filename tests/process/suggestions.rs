@@ -56,6 +56,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("members -wan", "members -wan", "s0.dc1"),
     ("operator cluster set -await-restore=false", "operator cluster set -await-restore=false", "updated"),
     ("operator cluster set -enforce-agent-tokens=true", "operator cluster set -enforce-agent-tokens=true", "updated"),
+    ("operator cluster set -lock-delay", "operator cluster set -lock-delay=2m", "updated"),
     ("operator cluster set -lock-delay=0s", "operator cluster set -lock-delay=0s", "updated"),
     ("operator cluster set -quota-bytes", "operator cluster set -quota-bytes=4000000000", "updated"),
     ("operator unfollow", "operator unfollow dc9 2>&1 | cat", "answered 4"),

@@ -37,7 +37,7 @@ pub struct Status {
 #[command(after_help = "Examples:\n  \
     quorate operator cluster set -enforce-agent-tokens=true    after all agents have tokens\n  \
     quorate operator cluster set -quota-bytes=4000000000       if the servers have the memory for it\n  \
-    quorate operator cluster set -lock-delay=0s                after a recovery, if no old lock holder still runs\n  \
+    quorate operator cluster set -lock-delay=0s                after a recovery or a rebuild, if no old holder runs\n  \
     quorate operator cluster set -await-restore=false          to begin empty, without a backup\n  \
     quorate operator cluster set -acl=off                      after removing acl.enabled on all servers")]
 pub struct Set {
@@ -45,7 +45,8 @@ pub struct Set {
     #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true",
           value_parser = truth)]
     enforce_agent_tokens: Option<bool>,
-    /// Grant no locks for this long, starting now. Overrides the delay set by `operator raft recover`
+    /// Grant no locks for this long, starting now. Overrides the delay of a recovery or a restore, also of the restore
+    /// that a new cluster still waits for
     #[arg(long, value_name = "DURATION")]
     lock_delay: Option<GoDuration>,
     /// Refuse writes that add data once this many bytes are stored; 0 for no quota
@@ -54,7 +55,7 @@ pub struct Set {
     /// Relax access control to this mode, which the configuration files of all servers must already specify
     #[arg(long, value_name = "off|allow", conflicts_with_all = ["enforce_agent_tokens", "lock_delay", "quota_bytes"])]
     acl: Option<String>,
-    /// Set to false to let a new cluster that waits for a backup start empty instead
+    /// Set to false to let a new cluster that waits for a backup start empty instead. It delays locks as a restore does
     #[arg(long, value_name = "false", require_equals = true, value_parser = truth)]
     await_restore: Option<bool>,
     #[command(flatten)]
@@ -91,8 +92,20 @@ pub async fn run(cx: &mut Context, cluster: Cluster) -> anyhow::Result<ExitCode>
             (update.enforce_agent_tokens, update.lock_delay) = (enforce_agent_tokens, lock_delay);
             (update.quota_bytes, update.acl) = (quota_bytes, acl);
             update.await_restore = await_restore;
-            http.client(cx).await?.update_cluster(&update).await?;
+            let client = http.client(cx).await?;
+            client.update_cluster(&update).await?;
             cx.print(&update, |out| writeln!(out, "Settings updated"))?;
+            if await_restore.is_some()
+                && let Ok(status) = client.cluster_agreement(false).await
+                && status.base.lock_delay.0 > 0
+            {
+                writeln!(
+                    cx.text_out(),
+                    "No lock is granted for {}. If no client of a former cluster runs, end that with: quorate operator \
+                     cluster set -lock-delay=0s",
+                    status.base.lock_delay
+                )?;
+            }
         }
     }
     Ok(ExitCode::SUCCESS)

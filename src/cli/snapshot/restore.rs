@@ -20,6 +20,9 @@ use crate::cli::http_flags::HttpFlags;
 /// is lost. All sessions end, and their locks stay unavailable until the sessions would have expired. Indexes and
 /// fencing tokens never decrease.
 ///
+/// After a backup of another cluster, no lock is granted for at least a minute. The command prints that delay, and the
+/// longest TTL that it covers. `quorate operator cluster set -lock-delay` replaces it.
+///
 /// The backup's ACL tokens replace the current ones. The command names the deleted tokens that are valid again.
 ///
 /// The file can also be a Consul snapshot. The command then lists the data that it does not import.
@@ -70,8 +73,13 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
         upload.send(piece).await?;
     }
     drop(bar);
-    let report = super::waiting(cx, "The servers restore it", Some(size), upload.finish()).await??;
-    cx.print(&json!({ "Restored": true, "Tokens": report }), |out| writeln!(out, "Restored snapshot"))?;
+    let mut report = super::waiting(cx, "The servers restore it", Some(size), upload.finish()).await??;
+    let lock_delay = report.as_mut().and_then(|report| report.lock_delay.take());
+    let result = json!({ "Restored": true, "Tokens": report, "LockDelay": lock_delay });
+    cx.print(&result, |out| writeln!(out, "Restored snapshot"))?;
+    if let Some(delay) = lock_delay {
+        writeln!(cx.err, "{delay}")?;
+    }
     match report {
         Some(report) => warn_of_tokens(cx, &report)?,
         None if restore.keep_token => {

@@ -82,11 +82,14 @@ pub struct WithAgreement<T> {
     /// Whether the cluster serves no client until a backup is restored.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub await_restore: bool,
+    /// Whether an operator has set `LockDelay` during that wait, so that the restore adds no delay of its own.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lock_delay_chosen: bool,
 }
 
 impl<T> WithAgreement<T> {
     pub fn new(base: T, acl: Option<String>, setting_conflicts: Vec<SettingConflict>) -> Self {
-        WithAgreement { base, acl, setting_conflicts, await_restore: false }
+        WithAgreement { base, acl, setting_conflicts, await_restore: false, lock_delay_chosen: false }
     }
 }
 

@@ -1,4 +1,4 @@
-//! A restore that says what it has done to the ACL tokens.
+//! A restore that says what it has done to the ACL tokens and the locks.
 
 use bytes::Bytes;
 

@@ -6,10 +6,12 @@
 //! A server that has no cluster yet cannot know whether another founder expects a restore, so it lets no request pass.
 //! Nor does a server whose state is empty, or has an old version that the leader has yet to raise.
 
+use std::time::Duration;
+
 use super::Store;
 use crate::error::{Error, Result};
 use crate::state::restore::Stage;
-use crate::state::{Command, State};
+use crate::state::{ClusterChange, Command, State};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
 
@@ -78,7 +80,7 @@ impl Store {
     }
 
     /// Ends the wait without a backup, by a restore of the cluster's own content. So the indexes jump beyond those that
-    /// clients have from the former cluster. It does nothing if the cluster does not wait.
+    /// clients have from the former cluster, and its locks are delayed. It does nothing if the cluster does not wait.
     ///
     /// # Errors
     /// As [`Store::submit`].
@@ -88,8 +90,28 @@ impl Store {
         if self.awaits_restore() {
             let id = self.world().entropy.uuid();
             raft.prepare_restore(id, None).await?;
-            self.submit(None, Command::Restore { id, stage: Stage::Again }).await?.reply?;
+            let response = self.submit(None, Command::Restore { id, stage: Stage::Again }).await?;
+            response.reply?;
             tracing::warn!("an operator has ended the wait for a restore: the cluster begins empty");
+            self.log_lock_delay(response.revision).await;
+        }
+        Ok(())
+    }
+
+    /// Makes the awaited restore keep the delay of all locks that an operator has just set. It does nothing in a cluster
+    /// that was not founded for a restore, where that delay may be meant for something else.
+    ///
+    /// # Errors
+    /// As [`Store::submit`].
+    pub async fn choose_lock_delay(&self, delay: Duration) -> Result<()> {
+        if self.awaits_restore() {
+            // This server may not know the cluster version yet.
+            self.inner.raft.linearizable().await?;
+        }
+        let command = Command::Cluster(ClusterChange::ChooseLockDelay(delay));
+        // Before that version, a restore sets no delay of all locks.
+        if self.awaits_restore() && self.here(State::cluster_version) >= command.first_version() {
+            self.submit(None, command).await?.reply?;
         }
         Ok(())
     }

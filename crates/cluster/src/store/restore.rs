@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::query::{Answer, ReadOptions};
 use super::{Found, Store};
-use crate::api::restore::{RestoreReport, RevivedToken};
+use crate::api::restore::{RestoreLockDelay, RestoreReport, RevivedToken};
 use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
 use crate::state::acl::{ANONYMOUS, Acl};
@@ -42,7 +42,7 @@ pub struct Restorer {
     pub keep_token: bool,
 }
 
-/// [`Store::restore`] for a caller. Also returns what has happened to the tokens.
+/// [`Store::restore`] for a caller. Also returns what has happened to the tokens and the locks.
 pub fn restore_as(
     store: &Store,
     archive: Archive,
@@ -144,7 +144,10 @@ impl Store {
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
         let other_cluster = was_in_use && !is_related;
-        let Some(before) = before else { return Ok((revision, RestoreReport { other_cluster, ..Default::default() })) };
+        let lock_delay = if foreign { self.log_lock_delay(revision).await } else { None };
+        let Some(before) = before else {
+            return Ok((revision, RestoreReport { other_cluster, lock_delay, ..RestoreReport::default() }));
+        };
         let now = world.clock.wall().0;
         let compared = match before.zip(self.newest_credentials().await) {
             Some((before, after)) => {
@@ -153,7 +156,7 @@ impl Store {
             None => None,
         };
         let mut report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
-        report.other_cluster = other_cluster;
+        (report.other_cluster, report.lock_delay) = (other_cluster, lock_delay);
         if report.revived_count > 0 {
             let accessors = Vec::from_iter(report.revived.iter().map(|token| token.accessor_id));
             tracing::warn!(count = report.revived_count, ?accessors, "the restore has brought back deleted tokens");
@@ -162,6 +165,21 @@ impl Store {
             tracing::warn!(users = ?report.revived_users, "the restore has brought back earlier passwords");
         }
         Ok((revision, report))
+    }
+
+    /// Logs the delay of all locks that the restore of another cluster's backup has begun at this revision. `None` if
+    /// this server lags and reaches no leader, or if another restore has followed.
+    pub(super) async fn log_lock_delay(&self, revision: u64) -> Option<RestoreLockDelay> {
+        if self.here(State::epoch) < revision {
+            let _ = Box::pin(self.inner.raft.linearizable()).await;
+        }
+        let delay = self.here(|state| (state.epoch() == revision).then(|| state.last_restore_delay()))?;
+        let report = match delay {
+            Some(delay) => RestoreLockDelay::new(delay.duration, !delay.is_chosen),
+            None => RestoreLockDelay::new(Duration::ZERO, false),
+        };
+        report.to_string().lines().for_each(|line| tracing::warn!("{line}"));
+        Some(report)
     }
 
     /// Whether this cluster is a rebuild that must get another backup than this one first.

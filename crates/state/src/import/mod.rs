@@ -362,9 +362,9 @@ impl Import {
         }
         std::mem::take(&mut self.config).import(&mut self.builder, &mut self.report)?;
         let (state, mut report) = (self.builder.finish(index), self.report);
+        report.lock_delay = state.recovery_delay();
         for (id, key) in state.kv().holds() {
             let Some(session) = state.sessions().get(id).map(|row| &row.session) else { continue };
-            report.longest_lock = report.longest_lock.max(session.life()).max(session.lock_delay);
             let fate = match session.behavior {
                 Behavior::Release => "locks stay blocked until their holders must have noticed",
                 Behavior::Delete => "keys are deleted with their sessions",

@@ -18,9 +18,9 @@ pub struct Report {
     pub imported: BTreeMap<&'static str, u64>,
     /// By a sentence that follows the count.
     pub notes: BTreeMap<String, Note>,
-    /// The longest time for which a lock stays blocked.
+    /// For how long a restore delays all locks, unless an operator sets another time.
     #[serde(skip)]
-    pub longest_lock: Duration,
+    pub lock_delay: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
@@ -85,9 +85,6 @@ impl fmt::Display for Report {
                 false => writeln!(f, "{count:>9} {sentence} ({}{more})", examples.join(", "))?,
             }
         }
-        if !self.longest_lock.is_zero() {
-            writeln!(f, "The last lock is free {} after the restore.", GoDuration::from(self.longest_lock))?;
-        }
-        Ok(())
+        writeln!(f, "By default, no lock is granted for {} after the restore.", GoDuration::from(self.lock_delay))
     }
 }

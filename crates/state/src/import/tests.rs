@@ -91,7 +91,7 @@ fn a_lock_stays_blocked_for_twice_the_ttl_of_its_session() {
     let session = json!({"ID": id(1), "Node": "n", "TTL": "15s", "LockDelay": 1_000_000_000, "Behavior": "release"});
     let node = json!({"Node": "n", "Address": "10.0.0.1"});
     let (mut state, report) = restored(&[(0, node), (2, json!({"Key": "lock", "Session": id(1)})), (3, session)]);
-    assert_eq!(report.longest_lock, Duration::from_secs(30));
+    assert_eq!(report.lock_delay, Duration::from_secs(60));
     let session = Uuid::from_u128(2);
     apply(
         &mut state,

@@ -12,11 +12,11 @@ use uuid::Uuid;
 use super::digest::RowHash;
 use super::facts::{Facts, RestoreOrigin};
 use super::formats::UNSTORED_FORMAT;
+use super::recovery::check_lock_delay;
 use super::refusal::{Refusal, Result};
 use super::restore::RestorePlan;
 use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
 use crate::error::Error;
-use crate::limits::MAX_RECOVERY_DELAY;
 
 /// A change of the cluster as a whole. Add new changes at the end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,7 +30,7 @@ pub enum ClusterChange {
     /// Changes the settings that are given.
     Configure {
         enforce_agent_tokens: Option<bool>,
-        /// No lock is granted for this long. It replaces the delay of a recovery.
+        /// No lock is granted for this long. It replaces the delay of a recovery or a restore.
         lock_delay: Option<Duration>,
         /// The storage quota in bytes. 0 for none.
         quota: Option<u64>,
@@ -53,6 +53,9 @@ pub enum ClusterChange {
     PlanRestore(RestorePlan),
     /// Follows the plan of a restore, which then keeps this token and its permissions.
     KeepToken { restore: Uuid, accessor: Uuid },
+    /// Follows the `lock_delay` of [`ClusterChange::Configure`] in a cluster that waits for its data, which the state
+    /// does not know. The first restore then adds no delay of its own.
+    ChooseLockDelay(Duration),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +112,7 @@ impl State {
             ClusterChange::ServerMemory(bytes) => self.set_server_memory(bytes),
             ClusterChange::PlanRestore(plan) => return Ok(self.plan_restore(plan, step)),
             ClusterChange::KeepToken { restore, accessor } => return Ok(self.plan_kept_token(restore, accessor)),
+            ClusterChange::ChooseLockDelay(delay) => self.choose_lock_delay(delay, step)?,
             ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
             ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
             ClusterChange::PrepareRestore { id, time, cluster } => {
@@ -118,9 +122,7 @@ impl State {
                 let Some(cluster) = &mut self.cluster else {
                     return Err(Refusal::SettingsNeedUpgrade);
                 };
-                if lock_delay.is_some_and(|delay| delay > MAX_RECOVERY_DELAY) {
-                    return Err(Refusal::ClusterLockDelayTooLong);
-                }
+                lock_delay.map_or(Ok(()), check_lock_delay)?;
                 if let Some(enforce) = enforce_agent_tokens.filter(|enforce| *enforce != cluster.enforce_agent_tokens) {
                     cluster.enforce_agent_tokens = enforce;
                     step.touch(Subject::Acl, Key::from(""));

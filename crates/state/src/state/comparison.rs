@@ -45,6 +45,7 @@ impl State {
             now: LogTime(0),
             jump: Jump::default(),
             origin: None,
+            delay: None,
         });
         let mut count = 0;
         for table in TABLES.iter().filter(|table| ![id::PLACES, id::LINEAGES].contains(&table.id())) {

@@ -2,15 +2,16 @@
 
 use std::fmt;
 use std::str::FromStr;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::lifecycle::Restoring;
+use super::recovery::RestoreDelay;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row};
 use super::{Key, State, Step, Subject};
-use crate::codec::stored;
 
 /// Whether there is access control, and its default policy. The strictest is the greatest.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -55,6 +56,12 @@ pub(super) struct Facts {
     pub jumped_at: u64,
     /// That of the next restore.
     pub restore: Option<RestoreOrigin>,
+    /// The delay of all locks that an operator has set while the cluster waits for its data. No restore passes it on.
+    #[serde(default)]
+    pub chosen_delay: Option<Duration>,
+    /// That of the last restore, if its backup was of another cluster.
+    #[serde(default)]
+    pub restore_delay: Option<RestoreDelay>,
 }
 
 /// What a restore needs to know besides the rows of its backup.
@@ -66,8 +73,6 @@ pub(super) struct RestoreOrigin {
     /// The cluster that has made the backup.
     pub cluster: Option<Uuid>,
 }
-
-stored!(Facts, "facts of the cluster", version 9);
 
 impl Row for Facts {
     const TABLE: u8 = table::id::FACTS;
@@ -112,7 +117,9 @@ impl State {
         let (own, backup) = (at.own.facts(), at.backup.facts());
         let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
         let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);
+        let (acl, restore_delay) = (own.acl.max(backup.acl), at.delay);
+        let facts = Facts { acl, first_cluster, jumped_at, restore: None, chosen_delay: None, restore_delay };
         // Only a format without facts refuses them.
-        let _ = self.set_facts(Facts { acl: own.acl.max(backup.acl), first_cluster, jumped_at, restore: None });
+        let _ = self.set_facts(facts);
     }
 }

@@ -158,4 +158,6 @@ pub(super) struct Restoring<'a> {
     pub now: LogTime,
     pub jump: super::restore::Jump,
     pub origin: Option<super::facts::RestoreOrigin>,
+    /// The delay of all locks that this restore begins.
+    pub delay: Option<super::RestoreDelay>,
 }

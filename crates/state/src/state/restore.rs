@@ -8,7 +8,8 @@
 //! backup know, and all restored rows get this revision. All sessions end, those of the backup and those of the
 //! cluster. The old holder of a lock may rely on it for a while, so every lock that was held is delayed for that long.
 //! From the seal on, no lease is renewed ([`State::is_sealed`]). The switch comes after the seal, so its delays are
-//! longer than any lease.
+//! longer than any lease. Another cluster may have granted any lock after its backup, so the switch to such a backup
+//! delays all locks (`recovery.rs`).
 //!
 //! Start at [`Stage`], then read `State::replace`. With a plan (`restore/plan.rs`), the parts are decoded as they come.
 
@@ -67,8 +68,8 @@ pub enum Stage {
     /// Makes the staged parts the content.
     Switch,
     Abandon,
-    /// Restores the current content as if it were a backup of another cluster. The only server of a cluster does this
-    /// when its data directory is a copy, because nobody knows which fences it gave out after the copy.
+    /// Restores the current content as if it were a backup of another cluster. That ends the wait for a backup: the
+    /// cluster replaces another one, and nobody knows which fences and locks that one gave out.
     Again,
 }
 
@@ -356,9 +357,11 @@ impl State {
             cluster: self.cluster,
             ..State::default()
         };
-        let at = Restoring { own: self, backup, revision, is_stamped, now: step.time, jump, origin };
+        let delay = if foreign { self.delay_for_restore(backup) } else { None };
+        let at = Restoring { own: self, backup, revision, is_stamped, now: step.time, jump, origin, delay };
         TABLES.iter().for_each(|table| table.restore(&mut restored, &at));
         restored.protect_etcd_holders(&at, foreign);
+        restored.delay_unknown_locks(&at);
         restored.record_unrestored(backup, step);
         restored.restore_settings(backup);
         for subject in self.semantics().unknown_subjects() {
@@ -386,10 +389,14 @@ impl State {
     /// its holder may rely on it (G1.8).
     pub(super) fn delay_held_locks(&mut self, at: &Restoring<'_>) {
         let knows_semaphores = self.semantics().knows_semaphores();
-        for from in [at.own, at.backup] {
-            for (key, until) in from.delays.iter() {
+        // As in a recovery, the delay of all locks covers those of the backup, so that an operator can replace them too.
+        for (from, is_covered) in [(at.own, false), (at.backup, at.delay.is_some())] {
+            for (key, until) in from.delays.iter().filter(|(key, _)| !is_covered || from.is_claim_delay(key)) {
                 let left = Duration::from_millis(until.0.saturating_sub(from.log_time.0));
                 self.delays.set(key.clone(), at.now + left);
+            }
+            if is_covered {
+                continue;
             }
             for (session, key) in from.kv.holds() {
                 let row = from.sessions.get(session);
@@ -397,6 +404,7 @@ impl State {
                 let semaphore = semaphore::delay_key(key, session).filter(|_| knows_semaphores);
                 [key.clone()].into_iter().chain(semaphore).for_each(|key| self.delays.set(key, at.now + belief));
             }
+            self.delay_revoked_holds(from, at.now);
         }
     }
 }

@@ -197,13 +197,18 @@ fn taken_name(key: &str) -> String {
     format!("etcd key:{key}")
 }
 
+/// Whether a name is one of these two.
+pub(super) fn is_claim_delay(name: &str) -> bool {
+    name.starts_with("etcd:") || name.starts_with("etcd key:")
+}
+
 /// After a restore, a condemned lease claims no key, and no claim is executed during its delay (G1.8).
 fn check_claims(model: &Model, operation: &Value) -> Refusable<()> {
     let operations = flattened(operation);
     let comparisons = Vec::from_iter(operations.iter().flat_map(|(_, fields)| list(&fields["compare"])));
     for (_, put) in operations.iter().filter(|(kind, _)| *kind == "put" && !comparisons.is_empty()) {
         let key = decoded(&put["key"]);
-        let is_taken = model.is_delayed(&taken_name(&key));
+        let is_taken = model.has_own_delay(&taken_name(&key));
         if !is_taken && comparisons.iter().all(|compare| compare["target"] == "MOD") {
             continue;
         }

@@ -191,7 +191,8 @@ async fn restore_former_holders(t: &Testbed, is_foreign: bool) -> Checked {
         t.at("s1").soon(3.0, "GET /v1/acl/tokens", status(200)).await?;
     }
     t.at("s1").restore(&backup).await?;
-    expect_handover(t, holders, Holders::Renewing, former, RESTORE_DELAY).await
+    let within = if is_foreign { RECOVERY_DELAY + SOON } else { RESTORE_DELAY };
+    expect_handover(t, holders, Holders::Renewing, former, within).await
 }
 
 pub async fn lease_that_followed_the_backup(t: &Testbed) -> Checked {
@@ -218,7 +219,7 @@ pub async fn lease_after_a_recovery(t: &Testbed) -> Checked {
     expect_handover(t, holders, Holders::Renewing, contenders(t, survivor, MANAGEMENT), RECOVERY_DELAY + SOON).await
 }
 
-/// Kubernetes writes its events at once, and their leases of an hour delay no lock. A call for a lock waits, and so
+/// Kubernetes writes its events at once, and their leases of an hour prolong no delay. A call for a lock waits, and so
 /// does the entry of an API server, which looks like a lock.
 pub async fn kubernetes_after_a_rebuild(t: &Testbed) -> Checked {
     t.found(&["s1"], &SETTINGS).await?;
@@ -239,9 +240,9 @@ pub async fn kubernetes_after_a_rebuild(t: &Testbed) -> Checked {
     t.found(&["s1"], &SETTINGS).await?;
     client.restore(&backup).await?;
     create("events/default/b", 1, 0.5).await?;
-    grant(3, 60).await?;
+    grant(3, 90).await?;
     let lock = client.timed("POST /v3/lock/lock", json!({"name": base64("job"), "lease": 3}));
-    let (entry, (answer, took)) = futures_util::future::join(create("masterleases/b", 3, 17.0), lock).await;
+    let (entry, (answer, took)) = futures_util::future::join(create("masterleases/b", 3, 62.0), lock).await;
     entry?;
-    ensure!(answer.status == 200 && (14.0..17.0).contains(&took), "a lock gets {answer:?} after {took} s")
+    ensure!(answer.status == 200 && (59.0..62.0).contains(&took), "a lock gets {answer:?} after {took} s")
 }

@@ -30,6 +30,7 @@ mod locks;
 mod lone;
 mod managed;
 mod members;
+mod outages;
 mod overload;
 mod pressure;
 mod problems;
@@ -169,10 +170,12 @@ cases! {
         server_of_a_secondary_datacenter_returns;
     rotation: intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation gossip_key_after_a_rebuild
         token_of_a_host_keeps_its_grants rebuild_continues_the_overlap_of_cas;
+    outages: queries_at_a_cut_off_server queries_in_a_cut_off_zone queries_survive_elections
+        queries_of_another_datacenter;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
         a_host_that_died_with_the_servers_fails_in_time an_agent_that_starts_first_joins_soon
         only_refusals_of_valid_writes_are_named blocked_locks_are_named_without_a_request
-        overload_is_named_if_it_hits_two_clients;
+        a_feature_of_a_newer_version_is_named overload_is_named_if_it_hits_two_clients;
     members: hosts_in_the_catalog nodes_without_a_member servers_in_the_catalog coordinates pruned_members
         corrected_key server_behind_a_broken_link failed_server_and_a_new_leader failed_host_and_a_new_leader
         recovered_host_behind_a_broken_link late_sync_of_a_server_that_has_left;
@@ -184,7 +187,8 @@ cases! {
     protections: protections_follow_copies;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
-    restore: large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery
+    restore: a_rebuild_delays_all_locks only_a_choice_for_this_restore_replaces_its_delay
+        large_restore restore_into_another_cluster interrupted_restore delays_after_a_recovery
         memory_of_the_smallest_server requests_before_the_founding
         restore_and_other_features;
     retention: short_history rows_that_end long_history_of_etcd indexes_over_a_restart;

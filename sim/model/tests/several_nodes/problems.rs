@@ -1,6 +1,7 @@
 //! Lasting faults enter the register of problems and leave it, and hosts that start or die together are found in time.
 
 use quorate_model::{ok, status, text};
+use quorate_node::state::OLDEST_RUNNING_FORMAT;
 use serde_json::{Value, json};
 
 use crate::pressure::MEMORY;
@@ -81,6 +82,18 @@ pub async fn blocked_locks_are_named_without_a_request(t: &Testbed) -> Checked {
     client.restore(&client.backup().await?).await?;
     finds(t, "s1", 10, &["s1 locks_delayed"]).await?;
     finds(t, "s1", 60, &[]).await
+}
+
+pub async fn a_feature_of_a_newer_version_is_named(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let backup = t.at("s1").backup().await?;
+    t.destroy("s1").await;
+    t.set_version("s1", OLDEST_RUNNING_FORMAT);
+    t.found(&["s1"], &[]).await?;
+    finds(t, "s1", 1, &[]).await?;
+    let answer = t.at("s1").try_restore(&backup).await;
+    ensure!(answer.status == 400, "a backup of a newer version is answered {answer:?}")?;
+    finds(t, "s1", 1, &["s1 upgrade_unfinished"]).await
 }
 
 pub async fn overload_is_named_if_it_hits_two_clients(t: &Testbed) -> Checked {

@@ -96,7 +96,8 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
     let steps = [indexes[1] - indexes[0], indexes[2] - indexes[1]];
     ensure!(indexes[0] > JUMP && steps.iter().all(|step| (100_000..JUMP).contains(step)), "rebuilds give {indexes:?}")?;
 
-    // An operator can delay all locks, as a recovery does.
+    // An operator can end the delay of all locks, and begin another one.
+    client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
     client.put("/v1/catalog/register", json!({"Node": "n", "Address": "a"})).await?;
     let line = format!("PUT /v1/kv/a?acquire={}", session(&client, json!({"Node": "n", "NodeChecks": []})).await?);
     client.refuses("PUT /v1/operator/cluster", json!({"LockDelay": "49h"}), "at most").await?;
@@ -110,8 +111,72 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
     client.soon(2.0, &line, ok(true)).await.map(drop)
 }
 
+/// Replaces the only server with an empty one.
+async fn begin_anew(t: &Testbed, awaits: bool) -> Checked {
+    t.destroy("s1").await;
+    t.start("s1", &["bootstrap_expect = 1", &format!("await_restore = {awaits}")]).await?;
+    t.at("s1").soon(10.0, "GET /v1/operator/cluster", status(200)).await.map(drop)
+}
+
+/// A new session gets no lock for so long, and then at once.
+async fn expect_lock_delay(client: &Client<'_>, seconds: f64) -> Checked {
+    client.put("/v1/catalog/register", json!({"Node": "n", "Address": "a"})).await?;
+    let line = format!("PUT /v1/kv/job?acquire={}", session(client, json!({"Node": "n", "NodeChecks": []})).await?);
+    if seconds > 0.0 {
+        client.stays(seconds - 1.0, &line, ok(false)).await?;
+    }
+    client.soon(2.5, &line, ok(true)).await.map(drop)
+}
+
+/// The lost cluster may have granted any lock after its backup, also if the new one begins without that backup.
+pub async fn a_rebuild_delays_all_locks(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    let empty = client.backup().await?;
+    session(&client, json!({"TTL": "45s", "LockDelay": "0s"})).await?;
+    let with_session = client.backup().await?;
+    for (backup, awaits, seconds, expected) in [
+        (&empty, true, 60.0, json!({"Duration": "1m0s", "AssumedTTL": "30s"})),
+        (&with_session, false, 90.0, json!({"Duration": "1m30s", "AssumedTTL": "45s"})),
+    ] {
+        begin_anew(t, awaits).await?;
+        let report = client.restore_with_report(backup).await?;
+        ensure!(report["LockDelay"] == expected, "the restore reports {report}")?;
+        expect_lock_delay(&client, seconds).await?;
+    }
+    begin_anew(t, true).await?;
+    client.put("/v1/operator/cluster", json!({"AwaitRestore": false})).await?;
+    expect_lock_delay(&client, 60.0).await
+}
+
+pub async fn only_a_choice_for_this_restore_replaces_its_delay(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    let client = t.at("s1");
+    let backup = client.backup().await?;
+    let choose = async |delay: &str| client.put("/v1/operator/cluster", json!({"LockDelay": delay})).await;
+    for (awaits, delay, seconds) in [(false, "0s", 60.0), (true, "0s", 0.0), (true, "10s", 10.0), (true, "2m", 120.0)] {
+        begin_anew(t, awaits).await?;
+        choose(delay).await?;
+        client.restore(&backup).await?;
+        expect_lock_delay(&client, seconds).await?;
+    }
+    // Neither the cluster nor its backup passes the choice on to the next restore.
+    client.delete("/v1/kv/job").await?;
+    let later = client.backup().await?;
+    client.restore(&backup).await?;
+    expect_lock_delay(&client, 60.0).await?;
+    begin_anew(t, true).await?;
+    client.restore(&later).await?;
+    let status = client.get("/v1/operator/cluster").await?;
+    ensure!(status["LockDelay"] != "0s", "after a backup with a choice, the status is {status}")?;
+    choose("5s").await?;
+    expect_lock_delay(&client, 5.0).await
+}
+
 /// Versions record the keys that a restore leaves out, and a cluster without a first token can still get one.
 pub async fn restore_and_other_features(t: &Testbed) -> Checked {
+    // From version 13 on, the key of a lock has no versions.
+    t.set_version("s1", 12);
     t.found(&["s1"], &[]).await?;
     let client = t.at("s1");
     client.put("/v1/folder/rule/f/", json!({"Versions": 3})).await?;

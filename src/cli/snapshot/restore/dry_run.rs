@@ -9,13 +9,14 @@ use std::time::Duration;
 use anyhow::ensure;
 use bytes::Bytes;
 use quorate_agent::backup::Decoder;
-use quorate_api::api::restore::RevivedToken;
+use quorate_api::api::cluster::{ClusterStatus, WithAgreement};
+use quorate_api::api::restore::{RestoreLockDelay, RevivedToken};
 use quorate_cluster::rpc::supersedes;
 use quorate_state::archive::{Archive, Capacity, Purpose};
 use quorate_state::state::acl::ANONYMOUS;
 use quorate_state::state::enrollment::view::EnrollmentView;
 use quorate_state::state::restore::unpack;
-use quorate_state::state::{Key, Mismatch, State};
+use quorate_state::state::{Key, Mismatch, RestoreDelay, State};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -48,6 +49,8 @@ struct Plan {
     backup: Backup,
     data: Vec<Kind>,
     ends: Ends,
+    /// `None` for a backup of this cluster.
+    lock_delay: Option<RestoreLockDelay>,
     /// Whether the restore would delete the token of this command.
     caller_deleted: bool,
     /// The tokens of the backup that are not valid now, and would be afterwards.
@@ -120,7 +123,12 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     let token = http.token(cx).await?;
     let client = http.client_with(cx, token.as_deref()).await?;
     let mut input = restore.source.open(cx).await?;
-    let cluster = Box::pin(download(cx, &client, http.datacenter.as_deref())).await?;
+    // A cluster that waits for its first restore has no data.
+    let waiting = Box::pin(client.cluster_agreement(true)).await.ok().filter(|status| status.await_restore);
+    let cluster = match waiting {
+        Some(_) => None,
+        None => Some(Box::pin(download(cx, &client, http.datacenter.as_deref())).await?),
+    };
     let capacity = cluster.as_ref().map_or_else(Capacity::default, |cluster| Capacity::of(&cluster.state));
     let (is_pipe, mut size) = (input.reader.size().is_none(), 0);
     let checked = Box::pin(input.check(cx, Purpose::Restore(capacity), |piece| {
@@ -159,6 +167,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     let mut untouched = untouched_tokens(now, &backup.state);
     let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().borne(secret));
     untouched.extend(caller.map(|(accessor, _)| accessor));
+    let lock_delay = (origin != Origin::Same).then(|| lock_delay(waiting.as_ref(), now, &backup.state));
     let plan = Plan {
         restored: false,
         cluster: target,
@@ -171,7 +180,8 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
             age_is_exact: named.is_some(),
         },
         data: kinds(cluster.as_deref(), now, &backup, &untouched),
-        ends: ends(now, &backup.state, origin == Origin::Same),
+        ends: ends(now, &backup.state, origin == Origin::Same, lock_delay),
+        lock_delay,
         revived: if cluster.is_some() {
             revived(now, &backup.state, &untouched, cx.world.clock.wall().0)
         } else {
@@ -182,11 +192,8 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     cx.print(&plan, |out| describe(&plan).iter().try_for_each(|line| writeln!(out, "{}", clean(line))))
 }
 
-/// The data of the cluster. `None` if it waits for its first restore, and so has none.
-async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Option<Box<Archive>>> {
-    if Box::pin(client.cluster_agreement(true)).await.is_ok_and(|cluster| cluster.await_restore) {
-        return Ok(None);
-    }
+/// The data of the cluster.
+async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Box<Archive>> {
     let mut download = Box::pin(client.snapshot_download(false, datacenter)).await?;
     let mut decoder = Decoder::new(&cx.world, Purpose::Load);
     while let Some(piece) = download.next().await? {
@@ -194,7 +201,7 @@ async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyh
     }
     let mut archive = Box::new(Box::pin(decoder.finish()).await?.archive);
     archive.chunks = Vec::new();
-    Ok(Some(archive))
+    Ok(archive)
 }
 
 fn load(chunks: Vec<Bytes>) -> crate::error::Result<State> {
@@ -289,10 +296,30 @@ fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive, untouched: &B
     listed
 }
 
+/// The delay after a backup of another cluster. For a cluster that waits, and so shows no state, this follows
+/// `State::delay_for_restore`.
+fn lock_delay(waiting: Option<&WithAgreement<ClusterStatus>>, now: &State, backup: &State) -> RestoreLockDelay {
+    let delay = match waiting {
+        None => now.delay_for_restore(backup),
+        Some(status) if status.base.version < RestoreDelay::FIRST_VERSION => None,
+        Some(status) => {
+            let running = status.base.lock_delay.to_std().unwrap_or_default();
+            let is_chosen = status.lock_delay_chosen;
+            let duration = if is_chosen { running } else { running.max(backup.recovery_delay()) };
+            Some(RestoreDelay { duration, is_chosen })
+        }
+    };
+    match delay {
+        Some(delay) => RestoreLockDelay::new(delay.duration, !delay.is_chosen),
+        None => RestoreLockDelay::new(Duration::ZERO, false),
+    }
+}
+
 /// Follows `State::delay_held_locks`, `State::protect_etcd_holders` and the restore of ZooKeeper's zxid. The holders in
 /// the backup count too, because they may still run.
-fn ends(now: &State, backup: &State, is_same_cluster: bool) -> Ends {
-    let (mut lock_wait, mut etcd_wait, mut zookeeper_wait) = (Duration::ZERO, Duration::ZERO, Duration::ZERO);
+fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<RestoreLockDelay>) -> Ends {
+    let of_all = delay.and_then(|delay| delay.duration.to_std()).unwrap_or_default();
+    let (mut lock_wait, mut etcd_wait, mut zookeeper_wait) = (of_all, of_all, of_all);
     for state in [now, backup] {
         for row in state.kv().holds().filter_map(|(session, _)| state.sessions().get(session)) {
             lock_wait = lock_wait.max(row.session.life()).max(row.session.lock_delay);
@@ -377,6 +404,10 @@ fn describe(plan: &Plan) -> Vec<String> {
     }
     if plan.caller_deleted {
         lines.push("  your token, which is not in the backup; -keep-token keeps it".into());
+    }
+    if let Some(delay) = plan.lock_delay {
+        lines.extend([String::new(), "After the restore:".into()]);
+        lines.extend(delay.to_string().lines().map(|line| format!("  {line}")));
     }
     if !plan.revived.is_empty() {
         lines.extend([String::new(), "These tokens are not valid now, and would be afterwards:".into()]);

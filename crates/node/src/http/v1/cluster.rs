@@ -65,6 +65,7 @@ pub async fn status(call: ServerCall) -> Outcome {
         let acl = state.acl_mode().max(call.edge.access.configured_mode());
         let mut status = WithAgreement::new(status, Some(acl.to_string()), conflicts);
         status.await_restore = call.store.unchecked().awaits_restore();
+        status.lock_delay_chosen = state.is_lock_delay_chosen();
         Ok(status)
     };
     let answer = call.glance(&options, status).await?;
@@ -96,7 +97,13 @@ pub async fn configure(call: ServerCall, body: Body) -> Outcome {
         }
         return lower_acl(&call, acl.parse().map_err(|why| Failure::bad_request(format!("Invalid ACL: {why}")))?).await;
     }
-    kv::done(call.write(Command::Cluster(ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota })).await?)
+    let change = ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota };
+    let done = kv::done(call.write(Command::Cluster(change)).await?)?;
+    if let Some(delay) = lock_delay {
+        // That write has checked the token.
+        Box::pin(call.store.unchecked().choose_lock_delay(delay)).await?;
+    }
+    Ok(done)
 }
 
 async fn lower_acl(call: &ServerCall, mode: AclMode) -> Outcome {

@@ -51,15 +51,60 @@ fn list(state: &mut State, seconds: u64, holders: &[Uuid]) -> bool {
 
 #[test]
 fn a_restore_delays_the_slots_of_a_semaphore_that_the_cluster_or_the_backup_knows() {
-    let mut held = cluster(STATE_FORMAT);
-    let old = contend(&mut held, 1);
-    assert!(list(&mut held, 0, &[old]));
+    let [held, held_12] = [STATE_FORMAT, 12].map(|version| {
+        let mut state = cluster(version);
+        let old = contend(&mut state, 1);
+        assert!(list(&mut state, 0, &[old]));
+        state
+    });
     let free = cluster(STATE_FORMAT);
-    for mut state in [restore(held.clone(), &free, NOW), restore(free.clone(), &held, NOW)] {
+    let mut own = restore(held.clone(), &free, NOW);
+    run_at(&mut own, 0, delay_all(0)).unwrap();
+    for (mut state, end) in
+        [(own, 20), (restore(free.clone(), &held, NOW), 60), (restore(cluster(12), &held_12, NOW), 20)]
+    {
         let new = contend(&mut state, 2);
         assert!(!list(&mut state, 0, &[Uuid::from_u128(3)]), "a waiter whose session the restore has ended");
-        assert_eq!([19, 20].map(|seconds| list(&mut state, seconds, &[new])), [false, true]);
+        assert_eq!([end - 1, end].map(|seconds| list(&mut state, seconds, &[new])), [false, true]);
     }
+}
+
+fn delay_all(seconds: u64) -> Command {
+    let lock_delay = Some(Duration::from_secs(seconds));
+    Command::Cluster(ClusterChange::Configure { enforce_agent_tokens: None, lock_delay, quota: None })
+}
+
+#[test]
+fn from_version_13_another_clusters_backup_delays_all_locks_for_as_long_as_its_sessions_live() {
+    let mut backup = cluster(12);
+    let delays = |backup: &State| [12, 13].map(|version| restore(cluster(version), backup, NOW).lock_delay().as_secs());
+    assert_eq!(delays(&backup), [0, 60]);
+    let session = Session { node: "n".into(), ttl: Duration::from_secs(300), ..Session::default() };
+    run_at(&mut backup, 0, Command::SessionCreate { id: Uuid::max(), session }).unwrap();
+    assert_eq!(delays(&backup), [0, 600]);
+}
+
+#[test]
+fn only_the_first_restore_keeps_a_chosen_delay() {
+    let mut backup = cluster(STATE_FORMAT);
+    let holder = contend(&mut backup, 1);
+    assert!(list(&mut backup, 0, &[holder]));
+    let choose = |seconds| Command::Cluster(ClusterChange::ChooseLockDelay(Duration::from_secs(seconds)));
+    let delay_after = |mut state: State, command: Command| {
+        run_at(&mut state, 0, command).unwrap();
+        restore(state, &backup, NOW).lock_delay().as_secs()
+    };
+    assert_eq!([0, 5, 600].map(|seconds| delay_after(cluster(STATE_FORMAT), choose(seconds))), [0, 5, 600]);
+    assert_eq!([0, 5, 600].map(|seconds| delay_after(cluster(STATE_FORMAT), delay_all(seconds))), [60, 60, 600]);
+
+    let mut chosen = cluster(STATE_FORMAT);
+    run_at(&mut chosen, 0, choose(0)).unwrap();
+    assert_eq!(restore(cluster(STATE_FORMAT), &chosen, NOW).lock_delay().as_secs(), 60, "the choice of a backup");
+    let mut rebuilt = restore(chosen, &backup, NOW);
+    assert_eq!(restore(rebuilt.clone(), &backup, NOW).lock_delay().as_secs(), 60);
+    assert_eq!(delay_after(rebuilt.clone(), choose(0)), 60, "a choice that the first restore has overtaken");
+    let new = contend(&mut rebuilt, 2);
+    assert!(list(&mut rebuilt, 0, &[new]), "the choice also frees what was held in the backup");
 }
 
 #[test]

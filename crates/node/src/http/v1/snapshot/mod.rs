@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Replaces the cluster's data with a backup and ends all sessions; indexes never decrease.",
         parameters: &[&[
             flag("keep-token", "Keeps the token of this request, as a cluster created with `-init` always does."),
-            flag("report", "Responds with the deleted tokens that are valid again. Without it, the body is empty."),
+            flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
         body: Content::Bytes("A backup, or a snapshot of Consul."),
         needs: &[Right::Everything],
