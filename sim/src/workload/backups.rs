@@ -5,13 +5,14 @@
 //!
 //! The servers also write scheduled backups (`schedule.rs`).
 //!
-//! Some runs rebuild the cluster twice from one backup. The second cluster must give higher fencing tokens than the
-//! first (G2).
+//! Some runs rebuild the cluster from the backup, while a client relies on a lock that it took afterwards (L1). Some do
+//! that twice, and the second cluster must give higher fencing tokens than the first (G2).
 
 mod recovery;
 mod schedule;
 mod tables;
 
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -26,9 +27,13 @@ use serde_json::Value;
 use self::tables::{TABLES, Table};
 use super::http::{Http, Reply};
 use super::semaphores::Semaphore;
-use super::{About, Calm, Client, Workload, rows};
+use super::{About, Calm, Client, Workload, locks, rows};
+use crate::check::{self, Report};
 use crate::node::Setup;
+use crate::record::book::Book;
+use crate::record::evidence::Evidence;
 use crate::rng::Rng;
+use crate::world::hold;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 /// How soon a row shows a change. The leader collects coordinates for some seconds.
@@ -51,6 +56,8 @@ pub struct Backups {
     /// `backup.retain`
     retain: usize,
     saved: AtomicU64,
+    /// The holders of a lock before and after a rebuild.
+    book: Mutex<Book>,
 }
 
 #[async_trait]
@@ -62,8 +69,15 @@ impl Workload for Backups {
     }
 
     fn about(&self) -> About {
-        let what = "save backups; in calm, restore one and compare every table, and recover from a lost majority";
-        About { name: "backups", letter: "z", what, verdict: "a restore brought back every table", checkers: &[] }
+        let what = "save backups; in calm, restore one and compare every table, and recover from a lost majority, or \
+                    rebuild the cluster while a lock is held";
+        About {
+            name: "backups",
+            letter: "z",
+            what,
+            verdict: "a restore brought back every table",
+            checkers: &[locks::CHECKER],
+        }
     }
 
     fn clients(&self) -> u32 {
@@ -116,7 +130,7 @@ impl Workload for Backups {
             Disaster::MajorityLost => recovery::recover(calm).await?,
             // `datacenters` rebuilds it then.
             Disaster::AllLost if calm.shared.setup.federated => recovery::recover(calm).await?,
-            Disaster::AllLost => recovery::rebuild(calm, backup).await.map(|()| true)?,
+            Disaster::AllLost => recovery::rebuild(calm, backup, &self.book).await.map(|()| true)?,
         };
         if recovered {
             compare(calm, &tables, &saved, recovery::TIME)
@@ -124,6 +138,10 @@ impl Workload for Backups {
                 .map_err(|why| format!("R4: after a recovery, {why}"))?;
         }
         Ok(())
+    }
+
+    fn check(&self, seen: &Evidence, report: &mut Report) {
+        report.add(locks::CHECKER.0, None, check::locks::check(&hold(&self.book), &seen.restores));
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {

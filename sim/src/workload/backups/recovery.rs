@@ -2,6 +2,7 @@
 //!
 //! It happens in calm, when the survivors have every write. So nothing may be lost, and the checkers need no exception.
 
+use std::sync::Mutex;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,14 +12,18 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::{PATIENCE, restore_into};
+use crate::record::book::{Book, Claim};
+use crate::trace;
 use crate::workload::http::Reply;
 use crate::workload::semaphores::Semaphore;
 use crate::workload::{Calm, Client, Switch, display};
-use crate::world::traps;
+use crate::world::{hold, traps};
 
 /// How soon the cluster works again.
 pub const TIME: Duration = Duration::from_secs(60);
 const LOCK: &str = "/v1/kv/recovered";
+/// The longest lease that a rebuild covers without an operator's help, whatever the backup has.
+const COVERED_LEASE: u64 = 60;
 const SEMAPHORE: Semaphore = Semaphore { prefix: "recovered-pool", limit: 1 };
 
 /// A minority continues with `peers.json`. Returns false if this cluster has too few servers for that.
@@ -60,7 +65,7 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     if SEMAPHORE.try_acquire(&mut client).await?.is_some() {
         return Err("G1: a slot of a semaphore is granted just after a recovery".into());
     }
-    client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
+    end_lock_delay(&mut client).await?;
     SEMAPHORE.acquire_and_release(&mut client).await?;
     let after = lock(&mut client).await?;
     // Data that have jumped before advance only with the time, by more than a run can write.
@@ -73,46 +78,112 @@ pub async fn recover(calm: &Calm) -> Result<bool, String> {
     Ok(true)
 }
 
-/// Rebuilds the cluster from a backup. Sometimes it is lost again, and the same backup must give higher fences (G2).
-pub async fn rebuild(calm: &Calm, backup: Bytes) -> Result<(), String> {
-    let mut client = rebuild_once(calm, backup.clone()).await?;
+/// Rebuilds the cluster from a backup, which lacks a lock that a client still relies on. Nobody may get that lock, although
+/// the operator delays none (L1). Sometimes the cluster is lost again, and the same backup must give higher fences (G2).
+pub async fn rebuild(calm: &Calm, backup: Bytes, book: &Mutex<Book>) -> Result<(), String> {
+    let mut client = calm.client();
+    // The previous release leaves the delay to the operator.
+    let is_old = calm.shared.hosts.iter().any(|host| host.is_server() && host.is_old());
+    let lease_end = if is_old { Duration::ZERO } else { hold_lock(&mut client, book).await? };
+
+    // A cluster that does not wait for its data is like any other new one, so the rival comes only after the restore.
+    let awaits = client.rng.chance(500);
+    replace_servers(calm, awaits).await;
+    let restoring = async { restore_into(&mut await_founding(calm, awaits).await?, backup.clone()).await };
+    if awaits {
+        tokio::join!(restoring, contend(calm, book, lease_end)).0?;
+    } else {
+        restoring.await?;
+        contend(calm, book, lease_end).await;
+    }
+    let mut client = calm.client_of(calm.shared.nodes[0]);
+    end_lock_delay(&mut client).await?;
+    let first = lock(&mut client).await?.ok_or("G1: a lock is not granted after an operator has ended the delay")?;
+
     // Only the time tells two rebuilds apart.
     if calm.shared.machines.clocks_were_right() && client.rng.chance(500) {
         // The first cluster gets further than the second will.
-        lock(&mut client).await?;
-        let first = lock(&mut client).await?.ok_or("a free lock is not granted")?;
-        let second = lock(&mut rebuild_once(calm, backup).await?).await?;
-        if second <= Some(first) {
-            return Err(format!(
-                "G2: the fence is {first} after one rebuild, and {} after the next",
-                display::listed(second)
-            ));
+        let first = lock(&mut client).await?.unwrap_or(first);
+        let second = rebuild_without_delay(calm, backup).await?;
+        if second <= first {
+            return Err(format!("G2: the fence is {first} after one rebuild, and {second} after the next"));
         }
         probe!("one backup founds a second cluster");
     }
     Ok(())
 }
 
-/// New servers found a cluster, and get the backup. The client agents must follow them without a restart.
-async fn rebuild_once(calm: &Calm, backup: Bytes) -> Result<Client, String> {
+/// The operator knows that no holder is left, and says so as early as possible. Returns the first fence.
+async fn rebuild_without_delay(calm: &Calm, backup: Bytes) -> Result<u64, String> {
+    let awaits = calm.client().rng.chance(500);
+    replace_servers(calm, awaits).await;
+    let mut client = await_founding(calm, awaits).await?;
+    if awaits {
+        end_lock_delay(&mut client).await?;
+    }
+    restore_into(&mut client, backup).await?;
+    if !awaits {
+        end_lock_delay(&mut client).await?;
+    }
+    lock(&mut client).await?.ok_or("G1: a rebuild delays locks although an operator has set no delay".into())
+}
+
+async fn end_lock_delay(client: &mut Client) -> Result<(), String> {
+    client.put("/v1/operator/cluster", json!({"LockDelay": "0s"})).await.map(drop)
+}
+
+/// Takes the lock, with an exact lease or as Consul's clients do, and never renews it. Returns when the lease ends.
+async fn hold_lock(client: &mut Client, book: &Mutex<Book>) -> Result<Duration, String> {
+    let life = client.rng.between(COVERED_LEASE / 4, COVERED_LEASE / 2) * 2;
+    let (query, ttl) = if client.rng.chance(500) { ("?exact", life) } else { ("", life / 2) };
+    let body = json!({"Node": "backups", "Checks": [], "LockDelay": "0s", "TTL": format!("{ttl}s")});
+    // Less what its clock and the leader's may differ by.
+    let until = trace::now() + Duration::from_secs(life).mul_f64(0.975);
+    let session = client.put(&format!("/v1/session/create{query}"), body).await?;
+    let fence = acquire(client, &session).await?.ok_or("a free lock is not granted")?;
+    hold(book).claims.push(Claim { client: client.player, lock: LOCK.into(), fence, from: trace::now(), until });
+    Ok(until)
+}
+
+/// Asks the new servers for the lock until a moment, and records it if they grant it.
+async fn contend(calm: &Calm, book: &Mutex<Book>, end: Duration) {
+    let mut client = calm.client().beside("rival", &calm.shared.nodes[..1]);
+    while trace::now() < end {
+        match lock(&mut client).await {
+            Ok(Some(fence)) => {
+                let (from, until) = (trace::now(), trace::now());
+                return hold(book).claims.push(Claim { client: client.player, lock: LOCK.into(), fence, from, until });
+            }
+            Ok(None) => probe!("a rebuilt cluster refuses a lock that a client of the lost one relies on"),
+            Err(_) => {}
+        }
+        client.pause(100, 2_000).await;
+    }
+}
+
+/// All servers are lost, and new ones start. The client agents must follow them without a restart.
+async fn replace_servers(calm: &Calm, awaits: bool) {
     let shared = &calm.shared;
     // Until the restore, they would see an empty cluster.
     shared.end_clients();
     let servers = || shared.hosts.iter().filter(|host| host.is_server() && host.enlisted());
-    let awaits = calm.client().rng.chance(500);
     servers().for_each(|host| host.edit(&[("await_restore", json!(awaits))]));
     for switch in [Switch::Off, Switch::Wipe, Switch::On] {
         servers().for_each(|host| shared.machines.switch(host.ip, switch));
         calm.client().pause(100, 5_000).await;
     }
-    let (mut client, retry) = (calm.client_of(shared.nodes[0]), calm.retry(TIME));
+}
+
+/// Returns a client of the new cluster, once that has a leader.
+async fn await_founding(calm: &Calm, awaits: bool) -> Result<Client, String> {
+    let (mut client, retry) = (calm.client_of(calm.shared.nodes[0]), calm.retry(TIME));
     if awaits {
         while retry.again(client.get::<Value>("/v1/operator/cluster").await.map(drop)).await? {}
         refuses_all(calm).await?;
     } else {
         while retry.again(client.put("/v1/kv/recovery", Value::Null).await).await? {}
     }
-    restore_into(&mut client, backup).await.map(|()| client)
+    Ok(client)
 }
 
 /// No node of a cluster that waits for its data shows an empty catalog, or acknowledges a write.
@@ -130,8 +201,16 @@ async fn refuses_all(calm: &Calm) -> Result<(), String> {
 /// Tries the lock with a new session, and releases it; the fence if it was granted.
 async fn lock(client: &mut Client) -> Result<Option<u64>, String> {
     let session = client.put("/v1/session/create", json!({"Node": "backups", "Checks": [], "LockDelay": "0s"})).await?;
+    let fence = acquire(client, &session).await?;
     let id = session["ID"].as_str().unwrap_or_default();
-    let reply = client.send(Method::PUT, &format!("{LOCK}?acquire={id}"), "", PATIENCE).await;
-    let Reply::Answer { status: 200, fence, .. } = reply else { return Err(format!("a lock is answered {reply}")) };
     client.put(&format!("/v1/session/destroy/{id}"), Value::Null).await.map(|_| fence)
+}
+
+/// The fence, if the session gets the lock.
+async fn acquire(client: &mut Client, session: &Value) -> Result<Option<u64>, String> {
+    let id = session["ID"].as_str().unwrap_or_default();
+    match client.send(Method::PUT, &format!("{LOCK}?acquire={id}"), "", PATIENCE).await {
+        Reply::Answer { status: 200, fence, .. } => Ok(fence),
+        reply => Err(format!("a lock is answered {reply}")),
+    }
 }

@@ -204,6 +204,10 @@ impl Operator<'_> {
                 self.await_token(datacenter, secret, from_backup || lost != HOME).await?;
             }
         }
+        if from_backup {
+            // All clients have ended.
+            self.call(lost, Method::PUT, "/v1/operator/cluster", json!({"LockDelay": "0s"})).await?;
+        }
         // The tokens of the agents are lost with the data.
         for node in calm.nodes.iter().filter(|_| secret.is_some() && lost == HOME && !from_backup) {
             let (mut client, retry) = (calm.client_of(*node), calm.retry(SOON));

@@ -21,8 +21,8 @@ const BACKUP: &str = "drill.snap";
 /// A drill that has started.
 pub struct Fork {
     client: Client,
-    /// After a restore, it is for the operator to delay the locks.
-    delays_locks: bool,
+    /// No later than the beginning of its delay of all locks.
+    began: Duration,
 }
 
 /// Takes the data at the time that the seed drew, and starts the drill some seconds later.
@@ -33,16 +33,16 @@ pub async fn start(drills: &Drills, client: &Client) -> Fork {
         client.world.sleep(AGAIN).await;
     }
     if drills.from_backup && client.shared.setup.managed {
-        Fork { client: from_backup(client).await, delays_locks: false }
+        from_backup(client).await
     } else {
-        Fork { client: from_disk(client).await, delays_locks: true }
+        Fork { client: from_disk(client).await, began: trace::now().saturating_sub(AGAIN * 5) }
     }
 }
 
 /// Marks the data of the drill as soon as it serves, and checks that it delays its locks.
-pub async fn watch(Fork { mut client, delays_locks }: Fork) {
+pub async fn watch(Fork { mut client, began }: Fork) {
     let locker = admin_of(&client, spare(&client.shared));
-    let time = if delays_locks { LOCK_DELAY - AGAIN * 5 } else { Duration::ZERO };
+    let time = (began + LOCK_DELAY).saturating_sub(trace::now());
     let mark = async {
         while client.put(SIDE, FORK.into()).await.is_err() {
             client.world.sleep(AGAIN).await;
@@ -51,7 +51,7 @@ pub async fn watch(Fork { mut client, delays_locks }: Fork) {
     tokio::join!(mark, grants_no_lock(locker, time));
 }
 
-async fn from_backup(client: &Client) -> Client {
+async fn from_backup(client: &Client) -> Fork {
     let (shared, mut client) = (&client.shared, client.beside("backup", &client.shared.nodes[..1]));
     let backup = loop {
         match save(&mut client, "").await {
@@ -65,11 +65,12 @@ async fn from_backup(client: &Client) -> Client {
     switch_on(&mut client, spare).await;
     client.http.turn_to(spare.http_addr());
     client.http.token = admin_token(&client, spare).await;
+    let began = trace::now();
     while restore_into(&mut client, backup.clone()).await.is_err() {
         client.world.sleep(AGAIN).await;
     }
     probe!("a drill starts from a backup");
-    client
+    Fork { client, began }
 }
 
 async fn from_disk(client: &Client) -> Client {

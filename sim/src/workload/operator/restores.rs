@@ -101,7 +101,24 @@ impl Operator {
         };
         event!("restore", "{revision:?}");
         self.shared.end_restore(number, revision);
+        if foreign && revision.is_some() {
+            self.shorten_lock_delay().await;
+        }
         revision
+    }
+
+    /// The other cluster never existed, so the delay of all locks would only idle the clients. Zero would also end the
+    /// delays that protect the holders of etcd's locks in this cluster.
+    async fn shorten_lock_delay(&mut self) {
+        loop {
+            let body = Bytes::from(r#"{"LockDelay": "1ms"}"#);
+            let reply = self.http.send(Method::PUT, "/v1/operator/cluster", None, body, PATIENCE).await;
+            if let Reply::Answer { status: 200, .. } = reply {
+                return;
+            }
+            self.turn();
+            self.pause().await;
+        }
     }
 
     /// Its answer was lost: the epoch tells whether it came true. What has not in calm does not any more.
