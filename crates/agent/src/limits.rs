@@ -324,6 +324,9 @@ pub(crate) const QUERY_PROBATION: Duration = Duration::from_secs(1);
 /// After this long without a healthy server, a client agent refreshes its cached responses. Half of the 10 s that
 /// guarantee R7 allows.
 pub(crate) const SERVER_OUTAGE: Duration = Duration::from_secs(5);
+/// User-facing: After this long without a healthy server, a client agent that no server responds to fails its blocking
+/// queries and `consistent` reads. A server that is cut off takes about as long.
+pub(crate) const AGENT_CUT_OFF: Duration = Duration::from_secs(10);
 /// A request id contains a server's count of applied log entries, which may be at most this old. Longer than an agent
 /// needs to switch servers.
 pub(crate) const ENTRIES_MAX_AGE: Duration = Duration::from_secs(3);

@@ -159,6 +159,9 @@ pub const WRITE_WAIT: Duration = Duration::from_secs(10);
 /// User-facing: How long a request waits for a leader before it fails with `No cluster leader`. Consul's
 /// `rpc_hold_timeout`.
 pub const LEADER_WAIT: Duration = Duration::from_secs(7);
+/// User-facing: How long a new blocking query or `consistent` read waits at a node that has been cut off for
+/// [`LEADER_WAIT`]. Enough to reconnect, and short because a lock's holder repeats such a read before it gives up.
+pub const LAG_GRACE: Duration = Duration::from_secs(2);
 /// How long a write waits on a leader whose Raft lease has lapsed. On slow links, the next heartbeat renews the lease.
 pub(crate) const LEASE_WAIT: Duration = Duration::from_secs(1);
 /// Pause before a new leader checks again whether it is ready.

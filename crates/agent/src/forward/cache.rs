@@ -375,8 +375,8 @@ impl Answer {
         self.head.status.is_server_error()
     }
 
-    /// How long ago the answer was certainly the newest. A query does not fail at a server that is cut off from the
-    /// leader: only the probes show that. And after an outage, a probe can be answered before the query is.
+    /// How long ago the answer was certainly the newest. A query fails only long after its server was cut off from the
+    /// leader: the probes show that sooner. And after an outage, a probe can be answered before the query is.
     fn age(&self, lost: Option<Instant>, forwarder: &Forwarder) -> Duration {
         let (now, health) = (forwarder.now(), &forwarder.inner.health);
         // In this order, because the outage can end in between.

@@ -1,8 +1,8 @@
 //! Probes the servers that a client agent uses, and ranks them by the result.
 //!
 //! Gossip needs seconds to notice a silent server, and never notices one that is only cut off from the other servers.
-//! A probe is `GET /v1/status/leader`, which servers of every version answer. A bad result fails no request and closes
-//! no connection, because a slow server looks the same: it only makes the agent prefer another server.
+//! A probe is `GET /v1/status/leader`, which servers of every version answer. A bad result closes no connection, because
+//! a slow server looks the same: it makes the agent prefer another server. Only a lasting outage fails reads (`outage.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -66,7 +66,9 @@ pub(super) struct Health {
     used: Mutex<BTreeMap<Server, Arc<Confirmed>>>,
     /// When the last probe was sent that found a healthy server, or else the first probe.
     healthy: Mutex<Option<Instant>>,
-    /// When a probe last found one after more than [`limits::SERVER_OUTAGE`] without any.
+    /// When a probe last got a response.
+    responded: Mutex<Option<Instant>>,
+    /// When a probe last found a healthy server after more than [`limits::SERVER_OUTAGE`] without any.
     recovered: watch::Sender<Instant>,
 }
 
@@ -90,6 +92,17 @@ impl Health {
     pub fn leaderless_since(&self, now: Instant) -> Option<Instant> {
         let healthy = *self.healthy.locked();
         healthy.filter(|healthy| now.since(*healthy) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
+    }
+
+    /// Whether no server has responded to a probe recently, not even one without a leader.
+    pub fn is_silent(&self, now: Instant) -> bool {
+        self.responded.locked().is_none_or(|last| now.since(last) > limits::SERVER_DOWN + limits::SERVER_PROBE_INTERVAL)
+    }
+
+    /// Waits until no server counts as healthy.
+    pub async fn none_healthy(&self) {
+        // The sender outlives this future.
+        let _ = self.statuses.subscribe().wait_for(|all| all.values().all(|status| *status != Status::Healthy)).await;
     }
 
     /// Whether an outage, or a pause of this process, has ended after this moment.
@@ -220,6 +233,7 @@ async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
     let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
+    *inner.health.responded.locked() = Some(inner.world.clock.now());
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {
         probe!("a forwarder finds a server without a leader");
         return Some(Status::Leaderless);

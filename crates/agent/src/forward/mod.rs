@@ -9,7 +9,7 @@
 //!
 //! Start with [`Forwarder::send`] and [`Forwarder::invoke`], and on the server with [`Streams::serve`].
 //! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
-//! Blocking queries share their polls through `line.rs` and `queries.rs`.
+//! Blocking queries share their polls through `line.rs` and `queries.rs`, and `outage.rs` ends them if no server serves.
 //! Every cache of an agent ends with its generation (`generation.rs`).
 
 mod attempts;
@@ -20,6 +20,7 @@ mod evictable;
 mod generation;
 mod health;
 pub mod line;
+mod outage;
 mod pipe;
 pub mod queries;
 mod question;
@@ -37,11 +38,13 @@ mod tests;
 use std::collections::BTreeMap;
 use std::error::Error as _;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::FutureExt;
+use futures_util::future::{Either, select};
 use http::request::Parts;
 use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
 use hyper::client::conn::http2::{self, SendRequest};
@@ -64,6 +67,7 @@ use crate::world::{CallFault, FaultPoint, Instant, Task, World};
 use demand::Demand;
 use generation::Generation;
 use health::{Health, Status};
+use outage::OutageWatch;
 use remote::Remote;
 use repetition::Outcome;
 use request_ids::{OpenWrite, RequestIds};
@@ -283,10 +287,14 @@ impl Forwarder {
         head.headers.extend(write.as_ref().map(OpenWrite::header));
         let risk = Risk::of(&head, &content);
         let rule = Rule { harmless, has_id: write.is_some(), whole, risk, retry: Retry::UntilLeaderWait, begun };
+        let outage = OutageWatch::default();
         let attempt = |server| {
             inner.ask(server, content.request(&head), whole).map(|outcome| match outcome {
                 Ok(refusal) if refusal.headers().get(&ELSEWHERE) == Some(&ONCE) => Outcome::Unreachable(Ok(refusal)),
-                Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => Outcome::Elsewhere(Ok(refusal)),
+                Ok(refusal) if refusal.headers().contains_key(&ELSEWHERE) => {
+                    outage.note_refusal(inner.world.clock.now());
+                    Outcome::Elsewhere(Ok(refusal))
+                }
                 Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
                 Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),
                 Ok(refusal) => Outcome::Refused(Ok(refusal)),
@@ -295,7 +303,17 @@ impl Forwarder {
                 Err(Lost { why, .. }) => Outcome::Lost(Error::Unknown(format!("{why}; it may have been done"))),
             })
         };
-        rule.run(self, attempt).await
+        let search = pin!(rule.run(self, attempt));
+        if !outage::ends(&head) {
+            return search.await;
+        }
+        match select(search, Box::pin(outage.failure(inner))).await {
+            Either::Left((result, _)) => result,
+            Either::Right((error, _)) => {
+                inner.failures.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+                Err(error)
+            }
+        }
     }
 }
 

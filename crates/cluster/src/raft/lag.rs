@@ -6,11 +6,14 @@
 use std::fmt;
 use std::time::Duration;
 
+use quorate_base::probe;
 use tokio::sync::watch;
 
 use super::Raft;
+use crate::api::NO_LEADER;
+use crate::error::Error;
 use crate::limits;
-use crate::world::ProblemKind;
+use crate::world::{Instant, ProblemKind};
 
 /// Why a server is not current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,6 +65,8 @@ pub(super) struct Signal(watch::Sender<Status>);
 #[derive(Default)]
 struct Status {
     lag: Option<Lag>,
+    /// When the data last became stale. It is when that was noticed, so a pause of the process does not count.
+    stale_since: Instant,
 }
 
 impl Raft {
@@ -94,6 +99,28 @@ impl Raft {
         self.wait_for_lag(|lag| lag.is_some_and(Lag::is_stale)).await;
     }
 
+    /// Waits until the data has been stale for [`limits::LEADER_WAIT`], and at least for [`limits::LAG_GRACE`] from now on.
+    /// Returns the error for a read that must not miss a change for longer (R8).
+    pub(crate) async fn lasting_lag(&self) -> Error {
+        let world = &self.inner.world;
+        loop {
+            self.stale().await;
+            let deadline = self.inner.lag.0.borrow().stale_since + limits::LEADER_WAIT;
+            let left = deadline.since(world.clock.now()).max(limits::LAG_GRACE);
+            // Boxed, because every waiting query holds this future, and few get here.
+            Box::pin(world.timeout(left, self.wait_for_lag(|lag| !lag.is_some_and(Lag::is_stale)))).await;
+            if let Some(lag) = self.lag().filter(|lag| lag.is_stale())
+                && self.inner.lag.0.borrow().stale_since + limits::LEADER_WAIT <= world.clock.now()
+            {
+                probe!("a lasting lag ends a read");
+                return Error::Retry(format!(
+                    "{NO_LEADER} confirms the data of this server, because {lag}. Ask another server, or accept old data \
+                     with ?stale"
+                ));
+            }
+        }
+    }
+
     fn measure_lag(&self, last: Option<Lag>) -> Option<Lag> {
         let inner = &*self.inner;
         let age = self.last_contact().unwrap_or_else(|| inner.world.clock.now().since(inner.started));
@@ -115,6 +142,9 @@ impl Raft {
         let leaderless = lag.filter(|lag| *lag == Lag::NoLeader);
         problems.replace(ProblemKind::NoLeader, leaderless.map(|lag| ("raft".into(), lag.to_string())));
         problems.replace(ProblemKind::ServerLags, lag.xor(leaderless).map(|lag| (lag.label().into(), lag.to_string())));
+        if !status.lag.is_some_and(Lag::is_stale) {
+            status.stale_since = self.inner.world.clock.now();
+        }
         std::mem::replace(&mut status.lag, lag) != lag
     }
 }

@@ -1,8 +1,10 @@
-//! Reads, with and without waiting for a change (R1, R4).
+//! Reads, with and without waiting for a change (R1, R4, R8).
 
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::{Either, select};
 use quorate_base::probe;
 
 use super::Store;
@@ -33,6 +35,18 @@ pub struct ReadOptions {
     pub index: u64,
     /// The longest wait. `None` and zero stand for the configured default.
     pub wait: Option<Duration>,
+}
+
+impl ReadOptions {
+    fn accepts_stale(&self) -> bool {
+        self.consistency == Consistency::Stale || self.max_stale.is_some()
+    }
+
+    /// Whether the read must fail if its server lags for long. Consul's clients hold a lock while such a read waits, and
+    /// after a failure they repeat it without an index.
+    fn ends_with_lag(&self) -> bool {
+        !self.accepts_stale() && (self.index > 0 || self.consistency == Consistency::Consistent)
+    }
 }
 
 /// The result of a read in one state.
@@ -83,7 +97,8 @@ impl Store {
     /// newer than the start.
     ///
     /// # Errors
-    /// [`crate::error::Error::Retry`] if a linearizable read finds no leader, or if too many reads are waiting.
+    /// [`crate::error::Error::Retry`] if a linearizable read finds no leader or waits at a server that lags for long, or
+    /// if too many reads are waiting.
     pub async fn read<T>(
         &self,
         options: &ReadOptions,
@@ -121,7 +136,8 @@ impl Store {
             drop(look);
             world.stall_point(FaultPoint::QueryWait).await;
             let left = deadline.since(world.clock.now());
-            let over = left.is_zero() || world.timeout(left, wait.changed()).await.is_none();
+            let over = left.is_zero()
+                || self.unless_lagging(options, pin!(world.timeout(left, wait.changed()))).await?.is_none();
             // The server may have fallen behind by more than `max_stale` during the wait.
             look = if options.max_stale.is_some() { self.look(options).await? } else { self.newest(consistency) };
             if over {
@@ -132,7 +148,7 @@ impl Store {
 
     /// The newest state that is fresh enough.
     pub(super) async fn look(&self, options: &ReadOptions) -> Result<Look> {
-        let stale = options.consistency == Consistency::Stale || options.max_stale.is_some();
+        let stale = options.accepts_stale();
         if stale {
             let look = self.newest(Consistency::Stale);
             if options.max_stale.is_none_or(|max| look.age <= max) {
@@ -146,7 +162,19 @@ impl Store {
         {
             return Ok(Look { view, consistency, age: Duration::ZERO });
         }
-        Ok(Look { view: self.inner.raft.linearizable().await?, consistency, age: Duration::ZERO })
+        let view = self.unless_lagging(options, pin!(self.inner.raft.linearizable())).await??;
+        Ok(Look { view, consistency, age: Duration::ZERO })
+    }
+
+    /// Awaits a step of a read, but fails if the read [ends with a lag](ReadOptions::ends_with_lag) first.
+    async fn unless_lagging<T>(&self, options: &ReadOptions, step: Pin<&mut impl Future<Output = T>>) -> Result<T> {
+        if !options.ends_with_lag() {
+            return Ok(step.await);
+        }
+        match select(step, Box::pin(self.inner.raft.lasting_lag())).await {
+            Either::Left((result, _)) => Ok(result),
+            Either::Right((error, _)) => Err(error),
+        }
     }
 
     /// The newest state of this server.

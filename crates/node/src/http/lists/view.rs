@@ -306,7 +306,8 @@ impl Poller {
     async fn send(&self, poll: &Poll) -> Result<(HeaderMap, PollResponse), PollError> {
         let index = poll.request.index;
         let blocks = poll.wait.map(|wait| format!("index={index}&wait={}ms", wait.as_micros().div_ceil(1000).max(1)));
-        let request = Request::get(self.target.clone() + &blocks.unwrap_or_default());
+        // With an index, an outage ends a confirmation as soon as a poll that waits (R8).
+        let request = Request::get(self.target.clone() + blocks.as_deref().unwrap_or("index=0"));
         let request = request.header(POLL, poll.request.message.to_header()).body(());
         let (head, ()) = request.map_err(|_| PollError::Refused(StatusCode::BAD_REQUEST))?.into_parts();
         let response = Box::pin(self.forwarder.send(head, Content::nothing())).await.map_err(PollError::Unavailable)?;
