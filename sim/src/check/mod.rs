@@ -9,6 +9,7 @@
 //! from a workload's `check`, and name the checker in that workload's `about`. Add histories that the checker must
 //! accept and reject to `tests/`.
 
+pub mod consul_locks;
 pub mod index;
 pub mod linear;
 pub mod locks;

@@ -23,7 +23,7 @@ use crate::record::progress::Step;
 use crate::record::views::NodeView;
 use crate::trace;
 use crate::workload::http::{Http, Reply};
-use crate::workload::{Calm, Client, Phase, Shared, Workload, datacenters, display, misconfigured};
+use crate::workload::{Calm, Client, Phase, Shared, Workload, consul_locks, datacenters, display, misconfigured};
 use crate::world::hold;
 
 /// Between two looks.
@@ -63,7 +63,8 @@ const TASKS_FOR_WAN: (usize, usize) = (20, 3);
 const LET_GO: Duration = Duration::from_secs(10);
 
 /// The audits of these workloads cause faults of their own, which can repair what the storm has left wrong.
-const DISTURBING: [&str; 6] = ["members", "bystanders", "minority", misconfigured::NAME, "backups", datacenters::NAME];
+const DISTURBING: [&str; 7] =
+    ["members", "bystanders", "minority", consul_locks::NAME, misconfigured::NAME, "backups", datacenters::NAME];
 
 /// Which audits follow those of the workloads.
 #[derive(Clone, Copy)]

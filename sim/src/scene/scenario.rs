@@ -15,6 +15,7 @@ use super::shapes::{crowd, new_servers};
 use super::{Scene, drills, etcd, example, imports, managed, model, patterns, real, small};
 use crate::nemesis::Kind;
 use crate::rng::Rng;
+use crate::workload::consul_locks::{self, ConsulLocks};
 use crate::workload::counters::Counters;
 use crate::workload::crowd::Crowd;
 use crate::workload::freshness::Freshness;
@@ -638,6 +639,21 @@ pub const SCENARIOS: &[Scenario] = &[
         },
         aim: AS_DRAWN,
         weight: 2,
+    },
+    Scenario {
+        name: consul_locks::NAME,
+        about: "clients of Consul watch their locks at servers and client agents, which are cut off",
+        nodes: Some(3),
+        features: &["agents"],
+        faults: &[Kind::Partition, Kind::Pause, Kind::Freeze, Kind::Kill, Kind::Transfer],
+        only: &[consul_locks::NAME],
+        shape: |scene| {
+            let holders = scene.the::<ConsulLocks>();
+            (holders.clients, holders.cuts_off) = (2, true);
+            scene.spare = 0;
+        },
+        aim: AS_DRAWN,
+        weight: 0,
     },
     Scenario {
         name: SPEED,
