@@ -55,7 +55,8 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     scene.the::<Generated>().runs_serial_models &= rng.chance(200);
     let focus = if scene.agents > 0 { Focus::Discovery } else { Focus::Etcd };
     let per_mille = if scene.agents > 0 { 600 } else { 300 };
-    scene.the::<Generated>().focus = rng.chance(per_mille).then_some(focus);
+    let focus = rng.chance(per_mille).then_some(focus);
+    scene.the::<Generated>().focus = focus.or(rng.chance(400).then_some(Focus::Locks));
 }
 
 /// Nothing can excuse a failed request. In the middle of the run the clients are idle, sometimes for a quarter of an hour.

@@ -12,7 +12,7 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::Client;
-use crate::event;
+use crate::{event, trace};
 
 /// The first cluster version that revokes holds.
 const REVOKES_HOLDS: u8 = 13;
@@ -54,10 +54,19 @@ const ACTIONS: [Action; 13] = [
 /// Meddles with the locks in a folder for as long as the storm lasts. All their sessions must have exact leases.
 pub async fn play(mut client: Client, folder: &str) {
     let mut earlier = Vec::new();
+    // When it has last seen a version that revokes holds. Only a start from a backup can lower that.
+    let mut seen = None;
     while client.goes_on() {
-        client.pause(200, 2_000).await;
-        client.turn();
-        let Ok(keys) = look(&mut client, folder).await else { continue };
+        client.pause(100, 1_200).await;
+        if seen.is_none_or(|seen| client.shared.restored_since(seen)) {
+            let asked = trace::now();
+            seen = revokes_holds(&mut client).await.then_some(asked);
+        }
+        let keys = if seen.is_some() { look(&mut client, folder).await } else { Vec::new() };
+        if keys.is_empty() {
+            client.turn();
+            continue;
+        }
         if !client.shared.storms() {
             return;
         }
@@ -74,19 +83,16 @@ pub async fn play(mut client: Client, folder: &str) {
 }
 
 /// Whether the cluster keeps the lock of an exact session from others until its lease ends.
-pub(super) async fn revokes_holds(client: &mut Client) -> Result<bool, String> {
-    Ok(client.get::<ClusterStatus>("/v1/operator/cluster").await?.version >= REVOKES_HOLDS)
+async fn revokes_holds(client: &mut Client) -> bool {
+    client.get::<ClusterStatus>("/v1/operator/cluster").await.is_ok_and(|status| status.version >= REVOKES_HOLDS)
 }
 
-/// The locks of a folder, of which there is at least one.
-async fn look(client: &mut Client, folder: &str) -> Result<Vec<Value>, String> {
-    if !revokes_holds(client).await? {
-        return Err("the cluster does not revoke holds yet".into());
-    }
-    let mut keys: Vec<Value> = client.get(&format!("/v1/kv/{folder}?recurse")).await?;
+/// The locks of a folder. There are none if the server does not answer.
+async fn look(client: &mut Client, folder: &str) -> Vec<Value> {
+    let mut keys: Vec<Value> = client.get(&format!("/v1/kv/{folder}?recurse")).await.unwrap_or_default();
     // A lock that was just granted has no flags yet. Written again like that, it would be data that no client locks.
     keys.retain(|row| row["Flags"] != 0 || !value(row).is_null());
-    if keys.is_empty() { Err(format!("{folder} has no lock")) } else { Ok(keys) }
+    keys
 }
 
 /// A folder as a person has seen it, just now and some time ago.

@@ -3,14 +3,15 @@
 //! A follower can apply the end of a session before the leader does, if the leader is busy with a heavy entry before it. The
 //! leader then has a majority's confirmation, and a state in which the session still lives. It must wait for its own log.
 //!
-//! So this client sends a push, which is always heavy, and at the same moment ends its session: it destroys the session, or
+//! So each client sends a push, which is always heavy, and at the same moment ends its session: it destroys the session, or
 //! deletes its lock. It waits at every server with a stale read. As soon as one of them shows the end, it sends a renewal
 //! to each. The fault point `HeavyEntry` lets the servers fall far enough apart for that.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use futures_util::future::{join_all, join3, select_ok};
+use futures_util::future::{Either, join, join_all, select, select_ok};
 use hyper::Method;
 use quorate_base::probe;
 use serde_json::{Value, json};
@@ -36,7 +37,7 @@ pub struct Witnesses {
 #[async_trait]
 impl Workload for Witnesses {
     fn draw(seed: u64) -> Self {
-        Witnesses { longest_pause: Rng::named(seed, NAME).between(200, 1_000) }
+        Witnesses { longest_pause: Rng::named(seed, NAME).between(100, 500) }
     }
 
     fn about(&self) -> About {
@@ -45,11 +46,11 @@ impl Workload for Witnesses {
     }
 
     fn clients(&self) -> u32 {
-        1
+        2
     }
 
     fn drawn(&self) -> String {
-        format!("which pauses for up to {} ms", self.longest_pause)
+        format!("which pause for up to {} ms", self.longest_pause)
     }
 
     fn fits(&self, setup: &Setup) -> bool {
@@ -64,7 +65,6 @@ impl Workload for Witnesses {
         while witness.client.goes_on() {
             if witness.end_session().await.is_none() {
                 witness.client.turn();
-                witness.pusher.turn();
             }
             witness.client.pause(50, self.longest_pause).await;
         }
@@ -96,18 +96,24 @@ impl Witness {
         }
 
         let push = json!({"Set": [{"Key": "witnesses/pushed", "Flags": created}]});
+        // At the same server and a little later, the end follows the push in the log.
+        if pusher.http.server() != client.http.server() {
+            pusher.http.turn_to(client.http.server());
+        }
         let pushing = pusher.put("/v1/folder/content/witnesses/", push);
         let ending = async {
-            client.pause(0, 20).await;
+            client.pause(10, 40).await;
             client.call(method, &end, Value::Null).await
         };
         let renewing = async {
             select_ok(readers.iter_mut().map(|reader| Box::pin(await_end(reader, &id, created)))).await.ok()?;
             Some(join_all(renewers.iter_mut().map(|own| own.send(Method::PUT, &renewal, "", PATIENCE))).await)
         };
-        let (_, _, replies) = join3(pushing, ending, renewing).await;
-
-        let replies = replies?;
+        // A server that stalls answers the two writes late, and the next session need not wait for that.
+        let replies = match select(pin!(renewing), pin!(join(pushing, ending))).await {
+            Either::Left((replies, _)) => replies?,
+            Either::Right((_, renewing)) => renewing.await?,
+        };
         probe!("a client renews a session whose end it has seen");
         let is_renewed = replies.iter().any(|reply| matches!(reply, Reply::Answer { status: 200, .. }));
         if is_renewed && !client.shared.restored_since(began) {

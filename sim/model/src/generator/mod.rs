@@ -6,7 +6,7 @@
 //! - Some writes repeat an earlier one with one field changed, or bring back at once what was just removed.
 //! - Some parameters get the extreme values of their types, or a value of no type.
 //! - Some runs spend half of their requests on one area: service discovery if they have client agents, or else etcd's
-//!   keys and leases.
+//!   keys and leases, or locks and semaphores.
 //! - Permissions also come from identities, templated policies and the tokens stored in prepared queries.
 //! - One request in seven has a longer timeout than any server has, so that clients see the servers' timeouts.
 
@@ -56,6 +56,8 @@ pub enum Focus {
     Etcd,
     /// Logins, while their auth methods change.
     Login,
+    /// Sessions hold locks and slots, and others take them away.
+    Locks,
 }
 
 impl Focus {
@@ -64,6 +66,9 @@ impl Focus {
             Focus::Discovery => &["/v1/catalog/register", "/v1/catalog/service/", "/v1/health/service/"],
             Focus::Etcd => &["/v3/kv/put", "/v3/kv/txn", "/v3/lease/grant"],
             Focus::Login => &["/v1/acl/auth-method", "/v1/acl/binding-rule", "/v1/acl/login"],
+            Focus::Locks => {
+                &["/v1/catalog/register", "/v1/session/create", "/v1/session/destroy", "/v1/kv/", "/v1/lock/"]
+            }
         }
     }
 }

@@ -80,6 +80,8 @@ fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
     // An even mix seldom deletes an auth method while one of its tokens is in use.
     let focus = (seed > ALWAYS && seed % 4 == 1).then_some(Focus::Login);
+    // Nor does it often revoke a hold.
+    let focus = focus.or(seed.is_multiple_of(4).then_some(Focus::Locks));
     let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()).with_focus(focus));
     let serial = runtime.block_on(world.enter(Box::pin(async {
         host.start(vec![history.clone()]).await.unwrap();
