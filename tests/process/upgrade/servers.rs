@@ -5,7 +5,7 @@
 
 use std::fs;
 
-use quorate_state::state::STATE_FORMAT;
+use quorate_state::state::{OLDEST_RUNNING_FORMAT, STATE_FORMAT};
 use serde_json::{Map, Value};
 
 use super::{keep_in_place, repeat_writes, still_says, unpack_into};
@@ -22,13 +22,13 @@ fn stored_cluster() -> Cluster {
     cluster
 }
 
-/// Each running server has the new cluster version, the data and the responses of the release, and the same digest.
-fn check(cluster: &Cluster) {
+/// Each running server has this cluster version, the data and the responses of the release, and the same digest.
+fn check(cluster: &Cluster, version: u8) {
     let answers: Map<String, Value> =
         serde_json::from_slice(&fs::read(cluster.dir().join("answers.json")).unwrap()).unwrap();
     for (number, server) in &cluster.agents {
         let client = cluster.at(*number);
-        wait_for("the new cluster version", STATE_FORMAT, || client.get("/v1/operator/cluster")["Version"].take());
+        wait_for("the new cluster version", version, || client.get("/v1/operator/cluster")["Version"].take());
         for (path, then) in &answers {
             let now = client.get(&format!("/v1/{path}"));
             assert!(still_says(&now, then), "s{number} {path}\nthen {then:#}\nnow {now:#}");
@@ -48,16 +48,17 @@ fn check(cluster: &Cluster) {
 fn three_servers_with_different_checkpoints_keep_every_write_and_agree() {
     let mut cluster = stored_cluster();
     cluster.start_servers();
-    check(&cluster);
+    check(&cluster, STATE_FORMAT);
 }
 
 #[test]
-fn a_dead_server_does_not_hold_the_version_back_and_agrees_when_it_returns() {
+fn a_dead_server_holds_back_only_the_newest_version_and_agrees_when_it_returns() {
     for dead in 0..3 {
         let mut cluster = stored_cluster();
         (0..3).filter(|number| *number != dead).for_each(|number| cluster.start(number));
-        check(&cluster);
+        // Only the step beyond the previous release needs every server.
+        check(&cluster, OLDEST_RUNNING_FORMAT);
         cluster.start(dead);
-        check(&cluster);
+        check(&cluster, STATE_FORMAT);
     }
 }

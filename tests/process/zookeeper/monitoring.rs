@@ -65,9 +65,9 @@ fn a_cluster_that_waits_for_its_data_is_alive_but_opens_no_session() {
     assert!(server.connect(0, &Hello::default()).is_none());
     assert_eq!([server.word("ruok"), server.word("isro")], ["imok", "null"]);
     assert_eq!(server.agent.put("/v1/operator/cluster", r#"{"AwaitRestore": false}"#).status, 200);
-    assert_eq!(server.word("isro"), "rw");
-    assert!(server.connect(0, &Hello::default()).is_none(), "clients of a former cluster may still hold locks");
+    assert_eq!(server.word("isro"), "null", "clients of a former cluster may still hold locks");
     assert_eq!(server.agent.put("/v1/operator/cluster", r#"{"LockDelay": "0s"}"#).status, 200);
+    assert_eq!(server.word("isro"), "rw");
     server.open().set("/").unwrap();
 }
 
