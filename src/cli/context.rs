@@ -13,6 +13,7 @@ use quorate_client::hidden::HiddenResults;
 use quorate_world::world::real::systemd::is_journal;
 
 use super::agent::JOIN_TOKEN;
+use super::fence::FENCE;
 use super::journal::Prioritized;
 use super::output::JsonOutput;
 use super::target::Target;
@@ -90,7 +91,9 @@ impl Context {
             watched: io::stderr().is_terminal(),
             colours: is_terminal && io::stderr().is_terminal() && !is_plain,
             is_terminal,
-            var: Box::new(|name| std::env::var(name).ok().filter(|value| !value.is_empty() || name == JOIN_TOKEN)),
+            var: Box::new(|name| {
+                std::env::var(name).ok().filter(|value| !value.is_empty() || [JOIN_TOKEN, FENCE].contains(&name))
+            }),
             hidden: Some(Arc::default()),
             json: None,
             target: Target::default(),

@@ -10,6 +10,9 @@ use super::argv::Line;
 use super::context::Context;
 use crate::client::kv::{Under, typed};
 
+/// The variable with the fence of a job. If it is empty beside a key, the fence was lost on the way.
+pub(super) const FENCE: &str = "QUORATE_LOCK_FENCE";
+
 /// `bench`, `exec` and `lock` are missing, because they write only keys of their own.
 const FENCED: &[&str] = &[
     "kv delete",
@@ -98,8 +101,11 @@ impl Context {
 
     /// A lock of Consul has a key, but no fence.
     fn inherited_fence(&self) -> anyhow::Result<Option<Under>> {
-        let Some(fence) = (self.var)("QUORATE_LOCK_FENCE") else { return Ok(None) };
+        let Some(fence) = (self.var)(FENCE) else { return Ok(None) };
         let Some(lock) = (self.var)("QUORATE_LOCK_KEY") else {
+            if fence.is_empty() {
+                return Ok(None);
+            }
             bail!("QUORATE_LOCK_FENCE needs the QUORATE_LOCK_KEY that it belongs to: set both, or add -no-fence");
         };
         let fence =

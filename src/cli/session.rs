@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use anyhow::bail;
 use clap::{Args, Subcommand};
 use serde_json::json;
+use uuid::Uuid;
 
 use super::context::Context;
 use super::http_flags::HttpFlags;
@@ -25,12 +26,14 @@ pub enum Sessions {
     /// Ends a session, which loses its locks
     #[command(after_help = "The locks of an exact session, such as that of `quorate lock`, pass on when its lease \
         ends or its program releases them, because the program may still run. To force a lock to pass on at once, \
-        release it in the holder's name: quorate kv put -release -session=ID KEY")]
+        use `quorate session release`.")]
     Destroy(One),
     /// Shows one session
     Info(One),
     /// Lists all sessions, or the sessions of one node
     List(List),
+    /// Forces a lock to pass on, by releasing it in the name of its holder
+    Release(Release),
     /// Renews a session that has a time to live (TTL)
     Renew(One),
 }
@@ -75,6 +78,22 @@ pub struct One {
     http: HttpFlags,
 }
 
+/// Forces a lock to pass on, by releasing it in the name of its holder
+#[derive(Args)]
+#[command(after_help = "Examples:\n  \
+    quorate session release $ID job/.lock    the lock of `quorate lock job`\n  \
+    quorate session release $ID pool/$ID     a slot of `quorate lock -n=3 pool`\n\n\
+    The next holder starts at once, even if the program of this session still runs. So stop that program first.\n\
+    The key keeps its value and its flags.")]
+pub struct Release {
+    /// The id of the session that holds the lock, or whose hold is revoked
+    id: Uuid,
+    /// The key of the lock
+    key: String,
+    #[command(flatten)]
+    http: HttpFlags,
+}
+
 /// Lists all sessions, or the sessions of one node
 #[derive(Args)]
 pub struct List {
@@ -106,6 +125,12 @@ pub async fn run(cx: &mut Context, command: Sessions) -> anyhow::Result<ExitCode
             if !sessions.is_empty() {
                 write!(cx.text_out(), "{}", table(&sessions))?;
             }
+        }
+        Sessions::Release(Release { id, key, http }) => {
+            if !http.client(cx).await?.lock_force(&key, id).await? {
+                bail!("Session {id} does not hold the lock {key}: the web UI lists all locks with their sessions");
+            }
+            cx.print(&json!({ "ID": id, "Key": key }), |out| writeln!(out, "Success! Released lock: {key}"))?;
         }
         Sessions::Renew(one) => match one.http.client(cx).await?.session_renew(&one.id).await? {
             Some((session, _)) => cx.print(&session, |out| writeln!(out, "Success! Renewed session: {}", one.id))?,

@@ -46,6 +46,12 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("kv status", "kv status old/", "No host reports"),
     ("kv rollback", "kv rollback -to=$REVISION old/ && quorate kv get old/a", "first"),
     ("lock", "lock job echo held", "held"),
+    (
+        "session release",
+        "session release $(S=$(quorate session create -exact -ttl=1h) && quorate kv put -acquire -session=$S held >log \
+         && quorate kv delete held >log && echo $S) held && quorate lock -timeout=5s held echo passed on",
+        "passed on",
+    ),
     ("members", "members", "s1"),
     ("members -status=failed", "members -status=failed; echo exit $?", "exit 2"),
     ("reload", "reload", "reload"),

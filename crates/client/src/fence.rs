@@ -96,7 +96,7 @@ impl Http {
         let reply = self.send_as_is(Request::new(Method::OPTIONS, "/v1/lock/".into())).await?;
         if reply.status == StatusCode::NOT_FOUND {
             return Err(Error::Request(format!(
-                "{} is no quorate agent, and would ignore the fence of the lock {:?}, so nothing was written: add \
+                "{} is not an agent of quorate, and would ignore the fence of the lock {:?}, so nothing was written: add \
                  -no-fence to write without it",
                 self.address(),
                 fencing.under.lock

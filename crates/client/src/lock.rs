@@ -283,7 +283,7 @@ impl Guard {
                     match pair.session {
                         Some(holder) if holder == self.keeper.session().to_string() => {}
                         Some(holder) => return Loss::Taken(format!("session {holder} holds {} now", self.key)),
-                        None => return Loss::Taken(format!("{} was released by somebody else", self.key)),
+                        None => return Loss::Taken(format!("{} was released, or the session was ended", self.key)),
                     }
                 }
                 Some(Err(error)) if error.is_permission_denied() => {

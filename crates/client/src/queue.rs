@@ -55,11 +55,20 @@ impl Http {
         self.release_hold(key, session, Some(fence)).await
     }
 
-    /// The ended session for whose lease a lock waits, if there is one (G1.11).
+    /// Releases a lock in the name of its holder, also if the hold is revoked (G1.11). The lock passes on even if that
+    /// holder still runs. Returns `false` if the session has no such hold.
     ///
     /// # Errors
-    /// As [`Http::send`], and errors of the server.
-    pub async fn lock_revoked_session(&self, key: &str) -> Result<Option<Uuid>> {
+    /// As [`Http::lock_release`].
+    pub async fn lock_force(&self, key: &str, session: Uuid) -> Result<bool> {
+        // The release of a revoked hold answers `false`.
+        let is_revoked = || async { Ok::<_, Error>(self.revoked_session(key).await? == Some(session)) };
+        let was_revoked = is_revoked().await?;
+        Ok(self.release_hold(key, session, None).await? || (was_revoked && !is_revoked().await?))
+    }
+
+    /// The ended session for whose lease a lock waits.
+    async fn revoked_session(&self, key: &str) -> Result<Option<Uuid>> {
         let reply = self.send(Request::new(Method::GET, key_after(ROUTE, key))).await?;
         match reply.status {
             StatusCode::OK => self.decode_lock(&reply.body).map(|lock: Lock| lock.revoked_session),

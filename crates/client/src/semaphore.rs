@@ -322,7 +322,7 @@ impl Place {
             match world.timeout(left, self.places.find(index, left / 2)).await {
                 Some(Ok((found, _))) if !found.contenders.contains(&own) => {
                     return Loss::Taken(format!(
-                        "{} was released by somebody else, or may no longer be read",
+                        "{} was released or may no longer be read, or the session was ended",
                         self.key()
                     ));
                 }

@@ -47,7 +47,7 @@ pub struct Put {
     #[arg(long, default_value_t = 0, value_name = "INDEX")]
     modify_index: u64,
     /// Release the lock that -session holds; with -fence, only if the lock has that fencing token. For the session of
-    /// another program, this forces the lock: it passes on at once, even if that program still runs
+    /// another program, this forces the lock, as `quorate session release` does
     #[arg(long, conflicts_with_all = ["cas", "lock"])]
     release: bool,
     /// The session for -acquire or -release
@@ -78,9 +78,6 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
     };
     let client = put.http.client(cx).await?;
     let options = PutOptions { flags: put.flags, when, under: None, datacenter: put.http.datacenter.clone() };
-    // The release of a revoked hold writes nothing and answers `false`, but passes the lock on.
-    let revoked = if put.release { client.lock_revoked_session(key).await.ok().flatten() } else { None };
-    let was_revoked = revoked.is_some_and(|session| put.session.parse() == Ok(session));
     let (done, fence) =
         client.kv_put_annotated(key, value, &options, &Annotations { message: put.message, expire }).await?;
     let action = match (options.when, done) {
@@ -88,9 +85,6 @@ pub async fn run(cx: &mut Context, put: Put) -> anyhow::Result<ExitCode> {
         (When::Release(..), true) => "Lock released on",
         (_, true) => "Data written to",
         (When::Acquire(_), false) => bail!("Did not acquire lock"),
-        (When::Release(..), false) if was_revoked && client.lock_revoked_session(key).await? != revoked => {
-            "Revoked lock released, and no data written, on"
-        }
         (When::Release(..), false) => bail!("Did not release lock"),
         (When::Unchanged(0), false) => {
             bail!("Did not write to {key}: CAS performed with index=0 and key already exists.")

@@ -190,6 +190,7 @@ def keys(op):
     op.check(f"session info {session}", {"ID": session, "Name": "job"})
     op.check(f"session renew {session}", {"ID": session, "TTL": "10m0s"})
     op.check("session list", [{"ID": session}])
+    op.check(f"session release {session} json/leader", {"ID": session, "Key": "json/leader"})
     op.check(f"session destroy {session}", {"ID": session})
 
 

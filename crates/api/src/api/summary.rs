@@ -151,6 +151,9 @@ pub struct Lock {
     pub waiting: usize,
     /// The first waiting sessions, in their order.
     pub queue: Vec<Session>,
+    /// The ended session whose lease must run out before the lock passes on. Absent if there is none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revoked_session: Option<Uuid>,
 }
 
 /// A session with its locks.

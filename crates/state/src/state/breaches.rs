@@ -70,7 +70,8 @@ impl Breaches {
         let is_deleted =
             |key: &Key| self.deleted.contains(key) || self.is_in_tree(key) || (self.expires && state.has_expiry(key));
         // A list that is also a lock can be deleted with the session of its holder.
-        let may_change = |list: Key| is_deleted(&list) || self.lists.contains(&list) || state.is_lock_in_use(&list);
+        let is_lock = |list: &Key| state.kv.holder(list).is_some() || state.queues.waited_for(list);
+        let may_change = |list: Key| is_deleted(&list) || self.lists.contains(&list) || is_lock(&list);
         let own = state.kv.locks_of(id).chain(self.asked.get(&id).into_iter().flatten()).cloned();
         let mut locks = own.chain(state.queues.locks_awaited_by(id));
         let is_concerned = |key: Key| is_deleted(&key) || list_of(&key, id).is_some_and(may_change);

@@ -231,7 +231,7 @@ impl State {
                 "L9: {key:?} ignores its session's behavior"
             );
             assert!(
-                delay.is_zero() || self.delays.until(key) >= Some(self.log_time + delay),
+                delay.is_zero() || self.is_revoked(key) || self.delays.until(key) >= Some(self.log_time + delay),
                 "L10: {key:?} has no delay"
             );
         }

@@ -16,7 +16,6 @@ use super::index::OrdSet;
 use super::refusal::{Refusal, Result};
 use super::table::{self, Row, Rows, Table};
 use super::tombstones::Tombstones;
-use super::txn::KvVerb;
 use super::{Key, Step, Subject, semaphore};
 use crate::limits::{COPIED_VALUE, MAX_KEY, MAX_VALUE_CEILING, TOUCHED_KEYS};
 
@@ -216,18 +215,6 @@ impl KvTable {
             let row = KvRow { is_made_by_lock: false, ..KvRow::next(Some(old), step) };
             Tracking::changed(&mut self.tracking, key, Some(&row), step);
             self.put(key, row, step);
-        }
-    }
-
-    /// Executes a verb that writes and takes no lock.
-    pub(super) fn write(&mut self, key: &Key, verb: &KvVerb, step: &mut Step<'_>) -> Result<bool> {
-        match verb {
-            KvVerb::Set { value, flags } => self.set(key, value, *flags, None, step),
-            KvVerb::Cas { value, flags, index } => self.set(key, value, *flags, Some(*index), step),
-            KvVerb::Delete => self.delete(key, None, step),
-            KvVerb::DeleteCas(index) => self.delete(key, Some(*index), step),
-            KvVerb::DeleteTree => self.delete_tree(key, step),
-            _ => Err(Refusal::VerbNotFenceable),
         }
     }
 

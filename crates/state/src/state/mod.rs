@@ -66,6 +66,7 @@ mod table;
 mod tables;
 mod tombstones;
 mod tree;
+mod twins;
 pub mod txn;
 pub mod users;
 mod work;
@@ -344,8 +345,7 @@ impl State {
         }
         self.check_writable(command)?;
         let done = match command {
-            Command::KvSet { key, value, cas: Some(_), .. } if self.takes_delayed_slot(key, value, step.time) => false,
-            Command::KvSet { key, value, flags, cas } => self.kv.set(key, value, *flags, *cas, step)?,
+            Command::KvSet { key, value, flags, cas } => self.set_key(key, value, *flags, *cas, step)?,
             Command::KvDelete { key, cas } => self.kv.delete(key, *cas, step)?,
             Command::KvDeleteTree { prefix } => self.kv.delete_tree(prefix, step)?,
             Command::KvAcquire { key, value, flags, session } => {

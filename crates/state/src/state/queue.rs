@@ -168,7 +168,7 @@ impl State {
             return Ok(Reply::Granted { fence: holder.fence });
         }
         if self.queues.place_of(lock, session).is_none() {
-            self.check_twin(lock, session, step)?;
+            self.check_twins(lock, session)?;
         }
         if holder.is_none() && self.may_take(lock, session, step) {
             return Ok(Reply::Granted { fence: self.give(lock, session, step)? });
@@ -191,22 +191,6 @@ impl State {
         Ok(Reply::Queued { place })
     }
 
-    /// Refuses a lock whose twin others use. `quorate lock K` locks `K/.lock`, as Consul does, so those who ask for `K`
-    /// mean the same lock, and would not exclude them.
-    fn check_twin(&self, lock: &Key, session: Uuid, step: &Step<'_>) -> Result<()> {
-        const ENDING: &[u8] = b"/.lock";
-        let name = lock.as_bytes();
-        let twin = name.strip_suffix(ENDING).map_or_else(|| Key::from(&[name, ENDING].concat()[..]), Key::from);
-        let is_used = self.kv.holder(&twin).is_some_and(|holder| holder.session != session)
-            || self.revoked_hold(&twin).is_some()
-            || self.queues.of(&twin).any(|(_, waiter)| waiter.session != session)
-            || self.delays.holds_own(&twin, step.time);
-        if is_used && !twin.as_bytes().is_empty() && self.semantics().refuses_twin_locks() {
-            return Err(Refusal::LockHasTwin { key: lock.clone(), twin });
-        }
-        Ok(())
-    }
-
     /// Removes a session from a queue. Returns `false` if it does not wait, or has asked again since.
     pub(super) fn call_off(&mut self, lock: &Key, session: Uuid, asked: u64, step: &mut Step<'_>) -> bool {
         let Some(key) = self.queues.place_of(lock, session).map(|place| row_key(lock, place)) else { return false };
@@ -221,7 +205,7 @@ impl State {
     /// Whether a session can get a free lock: it is neither revoked nor delayed, and no other session waits before it.
     pub(super) fn may_take(&self, lock: &Key, session: Uuid, step: &Step<'_>) -> bool {
         !self.delays.holds(lock, step.time)
-            && self.revoked_hold(lock).is_none()
+            && !self.is_revoked(lock)
             && self.queues.of(lock).next().is_none_or(|(_, first)| first.session == session)
     }
 
@@ -237,7 +221,7 @@ impl State {
         }
     }
 
-    fn unpark(&mut self, lock: &Key) {
+    pub(super) fn unpark(&mut self, lock: &Key) {
         if let Some(until) = self.delays.until(lock) {
             self.queues.parked.remove(&(until, lock.clone()));
         }

@@ -33,7 +33,7 @@ pub struct RevokedHold {
     pub fence: u64,
     /// The length of the session's lease.
     life: Duration,
-    /// The session's lock-delay, which also follows the end of the lease.
+    /// The session's lock-delay, which follows the end of the lease.
     lock_delay: Duration,
     /// Whether the hold counts among the holders of a semaphore.
     is_slot: bool,
@@ -103,6 +103,10 @@ impl RevokedHolds {
         self.slots.group(list.clone()).copied()
     }
 
+    pub fn has_slots(&self, list: &Key) -> bool {
+        !self.is_empty() && self.slots_of(list).next().is_some()
+    }
+
     fn iter(&self) -> impl Iterator<Item = (&Key, &Arc<RevokedHold>)> {
         self.rows.prefix(b"", None)
     }
@@ -162,14 +166,33 @@ impl State {
         self.revoked.rows.get(key.as_bytes()).map(|hold| &**hold)
     }
 
-    /// Whether a lock is held or revoked, so that nobody else can get it.
-    pub(super) fn is_taken(&self, lock: &Key) -> bool {
-        self.kv.holder(lock).is_some() || self.revoked_hold(lock).is_some()
+    /// The keys of all revoked holds.
+    pub fn revoked_locks(&self) -> impl Iterator<Item = &Key> {
+        self.revoked.iter().map(|(key, _)| key)
     }
 
-    /// Whether a key is held, revoked, awaited, or has a lock-delay of its own.
+    /// Whether a lock waits for a revoked hold: its own, or a slot of the semaphore that had the same key.
+    pub(super) fn is_revoked(&self, lock: &Key) -> bool {
+        self.revoked_hold(lock).is_some() || self.revoked.has_slots(lock)
+    }
+
+    /// Whether a lock is held or revoked, so that nobody else can get it.
+    pub(super) fn is_taken(&self, lock: &Key) -> bool {
+        self.kv.holder(lock).is_some() || self.is_revoked(lock)
+    }
+
+    /// The exact session that may rely on a lock, as its holder or with a revoked hold.
+    pub(super) fn lessee(&self, lock: &Key) -> Option<Uuid> {
+        let holder = self.kv.holder(lock).map(|holder| holder.session).filter(|id| self.is_revocable(*id));
+        holder.or_else(|| Some(self.revoked_hold(lock)?.session))
+    }
+
+    /// Whether a key is held, revoked, awaited, has a lock-delay of its own, or lists the holders of a semaphore.
     pub fn is_lock_in_use(&self, key: &Key) -> bool {
-        self.is_taken(key) || self.queues.waited_for(key) || self.delays.holds_own(key, self.log_time)
+        self.is_taken(key)
+            || self.queues.waited_for(key)
+            || self.delays.holds_own(key, self.log_time)
+            || self.has_slot_holders(key)
     }
 
     /// The longest lease of a revoked hold.
@@ -222,10 +245,13 @@ impl State {
         let (life, lock_delay) = (row.session.life(), row.session.lock_delay);
         let held = Vec::from_iter(self.kv.locks_of(id).filter_map(|key| Some((key.clone(), self.kv.holder(key)?))));
         for (key, Holder { session, fence }) in held.into_iter().chain(deleted) {
-            let read = |list: &Key| self.kv.get(list.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default();
-            let is_slot =
-                list_of(&key, id).is_some_and(|list| listed.entry(list).or_insert_with_key(read).contains(&id));
-            Arc::make_mut(&mut self.revoked).load(key, RevokedHold { session, fence, life, lock_delay, is_slot });
+            let is_listed =
+                |list: &Key| listed.entry(list.clone()).or_insert_with(|| self.listed_in(list)).contains(&id);
+            let list = list_of(&key, id).filter(is_listed);
+            // A lock with the key of the list now waits for this slot, and no longer for its delay.
+            list.iter().for_each(|list| self.unpark(list));
+            let hold = RevokedHold { session, fence, life, lock_delay, is_slot: list.is_some() };
+            Arc::make_mut(&mut self.revoked).load(key, hold);
         }
         self.end_session(id, step);
     }
@@ -255,6 +281,7 @@ impl State {
     fn end_revoked(&mut self, key: &Key, step: &mut Step<'_>) -> Option<Arc<RevokedHold>> {
         let hold = Arc::make_mut(&mut self.revoked).remove(key)?;
         step.free(key);
+        hold.list(key).iter().filter(|list| self.queues.waited_for(list)).for_each(|list| step.free(list));
         // The leader forgets the lease with the last hold.
         step.touch(Subject::Session, key_of(hold.session));
         Some(hold)
@@ -263,7 +290,7 @@ impl State {
     /// Turns the revoked holds of a state that a restore replaces or brings back into delays (G1.8).
     pub(super) fn delay_revoked_holds(&mut self, from: &State, now: LogTime) {
         for (key, hold) in from.revoked.iter() {
-            let semaphore = semaphore::delay_key(key, hold.session).filter(|_| hold.is_slot);
+            let semaphore = semaphore::delay_key(key, hold.session);
             let until = now + hold.life.max(hold.lock_delay);
             [key.clone()].into_iter().chain(semaphore).for_each(|key| self.delays.set(key, until));
         }
@@ -285,7 +312,10 @@ mod tests {
 
     #[test]
     fn the_row_and_the_refusal_of_a_twin_have_pinned_bytes() {
-        assert_eq!(codec::hex(&codec::seal(&hold(1)).unwrap()), "0dfe56f2f61000000000000000000000000000000001070900020001");
+        assert_eq!(
+            codec::hex(&codec::seal(&hold(1)).unwrap()),
+            "0dfe56f2f61000000000000000000000000000000001070900020001"
+        );
         let response = Response { revision: 1, reply: Err(Refusal::LockHasTwin { key: "a".into(), twin: "b".into() }) };
         let found = codec::hex(&codec::seal(&response.encode()).unwrap());
         assert!(found.ends_with("fbfc0001610162"), "{found}");

@@ -3,20 +3,21 @@
 //! A semaphore is a recipe of clients. Each contender locks `PREFIX/SESSION`, and enters its session into the list in
 //! `PREFIX/.lock` by a check-and-set. It first removes the sessions that have ended. A restore ends all sessions before
 //! their leases, so the slots seem free while their holders still run. During the delay, a check-and-set that adds a
-//! session to the list therefore fails, which every client takes for a lost race. It also fails if the list has no
+//! session to the list therefore fails, which every client takes for a lost race. Any such write fails if the list has no
 //! room beside the slots of [revoked](super::revoked) sessions.
 //!
 //! Clients write the list in several forms. All of them have the ids of the sessions as text.
 
 use std::collections::BTreeSet;
 
+use bytes::Bytes;
 use serde::Deserialize;
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
-use super::refusal::Result;
+use super::refusal::{Refusal, Result};
 use super::txn::KvVerb;
-use super::{Key, LogTime, State, Step};
+use super::{Key, LogTime, State, Step, twins};
 use crate::limits::{LOCK_VALUE_ABOVE_QUOTA, SEMAPHORE_SLOT_BYTES};
 
 /// The last segment of the key with the holders.
@@ -75,14 +76,16 @@ fn limit_of(value: &[u8]) -> usize {
 
 /// The ids that a value has as text.
 pub(super) fn ids_in(value: &[u8]) -> BTreeSet<Uuid> {
-    let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-');
+    let texts = value.windows(Hyphenated::LENGTH).filter(|text| text[8] == b'-' && text[9].is_ascii_hexdigit());
     texts.filter_map(|text| Uuid::try_parse_ascii(text).ok()).collect()
 }
 
 impl State {
     /// Whether a key is the list of a semaphore with slots that are delayed or revoked, as of the last entry.
     pub fn is_delayed_semaphore(&self, key: &Key) -> bool {
-        self.delays_slots(key, self.log_time) || self.revoked.slots_of(key).next().is_some()
+        self.delays_slots(key, self.log_time)
+            || self.revoked.has_slots(key)
+            || (prefix_of_list(key).is_some() && self.is_leased_as_lock(key, |_| false))
     }
 
     fn delays_slots(&self, key: &Key, now: LogTime) -> bool {
@@ -94,28 +97,48 @@ impl State {
         prefix_of_list(key).filter(|_| self.semantics().knows_semaphores())
     }
 
-    /// Whether a check-and-set would give a session a slot on which a former holder may still rely. Holders can always
-    /// leave.
+    /// Whether a check-and-set would give a session a slot during the delay. Holders can still leave.
     ///
     /// Sessions that have ended count, too: a client that waited during the restore does not know that its own has.
     pub(super) fn takes_delayed_slot(&self, key: &Key, value: &[u8], now: LogTime) -> bool {
-        let is_delayed = self.delays_slots(key, now);
-        if !is_delayed && (self.revoked.is_empty() || prefix_of_list(key).is_none()) {
+        self.delays_slots(key, now) && !ids_in(value).is_subset(&self.listed_in(key))
+    }
+
+    /// Whether a write would give a session a slot on which the holder of an exact session may still rely.
+    fn takes_leased_slot(&self, list: &Key, value: &[u8]) -> bool {
+        if !self.semantics().revokes_holds() {
             return false;
         }
-        let before = self.kv.get(key.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default();
-        let mut holders = ids_in(value);
+        let (before, mut holders) = (self.listed_in(list), ids_in(value));
         if holders.is_subset(&before) {
             return false;
         }
-        if is_delayed || holders.difference(&before).any(|id| self.revoked_hold(&contender_key(key, *id)).is_some()) {
+        let returns = holders.difference(&before).any(|id| self.revoked_hold(&contender_key(list, *id)).is_some());
+        if returns || self.is_leased_as_lock(list, |id| holders.contains(&id)) {
             return true;
         }
-        let mut revoked = self.revoked.slots_of(key).peekable();
-        revoked.peek().is_some() && {
-            holders.extend(revoked);
+        // The write itself revokes the holders that it drops. Their slots count like those of earlier revocations.
+        let dropped = self.dropped_holders(list, &before, value).into_iter().filter(|id| self.is_revocable(*id));
+        let reserved = Vec::from_iter(dropped.chain(self.revoked.slots_of(list)));
+        !reserved.is_empty() && {
+            holders.extend(reserved);
             holders.len() > limit_of(value)
         }
+    }
+
+    /// Whether another session relies on a semaphore's name as a lock for one holder.
+    fn is_leased_as_lock(&self, list: &Key, is_own: impl Fn(Uuid) -> bool) -> bool {
+        twins::of(list).chain([list.clone()]).any(|lock| self.lessee(&lock).is_some_and(|id| !is_own(id)))
+    }
+
+    /// The sessions that a list names.
+    pub(super) fn listed_in(&self, list: &Key) -> BTreeSet<Uuid> {
+        self.kv.get(list.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default()
+    }
+
+    /// Whether a key is the list of a semaphore in which a session holds a slot.
+    pub(super) fn has_slot_holders(&self, key: &Key) -> bool {
+        prefix_of_list(key).is_some() && !self.dropped_holders(key, &self.listed_in(key), b"").is_empty()
     }
 
     /// The sessions of a list that its new value drops while they still hold their keys.
@@ -124,11 +147,34 @@ impl State {
         listed.difference(&ids_in(new)).copied().filter(contends).collect()
     }
 
-    /// [`KvTable::write`](super::KvTable::write) with the delays of semaphores.
+    /// [`KvTable::set`](super::KvTable::set) with the rules of semaphores.
+    pub(super) fn set_key(
+        &mut self,
+        key: &Key,
+        value: &Bytes,
+        flags: u64,
+        cas: Option<u64>,
+        step: &mut Step<'_>,
+    ) -> Result<bool> {
+        // A stale write fails anyway, and need not read the list.
+        let is_current = || cas.is_none_or(|cas| cas == self.kv.get(key.as_bytes()).map_or(0, |row| row.modify_index));
+        if (cas.is_some() && self.takes_delayed_slot(key, value, step.time))
+            || (prefix_of_list(key).is_some() && is_current() && self.takes_leased_slot(key, value))
+        {
+            return Ok(false);
+        }
+        self.kv.set(key, value, flags, cas, step)
+    }
+
+    /// Executes a verb that writes and takes no lock.
     pub(super) fn write_key(&mut self, key: &Key, verb: &KvVerb, step: &mut Step<'_>) -> Result<bool> {
         match verb {
-            KvVerb::Cas { value, .. } if self.takes_delayed_slot(key, value, step.time) => Ok(false),
-            _ => self.kv.write(key, verb, step),
+            KvVerb::Set { value, flags } => self.set_key(key, value, *flags, None, step),
+            KvVerb::Cas { value, flags, index } => self.set_key(key, value, *flags, Some(*index), step),
+            KvVerb::Delete => self.kv.delete(key, None, step),
+            KvVerb::DeleteCas(index) => self.kv.delete(key, Some(*index), step),
+            KvVerb::DeleteTree => self.kv.delete_tree(key, step),
+            _ => Err(Refusal::VerbNotFenceable),
         }
     }
 

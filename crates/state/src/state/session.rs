@@ -199,6 +199,9 @@ impl State {
         if !held && !self.may_take(key, session, step) && !self.is_contender(key, flags, session) {
             return Ok(Reply::Done(false));
         }
+        if !held && self.has_leased_twin(key, session) {
+            return Ok(Reply::Done(false));
+        }
         let Some(fence) = self.kv.acquire(key, value, flags, session, step)? else { return Ok(Reply::Done(false)) };
         self.granted(key, session, step);
         Ok(Reply::Granted { fence })
@@ -267,6 +270,10 @@ impl State {
             match behavior {
                 Behavior::Release => self.kv.let_go(&key, step),
                 Behavior::Delete => self.kv.take(&key, step),
+            }
+            // The delay of a revoked hold follows its lease.
+            if self.revoked_hold(&key).is_some() {
+                continue;
             }
             if !lock_delay.is_zero() {
                 self.delays.set(key, step.time + lock_delay);

@@ -405,7 +405,7 @@ impl State {
                 given.extend(rows);
             }
             KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree => {
-                holds(self.kv.write(key, verb, step)?, || Refusal::StaleDelete { key: key.clone() })?;
+                holds(self.write_key(key, verb, step)?, || Refusal::StaleDelete { key: key.clone() })?;
             }
             KvVerb::CheckSession(..) | KvVerb::CheckIndex(_) | KvVerb::CheckNotExists | KvVerb::CheckFence(_) => {
                 check_key(key, row.map(|row| &**row), verb)?;

@@ -151,11 +151,11 @@ impl Estimate<'_> {
         }
     }
 
-    /// The write of a key, which revokes the holders that it drops from a semaphore's list.
+    /// The write of a key. That of a semaphore's list reads the sessions in it, and can revoke each.
     fn write(&self, key: &Key, value: &[u8]) -> usize {
-        let list = semaphore::prefix_of_list(key).and_then(|_| self.state.kv.get(key.as_bytes()));
-        let dropped = list.map(|old| self.state.dropped_holders(key, &semaphore::ids_in(&old.value), value));
-        self.keys(1).max(self.revocations(dropped.into_iter().flatten()))
+        let old = |_| self.state.kv.get(key.as_bytes()).map_or(0, |row| row.value.len());
+        let bytes = semaphore::prefix_of_list(key).map_or(0, |list| old(list) + value.len());
+        self.keys(1 + bytes / COPIED_ROW_BYTES as usize)
     }
 
     fn revocations(&self, sessions: impl IntoIterator<Item = Uuid>) -> usize {

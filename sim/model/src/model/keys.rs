@@ -92,7 +92,7 @@ impl Model {
 
     pub(super) fn set(&mut self, key: &str, content: Content<'_>, cas: Option<u64>) -> bool {
         let index = modify_index(self.tables.keys.get(key));
-        let holds = cas.is_none_or(|cas| cas == index && !self.takes_reserved_slot(key, content.0));
+        let holds = cas.is_none_or(|cas| cas == index) && !self.takes_reserved_slot(key, content.0, cas.is_some());
         if holds {
             self.update(key, Some(content), |_| {});
             self.edited.extend(self.timers.keys.remove(key).map(|_| key.into()));

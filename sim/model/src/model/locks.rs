@@ -150,9 +150,9 @@ impl Model {
         self.tables.keys.get(lock).map(|row| text(&row["Session"])).filter(|session| !session.is_empty())
     }
 
-    /// Whether a lock has a holder or a revoked hold.
+    /// Whether a lock has a holder or a revoked hold, which can be a slot of the semaphore with its key.
     pub(super) fn is_taken(&self, lock: &str) -> bool {
-        self.holder(lock).is_some() || self.tables.revoked.contains_key(lock)
+        self.holder(lock).is_some() || self.tables.revoked.contains_key(lock) || !self.revoked_slots(lock).is_empty()
     }
 
     /// The sessions that hold a lock, have a revoked hold of it, or wait for it.
@@ -201,7 +201,14 @@ impl Model {
     /// `?acquire` gives the contender for a semaphore its own key even during a delay.
     pub(super) fn acquire(&mut self, key: &str, content: Content<'_>, session: &str) -> Refusable<Option<u64>> {
         let is_contender = content.1 == super::SEMAPHORE_FLAGS && key.ends_with(session) && self.queue(key).is_empty();
-        self.lock_unless(self.is_delayed(key) && !is_contender, key, Some(content), session)
+        let is_closed = self.is_delayed(key) && !is_contender || self.has_leased_twin(key, |id| id == session);
+        self.lock_unless(is_closed, key, Some(content), session)
+    }
+
+    /// The verb `lock` of a transaction.
+    pub(super) fn lock_in_txn(&mut self, key: &str, content: Content<'_>, session: &str) -> Refusable<Option<u64>> {
+        let is_closed = self.is_delayed(key) || self.has_leased_twin(key, |id| id == session);
+        self.lock_unless(is_closed, key, Some(content), session)
     }
 
     fn lock_unless(
@@ -284,7 +291,9 @@ impl Model {
                 "delete" => self.delete(&key, None),
                 _ => self.release(&key, None, id, None),
             };
-            self.delay(&key, lock_delay(&session));
+            if !self.tables.revoked.contains_key(&key) {
+                self.delay(&key, lock_delay(&session));
+            }
         }
     }
 

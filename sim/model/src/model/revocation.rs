@@ -26,7 +26,7 @@ pub struct RevokedHold {
 
 impl Model {
     /// The session, if its holds are revoked and not freed.
-    fn leased(&self, id: &str) -> Option<&Value> {
+    pub(super) fn leased(&self, id: &str) -> Option<&Value> {
         let row = self.tables.sessions.get(id)?;
         (self.version >= SINCE && row["Exact"] == true && life(row) > 0).then_some(row)
     }
@@ -62,7 +62,7 @@ impl Model {
         self.end_session(id);
         for (lock, hold) in Vec::from_iter(self.tables.revoked.extract_if(.., |_, hold| hold.session == id)) {
             self.delay(&lock, hold.lock_delay);
-            self.freed.insert(lock);
+            self.free_revoked(&lock, id);
         }
     }
 
@@ -71,8 +71,24 @@ impl Model {
         let is_named = |hold: &RevokedHold| hold.session == session && fence.is_none_or(|fence| fence == hold.fence);
         if self.tables.revoked.get(lock).is_some_and(is_named) {
             self.tables.revoked.remove(lock);
-            self.freed.insert(lock.into());
+            self.free_revoked(lock, session);
         }
+    }
+
+    /// A lock with the key of a semaphore's list has waited for its slots.
+    fn free_revoked(&mut self, lock: &str, session: &str) {
+        self.freed.insert(lock.into());
+        self.freed.extend(lock.strip_suffix(session).map(|prefix| format!("{prefix}.lock")));
+    }
+
+    /// The leased session that holds a lock, or has a revoked hold of it.
+    pub(super) fn lessee(&self, lock: &str) -> Option<&str> {
+        let revoked = self.tables.revoked.get(lock).map(|hold| &*hold.session);
+        self.holder(lock).filter(|id| self.leased(id).is_some()).or(revoked)
+    }
+
+    pub(super) fn has_leased_twin(&self, lock: &str, is_own: impl Fn(&str) -> bool) -> bool {
+        twins(lock).iter().filter_map(|twin| self.lessee(twin)).any(|id| !is_own(id))
     }
 
     /// Whether a session may not queue for `K` because of `K/.lock`, or the other way round.
@@ -80,7 +96,16 @@ impl Model {
         if self.version < SINCE || self.holder(lock) == Some(session) || self.place(lock, session).is_some() {
             return false;
         }
-        let twin = lock.strip_suffix("/.lock").map_or_else(|| format!("{lock}/.lock"), String::from);
-        self.has_own_delay(&twin) || self.users_of(&twin).any(|user| user != session)
+        let is_used = |twin: &String| {
+            self.has_own_delay(twin) || self.users_of(twin).any(|user| user != session) || self.has_slots(twin)
+        };
+        twins(lock).iter().any(is_used)
+    }
+}
+
+fn twins(lock: &str) -> Vec<String> {
+    match lock.strip_suffix("/.lock") {
+        Some(name) => vec![name.into(), format!("{name}/")],
+        None => vec![format!("{}/.lock", lock.strip_suffix('/').unwrap_or(lock))],
     }
 }

@@ -50,17 +50,31 @@ impl Model {
         dropped
     }
 
-    /// Whether a check-and-set fails because it takes a slot on which a client may still rely.
-    pub(super) fn takes_reserved_slot(&self, key: &str, value: &str) -> bool {
+    /// The sessions whose revoked holds count towards the limit of a list.
+    pub(super) fn revoked_slots(&self, list: &str) -> BTreeSet<String> {
+        let Some(prefix) = prefix_of(list) else { return BTreeSet::new() };
+        let slots = self.tables.revoked.iter().filter(|(_, hold)| hold.is_slot);
+        let own = slots.filter(|(lock, hold)| lock.strip_prefix(prefix) == Some(&hold.session));
+        own.map(|(_, hold)| hold.session.clone()).collect()
+    }
+
+    /// Whether a key is a list with a slot that is held or revoked.
+    pub(super) fn has_slots(&self, key: &str) -> bool {
+        !self.dropped_holders(key, None).is_empty() || !self.revoked_slots(key).is_empty()
+    }
+
+    /// Whether a write fails because it takes a slot on which a client may still rely.
+    pub(super) fn takes_reserved_slot(&self, key: &str, value: &str, has_cas: bool) -> bool {
         let Some(prefix) = prefix_of(key) else { return false };
-        let added = &holders(value) - &self.listed(key);
-        let revoked =
-            self.tables.revoked.iter().filter(|(lock, hold)| lock.strip_prefix(prefix) == Some(&hold.session));
-        let reserved = BTreeSet::from_iter(revoked.clone().filter(|it| it.1.is_slot).map(|it| it.1.session.clone()));
-        let is_full = (&holders(value) | &reserved).len() as u64 > number(&parse(value)["Limit"]);
+        let (new, added) = (holders(value), &holders(value) - &self.listed(key));
+        let mut reserved = self.revoked_slots(key);
+        reserved.extend(self.dropped_holders(key, Some(value)).into_iter().filter(|id| self.leased(id).is_some()));
+        let is_full = (&new | &reserved).len() as u64 > number(&parse(value)["Limit"]);
         !added.is_empty()
-            && (self.is_delayed(&slots(prefix))
-                || revoked.into_iter().any(|(_, hold)| added.contains(&hold.session))
+            && (has_cas && self.is_delayed(&slots(prefix))
+                || added.iter().any(|id| self.tables.revoked.contains_key(&format!("{prefix}{id}")))
+                || self.lessee(key).is_some_and(|id| !new.contains(id))
+                || self.has_leased_twin(key, |id| new.contains(id))
                 || is_full && !reserved.is_empty())
     }
 

@@ -132,7 +132,7 @@ fn on_key(model: &mut Model, verb: &str, fields: &Value) -> Refusable<Vec<Value>
         "get-tree" => return Ok(under(&model.tables.keys, key).map(|(_, row)| row.clone()).collect()),
         "set" => model.set(key, content, None),
         "cas" => model.set(key, content, Some(index)),
-        "lock" => model.lock(key, Some(content), session)?.is_some(),
+        "lock" => model.lock_in_txn(key, content, session)?.is_some(),
         "unlock" => model.release(key, Some(content), session, Some(index).filter(|fence| *fence > 0)),
         "delete" => model.delete(key, None),
         "delete-cas" => model.delete(key, Some(index)),

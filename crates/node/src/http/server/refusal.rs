@@ -18,6 +18,7 @@ impl Failure {
             Refusal::PartlyApplied => Failure::new(StatusCode::GATEWAY_TIMEOUT, text),
             // These are final. After a 500, the clients of locks would try again.
             Refusal::ReviewRequired { .. }
+            | Refusal::LockHasTwin { .. }
             | Refusal::LockWithoutValue { .. }
             | Refusal::ReadOnlyCopy { dataset: Dataset::Prefix(_), .. } => Failure::bad_request(text),
             Refusal::NotPublisher { .. } => Failure::new(StatusCode::FORBIDDEN, text),

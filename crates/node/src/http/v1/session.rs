@@ -67,7 +67,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/session/destroy/{*id}",
-        docs: "Ends a session and frees its locks.",
+        docs: "Ends a session, whose locks pass on at once or, if it is exact, after its lease.",
         parameters: &[],
         body: Content::Nothing,
         needs: &[Right::Session(Access::Write)],

@@ -216,7 +216,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
     let own_part = part.clone();
     let select = move || {
         let ((state, sight), part) = (&*seen, own_part);
-        let held = state.kv().holds().map(|(_, key)| key.clone());
+        let held = state.kv().holds().map(|(_, key)| key).chain(state.revoked_locks()).cloned();
         let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
         let all = all.into_iter();
         let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(sight, key));
@@ -242,6 +242,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
             fence: state.kv().get(key.as_bytes()).and_then(|row| row.holder).map_or(0, |holder| holder.fence),
             holder: holder(state, key).and_then(session),
             waiting: state.queues().of(key).count(),
+            revoked_session: state.revoked_hold(key).map(|hold| hold.session),
             queue: queue(state, sight, key).into_iter().filter_map(session).collect(),
         })
     };

@@ -72,7 +72,8 @@ impl Model {
     /// Whether a change leaves out the edit that gives a key this row, or with null deletes it.
     pub(super) fn skips(&self, key: &str, row: &Value) -> bool {
         let has_flags = has_lock_flags(row) || self.tables.keys.get(key).is_some_and(|now| has_lock_flags(now));
-        self.spares_locks() && (has_flags || self.users_of(key).next().is_some() || self.has_own_delay(key))
+        let is_in_use = self.users_of(key).next().is_some() || self.has_own_delay(key) || self.has_slots(key);
+        self.spares_locks() && (has_flags || is_in_use)
     }
 
     /// A draft keeps the edit of a locked file.

@@ -42,6 +42,8 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         sessions
             .push(server.create("/v1/session/create", json!({"Node": node, "NodeChecks": [name], "TTL": ttl})).await?);
     }
+    let revoked =
+        server.create("/v1/session/create?exact", json!({"Node": name, "NodeChecks": [], "TTL": "1h"})).await?;
     let policy = server.create("/v1/acl/policy", json!({"Name": name})).await?;
     let method = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
     let edit = json!({"Key": format!("{name}/key"), "Value": base64("draft")});
@@ -50,7 +52,7 @@ pub async fn create(t: &Testbed, zookeeper: &mut Session<'_>, name: &str) -> Che
         ("/v1/coordinate/update", json!({"Node": name, "Coord": {"Vec": vec![0; 8], "Error": 1, "Height": 0.001}})),
         ("/v1/folder/rule/NAME/", json!({"Versions": 2})),
         ("/v1/kv/NAME/key?expire=1h", "value".into()),
-        ("/v1/kv/NAME/deleted", "value".into()),
+        (&*format!("/v1/kv/NAME/deleted?acquire={revoked}"), "value".into()),
         (&*format!("/v1/kv/NAME?acquire={}", sessions[0]), "value".into()),
         ("/v1/folder/content/NAME/", json!({"Set": [edit], "Draft": name, "Canary": format!("Host == {name:?}")})),
         ("/v1/folder/report/NAME/", json!({"Host": name, "Revision": 1})),

@@ -52,7 +52,8 @@ export function Locks({ view, name, search }) {
 }
 
 function lockColumns() {
-  const holder = ({ Holder, Fence }) => (Holder ? t('lock.by', { name: nameOf(Holder), node: Holder.Node }) : Fence > 0 ? t('lock.hidden') : t('lock.free'));
+  const nobody = ({ Fence, RevokedSession }) => (Fence > 0 ? t('lock.hidden') : RevokedSession ? t('lock.revoked') : t('lock.free'));
+  const holder = (lock) => (lock.Holder ? t('lock.by', { name: nameOf(lock.Holder), node: lock.Holder.Node }) : nobody(lock));
   const since = ({ Fence }) => Fence > 0 && html`<${When} index=${Fence} />`;
   return [
     { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key, by: ({ Key }) => Key },
@@ -97,7 +98,7 @@ function Lock({ name, close }) {
             <//>
             <${End} key=${lock.Holder.ID} session=${lock.Holder} next=${lock.Queue[0]} />
           </section>`
-        : html`<p class="empty">${lock.Fence > 0 ? t('lock.hidden') : t('lock.delayed')}</p>`}
+        : html`<p class="empty">${lock.Fence > 0 ? t('lock.hidden') : lock.RevokedSession ? t('lock.revoked.why', { id: lock.RevokedSession }) : t('lock.delayed')}</p>`}
       <section aria-label=${t('lock.queue')}>
         <h2>${t('lock.queue')}</h2>
         ${!lock.Waiting && html`<p class="empty">${t('lock.queue.none')}</p>`}

@@ -304,6 +304,8 @@ const TEXTS = {
   "lock.nobody": ["Nobody holds this lock or waits for it.", "没有人持有或等待这把锁。"],
   "lock.queue": ["Next in line", "等待队列"],
   "lock.queue.none": ["No session is waiting.", "没有等待者。"],
+  "lock.revoked": ["revoked", "已撤销"],
+  "lock.revoked.why": ["Session {id} has ended, but its program may still run. The lock passes on when that program releases it, or when its lease ends.", "会话 {id} 已结束，但它的程序可能仍在运行。程序释放这把锁或者租约到期之后，锁才会交给下一个持有者。"],
   "lock.since": ["Since", "开始于"],
   "lock.skipped": ["Skipped, because {n|a lock uses this key|locks use these keys}: {names}", "以下键正被锁使用，已跳过：{names}"],
   "lock.skipped.key": ["skipped while a lock uses this key", "此键被锁使用期间会被跳过"],
