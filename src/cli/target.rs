@@ -167,6 +167,7 @@ const COMMANDS: &[(&str, Scope, Effect)] = &[
     ("session destroy", Cluster, Destroys),
     ("session info", Cluster, Keeps),
     ("session list", Cluster, Keeps),
+    ("session release", Cluster, Destroys),
     ("session renew", Cluster, Keeps),
     ("snapshot inspect", Local, Keeps),
     ("snapshot restore", Cluster, Destroys),
