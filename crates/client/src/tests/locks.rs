@@ -385,9 +385,9 @@ fn a_semaphore_has_room_for_so_many_and_takes_out_the_dead() {
         assert_eq!(place.key(), format!("p/{ID}"));
         let both = json!({ "Limit": 2, "Holders": { ID: true, OTHER: true } });
         assert_eq!(value().await, (SEMAPHORE_FLAGS, both.to_string()));
+        assert!(place.release().await.unwrap());
         let refused = Semaphore::new(&http, "p", 3).acquire(None).await.err().unwrap().to_string();
         assert!(refused.contains("held by up to 2, not 3"), "{refused}");
-        assert!(place.release().await.unwrap());
         assert_eq!(value().await.1, json!({ "Limit": 2, "Holders": { OTHER: true } }).to_string());
         assert!(!Semaphore::new(&http, "p", 2).remove().await.unwrap(), "one holds it");
 
