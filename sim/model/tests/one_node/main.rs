@@ -78,10 +78,13 @@ fn run(seed: u64, is_serial: bool, outcome: &mut Outcome) {
     let world = &host.world;
     let clock = world.clock.clone();
     let history = Arc::new(History::new(move || Duration::from_nanos(clock.now().0)));
-    // An even mix seldom deletes an auth method while one of its tokens is in use.
-    let focus = (seed > ALWAYS && seed % 4 == 1).then_some(Focus::Login);
-    // Nor does it often revoke a hold.
-    let focus = focus.or(seed.is_multiple_of(4).then_some(Focus::Locks));
+    // An even mix seldom revokes a hold, or deletes an auth method or a role while one of its tokens is in use.
+    let focus = match seed % 4 {
+        0 => Some(Focus::Locks),
+        1 if seed > ALWAYS => Some(Focus::Login),
+        3 if seed > ALWAYS => Some(Focus::Roles),
+        _ => None,
+    };
     let generator = Arc::new(Generator::new(&setup, || world.entropy.u64()).with_focus(focus));
     let serial = runtime.block_on(world.enter(Box::pin(async {
         host.start(vec![history.clone()]).await.unwrap();
