@@ -54,7 +54,7 @@ pub enum Focus {
     Discovery,
     /// etcd's keys and leases, often with few permissions.
     Etcd,
-    /// Logins, while their auth methods change.
+    /// Logins and logouts, while their auth methods change.
     Login,
     /// Tokens, while their roles change.
     Roles,
@@ -67,7 +67,7 @@ impl Focus {
         match self {
             Focus::Discovery => &["/v1/catalog/register", "/v1/catalog/service/", "/v1/health/service/"],
             Focus::Etcd => &["/v3/kv/put", "/v3/kv/txn", "/v3/lease/grant"],
-            Focus::Login => &["/v1/acl/auth-method", "/v1/acl/binding-rule", "/v1/acl/login"],
+            Focus::Login => &["/v1/acl/auth-method", "/v1/acl/binding-rule", "/v1/acl/login", "/v1/acl/logout"],
             Focus::Roles => &["/v1/acl/role", "/v1/acl/token", "/v1/acl/policy"],
             Focus::Locks => {
                 &["/v1/catalog/register", "/v1/session/create", "/v1/session/destroy", "/v1/kv/", "/v1/lock/"]

@@ -279,7 +279,8 @@ impl Model {
     /// Executes a write. One that is refused changes nothing.
     pub fn write(&mut self, request: &Request, write: &Write, past: Past<'_>) -> Outcome {
         let before = self.clone();
-        if ["kv", "folder"].contains(&family(request)) {
+        // A write beside all rules has no stamp, also if it revokes a session and so deletes a key with versions.
+        if family(request) == "folder" || (family(request) == "kv" && self.names_ruled_key(request)) {
             self.stamp["Message"] = request.tag.clone().into();
             before
                 .token_with(&request.token)

@@ -196,10 +196,10 @@ impl<'a> Contender<'a> {
         match self.recipe {
             Consul => {
                 let writes = join_all([(); 3].map(|()| client.put("/v1/kv/other", Value::Null)));
-                join(writes, client.put(&format!("/v1/session/destroy/{}", text(&self.id)), Value::Null))
-                    .await
-                    .1
-                    .map(drop)
+                let destroy = format!("/v1/session/destroy/{}", text(&self.id));
+                join(writes, client.put(&destroy, Value::Null)).await.1?;
+                // The end of an exact session only revokes its lock.
+                client.put(&format!("/v1/kv/lock?release={}", text(&self.id)), Value::Null).await.map(drop)
             }
             ZooKeeper => {
                 let connection = &mut self.session()?.client;

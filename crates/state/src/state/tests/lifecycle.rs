@@ -182,7 +182,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::WAITERS, lock("held", 3, Duration::from_secs(9))),
         (id::DELAYS, lock("delayed", 2, Duration::ZERO)),
         (id::DELAYS, Command::SessionDestroy { id: uuid(mark, 2) }),
-        (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 4), session: exact.into() }),
+        (id::SESSIONS, Command::SessionCreate { id: uuid(mark, 4), session: exact }),
         (id::KV, lock("revoked", 4, Duration::ZERO)),
         (id::REVOKED_HOLDS, Command::SessionDestroy { id: uuid(mark, 4) }),
         (id::ROOTS, Command::InstallRoot { root: root.into(), key: Secret(name.clone()) }),

@@ -181,6 +181,11 @@ impl Model {
         }
     }
 
+    pub(super) fn names_ruled_key(&self, request: &Request) -> bool {
+        let is_below = |prefix: &String| request.has("recurse") && prefix.starts_with(&request.name);
+        self.tables.folders.rules.keys().any(|prefix| request.name.starts_with(prefix) || is_below(prefix))
+    }
+
     fn record_version(&mut self, key: &str) {
         let (revision, row) = (self.revision, content(self.file(key)));
         let newest = self.tables.folders.versions.get(key).and_then(|own| own.last());

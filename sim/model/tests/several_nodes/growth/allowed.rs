@@ -1,6 +1,6 @@
 //! The operations that may cost more in a larger cluster.
 
-pub const SINCE_THE_START: &str = "a comparison of a folder with the empty store";
+pub const SINCE_THE_START: &str = "a comparison of keys with the empty store";
 
 /// Each reason with its patterns. The test fails for a pattern whose operations do not grow.
 pub const MAY_GROW: &[(&str, &[&str])] = &[

@@ -270,8 +270,9 @@ impl Run<'_> {
             generator.learn(&request, &response, bytes);
             let route = format!("{} {}", request.method, request.route);
             let kind = format!("{route} {}", response.status);
-            let is_first =
-                |(name, value): &(&str, String)| ["since", "revision"].contains(name) && ["0", "1"].contains(&&**value);
+            let is_first = |(name, value): &(&str, String)| {
+                ["since", "revision", "at"].contains(name) && ["0", "1"].contains(&&**value)
+            };
             let is_since_start = request.body["Base"] == 0 || request.query.iter().any(is_first);
             let operation = if is_since_start { SINCE_THE_START.to_owned() } else { request.to_string() };
             self.samples.push(Sample { operation, kind, cost });

@@ -80,7 +80,7 @@ pub(super) async fn submit(call: &ServerCall, (commit, message, is_dry): (Commit
         options = WriteOptions { message, ..options };
     }
     let reply = match is_dry {
-        true => call.store.writer(&call.caller).dry_run(commit).await?,
+        true => Box::pin(call.store.writer(&call.caller).dry_run(commit)).await?,
         false => call.writer()?.with_options(&options).commit(commit).await?,
     };
     written(call, reply, "")
