@@ -158,6 +158,7 @@ pub(super) fn command_lines(agent: &Agent, dir: &TempDir) -> Vec<(String, Vec<St
             [.., "set-config"] => &["-max-trailing-logs=7"],
             ["operator", "cluster", "set"] => &["-enforce-agent-tokens"],
             ["session", "destroy" | "info" | "renew"] => &[ID],
+            ["session", "release"] => &[ID, "a"],
             ["snapshot", _] => &[&backup],
             ["txn"] => &[r#"[{"KV": {"Verb": "get", "Key": "a"}}]"#],
             ["watch"] => &["-type=event"],
