@@ -20,11 +20,12 @@ use serde_json::{Value, json};
 use super::http::Reply;
 use super::{About, Calm, Client, Switch, Workload};
 use crate::check::{self, Checker, Report};
+use crate::event;
 use crate::record::book::Claim;
 use crate::record::evidence::Evidence;
 use crate::rng::Rng;
+use crate::trace;
 use crate::world::hold;
-use crate::{event, trace};
 
 pub const NAME: &str = "consul-locks";
 const CHECKER: Checker = (NAME, "R8: a holder that only watches its key soon learns of its successor");

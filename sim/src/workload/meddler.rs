@@ -12,7 +12,8 @@ use quorate_base::probe;
 use serde_json::{Value, json};
 
 use super::Client;
-use crate::{event, trace};
+use crate::event;
+use crate::trace;
 
 /// The first cluster version that revokes holds.
 const REVOKES_HOLDS: u8 = 13;
