@@ -28,7 +28,7 @@ impl KvRow {
 /// The keys of the edits that a change has left out.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Skipped {
-    /// At most [`SKIPPED_NAMES`] bytes.
+    /// At most `SKIPPED_NAMES` bytes.
     pub keys: Vec<Key>,
     /// The number of further keys.
     pub more: u64,
