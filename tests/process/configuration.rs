@@ -101,6 +101,9 @@ fn b5_a_blocking_query_answers_when_its_key_changes() {
 fn discovery_max_stale_makes_reads_of_the_catalog_stale_unless_they_say_otherwise() {
     let agent = Agent::start(&["-dev", "-hcl=discovery_max_stale = \"1m\""]);
     let shown = |path: &str| agent.get(path).header("X-Consul-Effective-Consistency").map(str::to_owned);
+    wait_until("the new leader to know the age of its state", || {
+        shown("/v1/catalog/nodes").as_deref() == Some("stale")
+    });
     for (path, consistency) in [
         ("/v1/catalog/nodes", Some("stale")),
         ("/v1/health/state/any", Some("stale")),
