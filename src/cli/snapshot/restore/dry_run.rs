@@ -320,13 +320,14 @@ fn lock_delay(waiting: Option<&WithAgreement<ClusterStatus>>, now: &State, backu
 fn ends(now: &State, backup: &State, is_same_cluster: bool, delay: Option<RestoreLockDelay>) -> Ends {
     let of_all = delay.and_then(|delay| delay.duration.to_std()).unwrap_or_default();
     let (mut lock_wait, mut etcd_wait, mut zookeeper_wait) = (of_all, of_all, of_all);
-    for state in [now, backup] {
+    // The delay of all locks replaces those of the backup.
+    for state in [Some(now), delay.is_none().then_some(backup)].into_iter().flatten() {
         for row in state.kv().holds().filter_map(|(session, _)| state.sessions().get(session)) {
             lock_wait = lock_wait.max(row.session.life()).max(row.session.lock_delay);
         }
-        for session in state.zookeeper().sessions() {
-            zookeeper_wait = zookeeper_wait.max(session.life());
-        }
+    }
+    for session in now.zookeeper().sessions().chain(backup.zookeeper().sessions()) {
+        zookeeper_wait = zookeeper_wait.max(session.life());
     }
     let mut etcd_leases = 0;
     for lease in now.etcd().leases() {
