@@ -44,7 +44,7 @@ impl State {
         sessions
             .chain(delays)
             .chain(etcd)
-            .chain([zookeeper, self.revoked_life()])
+            .chain([zookeeper, self.longest_revocation()])
             .fold(MIN_RECOVERY_DELAY, Duration::max)
     }
 

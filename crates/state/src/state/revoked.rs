@@ -192,12 +192,12 @@ impl State {
         self.is_taken(key)
             || self.queues.waited_for(key)
             || self.delays.holds_own(key, self.log_time)
-            || self.has_slot_holders(key)
+            || !self.slot_holders(key).is_empty()
     }
 
-    /// The longest lease of a revoked hold.
-    pub fn revoked_life(&self) -> Duration {
-        self.revoked.iter().map(|(_, hold)| hold.life).max().unwrap_or_default()
+    /// The longest time for which a revoked hold can keep its lock closed.
+    pub(super) fn longest_revocation(&self) -> Duration {
+        self.revoked.iter().map(|(_, hold)| hold.life + hold.lock_delay).max().unwrap_or_default()
     }
 
     /// Whether the holds of a session are revoked when others end them. Consul's clients free their own locks in that

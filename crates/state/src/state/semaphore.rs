@@ -55,7 +55,7 @@ pub(super) fn list_beside(key: &Key) -> Key {
 }
 
 /// The key with which a session contends for the semaphore with this list.
-fn contender_key(list: &Key, session: Uuid) -> Key {
+pub(super) fn contender_key(list: &Key, session: Uuid) -> Key {
     let prefix = prefix_of_list(list).unwrap_or_default();
     Key::from(&[prefix, session.to_string().as_bytes()].concat()[..])
 }
@@ -128,7 +128,13 @@ impl State {
 
     /// Whether another session relies on a semaphore's name as a lock for one holder.
     fn is_leased_as_lock(&self, list: &Key, is_own: impl Fn(Uuid) -> bool) -> bool {
-        twins::of(list).chain([list.clone()]).any(|lock| self.lessee(&lock).is_some_and(|id| !is_own(id)))
+        twins::of(list).chain([list.clone()]).any(|lock| self.is_claimed(&lock, &is_own))
+    }
+
+    /// Whether a key is the list of a semaphore with a slot on which another exact session may rely.
+    pub(super) fn has_leased_slots(&self, key: &Key, session: Uuid) -> bool {
+        self.revoked.has_slots(key)
+            || self.slot_holders(key).into_iter().any(|id| id != session && self.is_revocable(id))
     }
 
     /// The sessions that a list names.
@@ -136,9 +142,9 @@ impl State {
         self.kv.get(list.as_bytes()).map(|row| ids_in(&row.value)).unwrap_or_default()
     }
 
-    /// Whether a key is the list of a semaphore in which a session holds a slot.
-    pub(super) fn has_slot_holders(&self, key: &Key) -> bool {
-        prefix_of_list(key).is_some() && !self.dropped_holders(key, &self.listed_in(key), b"").is_empty()
+    /// The sessions that hold a slot, if a key is the list of a semaphore.
+    pub(super) fn slot_holders(&self, key: &Key) -> Vec<Uuid> {
+        prefix_of_list(key).map_or(Vec::new(), |_| self.dropped_holders(key, &self.listed_in(key), b""))
     }
 
     /// The sessions of a list that its new value drops while they still hold their keys.

@@ -5,6 +5,7 @@
 use uuid::Uuid;
 
 use super::refusal::{Refusal, Result};
+use super::semaphore::contender_key;
 use super::{Key, State};
 
 /// The twins of a lock. The command takes its name with or without a last slash.
@@ -18,24 +19,36 @@ pub(super) fn of(lock: &Key) -> impl Iterator<Item = Key> + use<> {
 }
 
 impl State {
-    /// Refuses a place in the queue of a lock whose twin others use.
+    /// Refuses a place in the queue of a lock whose twin others use, or whose key lists the holders of a semaphore.
     pub(super) fn check_twins(&self, lock: &Key, session: Uuid) -> Result<()> {
+        if !self.semantics().refuses_twin_locks() {
+            return Ok(());
+        }
         let is_used = |twin: &Key| {
             self.kv.holder(twin).is_some_and(|holder| holder.session != session)
                 || self.queues.of(twin).any(|(_, waiter)| waiter.session != session)
                 || self.is_revoked(twin)
                 || self.delays.holds_own(twin, self.log_time)
-                || self.has_slot_holders(twin)
+                || !self.slot_holders(twin).is_empty()
         };
-        match of(lock).filter(|_| self.semantics().refuses_twin_locks()).find(is_used) {
+        let slots = self.slot_holders(lock).into_iter().filter(|id| *id != session).map(|id| contender_key(lock, id));
+        match of(lock).filter(is_used).chain(slots).next() {
             Some(twin) => Err(Refusal::LockHasTwin { key: lock.clone(), twin }),
             None => Ok(()),
         }
     }
 
-    /// Whether another exact session relies on a twin. Consul's clients know no refusal, and wait if they get `false`.
-    /// Among themselves, they keep Consul's rules.
+    /// Whether another exact session relies on a twin, or on a slot of the semaphore with this very key. Consul's clients
+    /// know no refusal, and wait if they get `false`. Among themselves, they keep Consul's rules.
     pub(super) fn has_leased_twin(&self, lock: &Key, session: Uuid) -> bool {
-        of(lock).any(|twin| self.lessee(&twin).is_some_and(|id| id != session))
+        self.has_leased_slots(lock, session)
+            || of(lock).any(|twin| self.is_claimed(&twin, |id| id == session) || self.has_leased_slots(&twin, session))
+    }
+
+    /// Whether another exact session relies on a lock, or waits for it. A queue passes its lock on without a
+    /// look at the twins.
+    pub(super) fn is_claimed(&self, lock: &Key, is_own: impl Fn(Uuid) -> bool) -> bool {
+        let waiters = self.queues.of(lock).map(|(_, waiter)| waiter.session).filter(|id| self.is_revocable(*id));
+        self.lessee(lock).into_iter().chain(waiters).any(|id| !is_own(id))
     }
 }

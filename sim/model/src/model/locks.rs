@@ -188,6 +188,12 @@ impl Model {
         self.tables.delays.get(lock).is_some_and(|until| *until > self.time)
     }
 
+    /// This model at a later log time, if a lock-delay has ended by then. Reads can see that, although no row changes.
+    pub fn after_delay(&self, time: u64) -> Option<Model> {
+        let has_ended = self.tables.delays.values().any(|until| self.time < *until && *until <= time);
+        has_ended.then(|| Model { time, ..self.clone() })
+    }
+
     pub(super) fn delay(&mut self, lock: &str, duration: u64) {
         let until = self.tables.delays.entry(lock.into()).or_default();
         *until = (*until).max(self.time + duration);
@@ -201,13 +207,13 @@ impl Model {
     /// `?acquire` gives the contender for a semaphore its own key even during a delay.
     pub(super) fn acquire(&mut self, key: &str, content: Content<'_>, session: &str) -> Refusable<Option<u64>> {
         let is_contender = content.1 == super::SEMAPHORE_FLAGS && key.ends_with(session) && self.queue(key).is_empty();
-        let is_closed = self.is_delayed(key) && !is_contender || self.has_leased_twin(key, |id| id == session);
+        let is_closed = self.is_delayed(key) && !is_contender || self.has_leased_twin(key, session);
         self.lock_unless(is_closed, key, Some(content), session)
     }
 
     /// The verb `lock` of a transaction.
     pub(super) fn lock_in_txn(&mut self, key: &str, content: Content<'_>, session: &str) -> Refusable<Option<u64>> {
-        let is_closed = self.is_delayed(key) || self.has_leased_twin(key, |id| id == session);
+        let is_closed = self.is_delayed(key) || self.has_leased_twin(key, session);
         self.lock_unless(is_closed, key, Some(content), session)
     }
 

@@ -82,13 +82,30 @@ impl Model {
     }
 
     /// The leased session that holds a lock, or has a revoked hold of it.
-    pub(super) fn lessee(&self, lock: &str) -> Option<&str> {
+    fn lessee(&self, lock: &str) -> Option<&str> {
         let revoked = self.tables.revoked.get(lock).map(|hold| &*hold.session);
         self.holder(lock).filter(|id| self.leased(id).is_some()).or(revoked)
     }
 
-    pub(super) fn has_leased_twin(&self, lock: &str, is_own: impl Fn(&str) -> bool) -> bool {
-        twins(lock).iter().filter_map(|twin| self.lessee(twin)).any(|id| !is_own(id))
+    /// Whether another leased session has a lock, or waits for it.
+    pub(super) fn is_claimed(&self, lock: &str, is_own: impl Fn(&str) -> bool) -> bool {
+        let users = self.users_of(lock).filter(|id| self.leased(id).is_some());
+        users.chain(self.lessee(lock)).any(|id| !is_own(id))
+    }
+
+    pub(super) fn has_claimed_twin(&self, lock: &str, is_own: impl Fn(&str) -> bool) -> bool {
+        twins(lock).iter().any(|twin| self.is_claimed(twin, &is_own))
+    }
+
+    /// Whether a leased session uses the name of a lock in another way: by a twin, or as a semaphore.
+    pub(super) fn has_leased_twin(&self, lock: &str, session: &str) -> bool {
+        let has_leased_slots = |list: &str| {
+            let mut holders = self.dropped_holders(list, None).into_iter();
+            !self.revoked_slots(list).is_empty() || holders.any(|id| id != session && self.leased(&id).is_some())
+        };
+        self.has_claimed_twin(lock, |id| id == session)
+            || has_leased_slots(lock)
+            || twins(lock).iter().any(|twin| has_leased_slots(twin))
     }
 
     /// Whether a session may not queue for `K` because of `K/.lock`, or the other way round.
@@ -99,7 +116,7 @@ impl Model {
         let is_used = |twin: &String| {
             self.has_own_delay(twin) || self.users_of(twin).any(|user| user != session) || self.has_slots(twin)
         };
-        twins(lock).iter().any(is_used)
+        twins(lock).iter().any(is_used) || self.dropped_holders(lock, None).iter().any(|id| id != session)
     }
 }
 

@@ -73,8 +73,8 @@ impl Model {
         !added.is_empty()
             && (has_cas && self.is_delayed(&slots(prefix))
                 || added.iter().any(|id| self.tables.revoked.contains_key(&format!("{prefix}{id}")))
-                || self.lessee(key).is_some_and(|id| !new.contains(id))
-                || self.has_leased_twin(key, |id| new.contains(id))
+                || self.is_claimed(key, |id| new.contains(id))
+                || self.has_claimed_twin(key, |id| new.contains(id))
                 || is_full && !reserved.is_empty())
     }
 
