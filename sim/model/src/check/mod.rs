@@ -195,6 +195,7 @@ impl<'a> Checker<'a> {
                 model = Arc::new(next);
             }
         }
+        let model = model.after_delay(entry.time).map_or(model, Arc::new);
         self.moments.push(Moment { model, entry: entry.clone() });
     }
 
