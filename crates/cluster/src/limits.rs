@@ -475,6 +475,10 @@ pub(crate) const REJOIN_PAUSE: Duration = Duration::from_secs(30);
 pub const JOINED_AT_ONCE: usize = 32;
 /// Pause between a change of the members and storing their addresses.
 pub const KNOWN_PAUSE: Duration = Duration::from_secs(5);
+/// How many hosts a server names that remember a later point of the history. Further ones are refused all the same.
+pub(crate) const MAX_DISSENTERS: usize = 1000;
+/// For how long a server names such a host after its last request. The host asks twice a second.
+pub(crate) const DISSENT_TTL: Duration = Duration::from_secs(15);
 /// First pause after a failed attempt to join. It doubles up to `retry_interval`.
 pub(crate) const JOIN_RETRY: Duration = Duration::from_millis(500);
 /// User-facing: Timeout of a command that prints the addresses to join, and its largest output in bytes.

@@ -42,6 +42,7 @@ use crate::config::enrollment::in_place::is_in_place;
 use crate::context::{Backend, Context, Stop};
 use crate::enrollment::Host;
 use crate::error::{Error, Result};
+use crate::forward::witness::Witness;
 use crate::forward::{Data, Forwarder};
 use crate::gossip::{self, Gossip, Keyring};
 use crate::http::ui::Ui;
@@ -221,7 +222,8 @@ async fn launch(
         host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
-        let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip);
+        let witness = Witness::open(&world, config.data_dir.clone()).await?;
+        let carrier = Forwarder::new(&workers, &known_as, &identity.name, &gossip, witness);
         let (data, gossip) = (Data::Elsewhere(carrier), Some(gossip));
         let joined =
             Joined { machine, identity, data, server: None, gossip, wan: None, ui, audit, protection, host, lock };

@@ -77,6 +77,8 @@ pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
 /// Restoring another cluster's backup raises the revision by this much. New fencing tokens are then larger than any
 /// that the other cluster can have issued since the backup, at one fencing token per revision.
 pub const FOREIGN_JUMP: u64 = 1 << 40;
+/// How many timelines a cluster remembers. Each leader begins one, and a host that has missed more can witness nothing.
+pub(crate) const MAX_TIMELINES: usize = 1024;
 /// Restoring another cluster's backup also raises the revision by this much per millisecond since the last such
 /// restore, or else since 2020. No cluster sustains 256,000 writes a second.
 pub const JUMP_PER_MILLISECOND: u64 = 256;

@@ -5,26 +5,27 @@ use std::path::PathBuf;
 use clap::Args;
 use http::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use quorate_api::api::successor::SuccessorStatus;
+use quorate_api::api::successor::{NO_ORIGINAL, SuccessorStatus};
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::recover::require_owner;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
-use crate::cli::status::text::counted;
+use crate::cli::status::text::{clean, counted};
 use crate::client::http::Request;
 
 const PATH: &str = "/v1/operator/successor";
 
-/// Makes the hosts and datacenters of a lost cluster follow this recovered or rebuilt one
+/// Makes hosts and datacenters use this cluster, after it was recovered, rebuilt or rolled back
 ///
-/// A cluster that has started from a recovery, from a copy or with -init-from is a fork. It calls nobody by itself, so a
-/// drill is safe. Hosts follow it only if it has the address of an old server. After this command, it also calls them from
-/// new addresses.
+/// A cluster that has started from a recovery, from a copy or with -init-from is a drill until you run this command. With
+/// join tokens, no host follows a drill. Nobody follows a successor while a server of the original still answers.
 ///
-/// Everything that the original has accepted since the fork's data was saved is lost for those who follow. Nobody follows
-/// while a server of the original still answers.
+/// After a rollback of all servers, client agents refuse the cluster until you run this command. It then ends all
+/// sessions, blocks all locks for at least a minute, and makes fencing tokens jump ahead.
+///
+/// Every write that this cluster lacks is lost.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate operator declare-successor -dry-run\n  \
@@ -33,6 +34,9 @@ pub struct DeclareSuccessor {
     /// Change nothing: show who would follow, and what would be lost
     #[arg(long)]
     dry_run: bool,
+    /// The servers were rolled back, although no client agent has noticed it
+    #[arg(long)]
+    rolled_back: bool,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -40,6 +44,8 @@ pub struct DeclareSuccessor {
 /// Takes a client agent or a datacenter back to the cluster that it has left for a fork
 ///
 /// Stop the fork first. The former cluster's servers are trusted again, so do not go back to servers that were stolen.
+/// A client agent that has used a clone of a server forgets what it has seen there. When a client agent returns, the fencing
+/// tokens of its cluster jump above those that it has seen.
 #[derive(Args)]
 #[group(id = "follower", required = true, multiple = false, args = ["name", "data_dir"])]
 #[command(after_help = "Examples:\n  \
@@ -56,12 +62,21 @@ pub struct Unfollow {
     http: HttpFlags,
 }
 
-pub async fn declare(cx: &mut Context, DeclareSuccessor { dry_run, http }: DeclareSuccessor) -> anyhow::Result<()> {
-    let status: SuccessorStatus = send(cx, &http, if dry_run { Method::GET } else { Method::PUT }, PATH.into()).await?;
-    anyhow::ensure!(
-        status.fork,
-        "this cluster has not started from a recovery, a copy or -init-from, so it has no original"
-    );
+pub async fn declare(cx: &mut Context, command: DeclareSuccessor) -> anyhow::Result<()> {
+    let DeclareSuccessor { dry_run, rolled_back, http } = command;
+    let (method, path) = match (dry_run, rolled_back) {
+        (true, _) => (Method::GET, PATH.into()),
+        (false, true) => (Method::PUT, format!("{PATH}?rolled-back")),
+        (false, false) => (Method::PUT, PATH.into()),
+    };
+    let status: SuccessorStatus = send(cx, &http, method, path).await?;
+    let is_rolled_back = rolled_back || !status.dissenters.is_empty();
+    anyhow::ensure!(status.fork || is_rolled_back, NO_ORIGINAL);
+    let parts = [status.fork.then(|| of_fork(&status, dry_run)), is_rolled_back.then(|| of_rollback(&status, dry_run))];
+    cx.print(&status, |out| parts.iter().flatten().try_for_each(|text| writeln!(out, "{text}")))
+}
+
+fn of_fork(status: &SuccessorStatus, dry_run: bool) -> String {
     let first = if dry_run {
         "This is a dry run. As the successor, this cluster would call"
     } else {
@@ -71,10 +86,29 @@ pub async fn declare(cx: &mut Context, DeclareSuccessor { dry_run, http }: Decla
     if !status.datacenters.is_empty() {
         text += &format!(", and these datacenters: {}", status.datacenters.join(", "));
     }
-    text += ".\nThey follow as soon as no server of the original answers. They then lose every write that the original has \
-             accepted\nsince this cluster's data was saved, also new tokens, revocations and replicated keys. Their sessions \
-             and locks end.";
-    cx.print(&status, |out| writeln!(out, "{text}"))
+    text + ".
+They follow as soon as no server of the original answers. They then lose every write that the original has \
+            accepted
+since this cluster's data was saved, also new tokens, revocations and replicated keys. Their sessions \
+            and locks end."
+}
+
+fn of_rollback(status: &SuccessorStatus, dry_run: bool) -> String {
+    let first = if dry_run {
+        "This is a dry run. The declaration would end all sessions, and block all locks"
+    } else {
+        "All hosts now use this history. All sessions have ended, and all locks are blocked"
+    };
+    let hosts = match &status.dissenters[..] {
+        [] => "none".into(),
+        hosts => clean(&hosts.join(", ")),
+    };
+    format!(
+        "{first} for at least a minute.
+Every write that the rollback has undone is lost, also new tokens and revocations.
+\
+         Hosts that have seen such writes: {hosts}"
+    )
 }
 
 pub async fn unfollow(cx: &mut Context, Unfollow { name, data_dir, http }: Unfollow) -> anyhow::Result<()> {

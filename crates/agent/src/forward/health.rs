@@ -230,8 +230,11 @@ async fn probe(inner: &Inner, server: Server) {
 async fn exchange(inner: &Inner, server: Server) -> Option<Status> {
     let (sent, cluster) = (inner.world.clock.now(), inner.identity.cluster());
     inner.health.healthy.locked().get_or_insert(sent);
-    let request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
-    let (head, body) = inner.link(server).await.ok()?.send_request(request).await.ok()?.into_parts();
+    let mut request = Request::get(PROBE).header(ITSELF, "true").header(AGENT, &inner.name).body(Body::empty()).ok()?;
+    inner.testify(&mut request);
+    let mut response = inner.link(server).await.ok()?.send_request(request).await.ok()?;
+    inner.hear_verdict(&mut response);
+    let (head, body) = response.into_parts();
     let leader = Limited::new(body, limits::RPC_ERROR_TEXT).collect().await.ok()?.to_bytes();
     *inner.health.responded.locked() = Some(inner.world.clock.now());
     if !head.status.is_success() || leader.trim_ascii() == b"\"\"" {

@@ -10,7 +10,8 @@
 //! Start with [`Forwarder::send`] and [`Forwarder::invoke`], and on the server with [`Streams::serve`].
 //! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
 //! Blocking queries share their polls through `line.rs` and `queries.rs`, and `outage.rs` ends them if no server serves.
-//! Every cache of an agent ends with its generation (`generation.rs`).
+//! Every cache of an agent ends with its generation (`generation.rs`). An agent uses no servers that lack what it has seen
+//! (`witness.rs`).
 
 mod attempts;
 pub(crate) mod cache;
@@ -32,8 +33,10 @@ mod retry;
 mod shared_queries;
 mod streams;
 mod suspects;
+mod testimony;
 #[cfg(test)]
 mod tests;
+pub mod witness;
 
 use std::collections::BTreeMap;
 use std::error::Error as _;
@@ -44,12 +47,13 @@ use std::sync::Arc;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::FutureExt;
-use futures_util::future::{Either, select};
+use futures_util::future::{Either, OptionFuture, join, select};
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode};
+use http::{HeaderName, HeaderValue, Method, Request, Response, StatusCode, Uri};
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper::rt::Executor;
 use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
 use tokio::sync::{Mutex as AsyncMutex, watch};
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
@@ -73,6 +77,7 @@ use repetition::Outcome;
 use request_ids::{OpenWrite, RequestIds};
 use retry::Rule;
 use suspects::Risk;
+use witness::Witness;
 
 pub use cache::{Age, AnswerCache};
 pub use health::probe_response;
@@ -81,6 +86,7 @@ pub use relay::{RELAYED, Relay};
 pub use retry::Retry;
 pub use shared_queries::SharedQueries;
 pub use streams::Streams;
+pub use testimony::judged;
 
 /// The kind of call that a forwarded request is for [`crate::world::Entropy::call_fault`].
 const FORWARDED_REQUEST: u8 = u8::MAX;
@@ -113,7 +119,7 @@ pub struct Forwarder {
     is_background: bool,
 }
 
-/// The task that probes the servers. It ends with the last [`Forwarder`].
+/// The task that probes the servers, and stores what the agent has witnessed. It ends with the last [`Forwarder`].
 struct Monitor(Task<()>);
 
 impl Drop for Monitor {
@@ -179,6 +185,8 @@ struct Inner {
     request_ids: RequestIds,
     /// `None` for the servers of this datacenter.
     remote: Option<Remote>,
+    /// `None` on a server.
+    witness: Option<Witness>,
     /// The requests so far, and those that no server has done.
     requests: std::sync::atomic::AtomicU64,
     failures: std::sync::atomic::AtomicU64,
@@ -231,12 +239,8 @@ struct Lost {
 
 impl Forwarder {
     /// Creates the way from this node to the servers among the members.
-    pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip) -> Forwarder {
-        Forwarder::following(world, identity, name, gossip.follow())
-    }
-
-    fn following(world: &World, identity: &rpc::Identity, name: &str, members: watch::Receiver<Members>) -> Forwarder {
-        Forwarder::start(world, identity, name, Servers::Gossip(members), None)
+    pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip, witness: Witness) -> Forwarder {
+        Forwarder::start(world, identity, name, Servers::Gossip(gossip.follow()), None, Some(witness))
     }
 
     fn start(
@@ -245,6 +249,7 @@ impl Forwarder {
         name: &str,
         members: Servers,
         remote: Option<Remote>,
+        witness: Option<Witness>,
     ) -> Forwarder {
         let inner = Opaque::new(Inner {
             world: world.clone(),
@@ -259,14 +264,16 @@ impl Forwarder {
             generation: Generation::default(),
             request_ids: RequestIds::default(),
             remote,
+            witness,
             requests: 0.into(),
             failures: 0.into(),
         });
-        Forwarder {
-            _monitor: Arc::new(Monitor(world.spawn(health::monitor(inner.clone())))),
-            inner,
-            is_background: false,
-        }
+        let background = inner.clone();
+        let task = world.spawn(async move {
+            let keep = OptionFuture::from(background.witness.as_ref().map(|witness| witness.keep(&background.world)));
+            join(health::monitor(background.clone()), keep).await;
+        });
+        Forwarder { _monitor: Arc::new(Monitor(task)), inner, is_background: false }
     }
 
     /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if a second copy
@@ -336,6 +343,11 @@ impl Forwarder {
         self.inner.known().len()
     }
 
+    /// Why this agent uses none of its servers, if they lack what it has seen.
+    pub fn objection(&self) -> Option<Error> {
+        self.inner.witness.as_ref()?.objection()
+    }
+
     /// Whether no server is known, or none responds to probes.
     pub fn is_cut_off(&self) -> bool {
         self.inner.known().into_iter().all(|server| self.inner.health.status(server) == Status::Down)
@@ -375,7 +387,7 @@ impl Inner {
     }
 
     /// Sends one copy of a request. A `movable` one stops waiting for a connection when there is a better server.
-    async fn ask(&self, server: Server, request: Request<Body>, movable: bool) -> Result<Response<Body>, Lost> {
+    async fn ask(&self, server: Server, mut request: Request<Body>, movable: bool) -> Result<Response<Body>, Lost> {
         let link = tokio::select! {
             biased;
             link = self.link(server) => link.map_err(|error| error.to_string()),
@@ -388,7 +400,9 @@ impl Inner {
         if fault == Some(CallFault::RequestLost) {
             return lost(true);
         }
-        let sent = link.try_send_request(request).await;
+        self.testify(&mut request);
+        let mut sent = link.try_send_request(request).await;
+        sent.iter_mut().for_each(|response| self.hear_verdict(response));
         if let Some(CallFault::ResponseDelayed(delay)) = fault {
             world.sleep(delay).await;
         }
@@ -401,6 +415,23 @@ impl Inner {
                 Err(Lost { why: format!("{} was lost before it answered: {}", server.0, error.into_error()), undone })
             }
         }
+    }
+
+    /// Only a witness sends a point. Any other one comes from a client.
+    fn testify(&self, request: &mut Request<Body>) {
+        match &self.witness {
+            Some(witness) => witness.testify(request.headers_mut()),
+            None => drop(request.headers_mut().remove(testimony::POINT)),
+        }
+    }
+
+    fn hear_verdict<B>(&self, response: &mut Response<B>) {
+        self.witness.iter().for_each(|witness| witness.hear(response.headers_mut()));
+    }
+
+    /// Why requests fail at once.
+    fn obstacle(&self) -> Option<Error> {
+        self.unreachable().or_else(|| self.witness.as_ref()?.objection())
     }
 
     /// The open connection to a server, or a new one.
@@ -429,6 +460,11 @@ impl Inner {
         self.world.spawn(connection.map(drop));
         Ok(link.insert((shown, open)).1.clone())
     }
+}
+
+fn has_parameter(uri: &Uri, name: &str) -> bool {
+    let mut names = uri.query().unwrap_or_default().split('&').filter_map(|part| part.split('=').next());
+    names.any(|own| percent_decode_str(own).eq(name.bytes()))
 }
 
 /// Whether a server that stops has not read the request, and has said so (RFC 9113, section 6.8).

@@ -9,12 +9,11 @@
 use std::time::Duration;
 
 use http::request::Parts;
-use percent_encoding::percent_decode_str;
 use quorate_base::probe;
 use tokio::sync::Notify;
 
-use super::Inner;
 use super::health::Health;
+use super::{Inner, has_parameter};
 use crate::api::NO_LEADER;
 use crate::error::Error;
 use crate::limits;
@@ -23,10 +22,7 @@ use crate::world::Instant;
 
 /// Whether a request is a blocking query or a `consistent` read, and accepts no old data.
 pub(super) fn ends(head: &Parts) -> bool {
-    let has = |name: &str| {
-        let mut names = head.uri.query().unwrap_or_default().split('&').filter_map(|part| part.split('=').next());
-        names.any(|own| percent_decode_str(own).eq(name.bytes()))
-    };
+    let has = |name: &str| has_parameter(&head.uri, name);
     head.method.is_safe()
         && (has("index") || has("consistent"))
         && !["stale", "max_stale", "cached"].into_iter().any(has)

@@ -28,7 +28,7 @@ impl Relay {
         let (identity, name) = (store.raft().rpc_identity(), &store.identity().name);
         Relay {
             store: store.clone(),
-            forwarder: Forwarder::start(world, identity, name, Servers::Raft(store.clone()), None),
+            forwarder: Forwarder::start(world, identity, name, Servers::Raft(store.clone()), None, None),
         }
     }
 

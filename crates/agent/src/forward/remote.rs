@@ -107,7 +107,14 @@ impl Forwarder {
     /// Creates the way from this server, which has this name, to another datacenter.
     pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &Datacenter) -> Forwarder {
         let remote = Remote::new(&datacenter.name);
-        Forwarder::start(world, &datacenter.identity, name, Servers::Gossip(datacenter.servers.clone()), Some(remote))
+        Forwarder::start(
+            world,
+            &datacenter.identity,
+            name,
+            Servers::Gossip(datacenter.servers.clone()),
+            Some(remote),
+            None,
+        )
     }
 
     /// Whether it leads to the datacenter as gossip knows it now. One that has left and returned needs a new forwarder.

@@ -71,7 +71,7 @@ impl<'a, T> Repetition<'a, T> {
         Repetition { rule, allowance, refusal: None, unknown: None, has_waited: false, has_spare_pass: true }
     }
 
-    /// `unreachable` says why no server of the request's datacenter can be reached.
+    /// `unreachable` says why no server of the request's datacenter can be used.
     pub fn begin_pass(&mut self, unreachable: Option<Error>) -> Action<T> {
         (self.refusal, self.has_waited) = (None, false);
         match unreachable {

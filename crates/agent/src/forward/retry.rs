@@ -58,7 +58,7 @@ impl Rule {
     {
         let (mut repetition, mut suspects) = (Repetition::new(self), Suspects::new(self.risk));
         let mut attempts = Attempts::new(inner, self.is_repeatable());
-        let mut action = repetition.begin_pass(inner.unreachable());
+        let mut action = repetition.begin_pass(inner.obstacle());
         loop {
             let ended = match action {
                 Action::Send => attempts.next(&suspects, &mut attempt).await,
@@ -68,7 +68,7 @@ impl Rule {
                         inner.world.sleep(limits::FORWARD_RETRY).await;
                     }
                     attempts = Attempts::new(inner, self.is_repeatable());
-                    action = repetition.begin_pass(inner.unreachable());
+                    action = repetition.begin_pass(inner.obstacle());
                     continue;
                 }
                 Action::Return(result) => return result,
@@ -81,7 +81,7 @@ impl Rule {
                     if matches!(outcome, Outcome::Lost(_) | Outcome::Interrupted(_)) {
                         suspects.add(copy, now);
                     }
-                    repetition.end_copy(outcome, has_waited, || inner.unreachable().is_some())
+                    repetition.end_copy(outcome, has_waited, || inner.obstacle().is_some())
                 }
                 None => repetition.end_pass(now.since(self.begun) >= inner.world.entropy.timeout(limits::LEADER_WAIT)),
             };

@@ -73,7 +73,8 @@ fn a_write_is_done_once_although_its_server_stops() {
         }
         let members: Members = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
         let identity = rpc::Identity::new(Uuid::from_u128(9));
-        let forwarder = Forwarder::following(&world, &identity, "agent", watch::channel(members).1);
+        let forwarder =
+            Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
         let write = async || {
             let mut acknowledged = 0;
             while !over.load(SeqCst) {
@@ -191,7 +192,8 @@ fn with_servers<const N: usize>(omits_entries: bool, test: impl AsyncFnOnce(&For
         }
         let members: Members = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
         let identity = rpc::Identity::new(Uuid::from_u128(9));
-        let forwarder = Forwarder::following(&world, &identity, "agent", watch::channel(members).1);
+        let forwarder =
+            Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
         let known = forwarder.inner.known();
         let ranked = std::array::from_fn(|rank| scripts.remove(&known[rank].1).unwrap());
         let test = async {

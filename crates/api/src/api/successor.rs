@@ -2,6 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 
+/// Why there is nothing to declare.
+#[doc(hidden)]
+pub const NO_ORIGINAL: &str = "This cluster has not started from a recovery, a copy or -init-from, so it has no original, and no \
+    host has seen writes that it lacks. If its servers were rolled back all the same, add -rolled-back. To add an agent, run \
+    quorate join AGENT-ADDRESS on a server";
+
 /// Whether a cluster is a fork, and whom it calls as the successor of its original.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -14,4 +20,7 @@ pub struct SuccessorStatus {
     pub missing_hosts: usize,
     /// The other datacenters that have joined with a token.
     pub datacenters: Vec<String>,
+    /// The client agents that have seen writes which this cluster lacks.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dissenters: Vec<String>,
 }

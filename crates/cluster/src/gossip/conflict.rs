@@ -46,7 +46,9 @@ impl Claim {
 fn conflict(first: &Card, second: &Card) -> Error {
     // A copy of a server can be the first, for example while the original restarts.
     let caution = match second.server_port {
-        Some(_) => ". But if the first runs on a copy of this server's data, stop the first instead, and erase nothing",
+        Some(_) => {
+            ". But if the first runs on a copy of this server's data, stop the first instead, restart the second, and erase nothing"
+        }
         None => "",
     };
     Error::Operator(format!(
@@ -111,9 +113,10 @@ impl Inner {
             self.probe_twin(twin).await;
         }
         let Some(first) = self.core().withdrawn_for.clone() else { return Ok(()) };
-        // One missed probe does not free the id, nor does a peer that has just started and knows nobody.
+        // One missed probe does not free the id, nor does a peer that has just started and knows nobody. The clone of a server
+        // never gets it, because it would take the hosts while the real one restarts.
         let request = ProbeRequest { sender: self.core().claim(), challenger: None };
-        if twin.is_some() || self.claim_of(&first, &request).await.is_some() {
+        if twin.is_some() || self.server || self.claim_of(&first, &request).await.is_some() {
             return Err(conflict(twin.unwrap_or(&first), &request.sender.card));
         }
         let mut core = self.core();

@@ -2,7 +2,8 @@
 //!
 //! A new leader is *ready* when it has applied its own first entry. Only then does it know everything that it has
 //! inherited, and can assign log time. Writes and duties wait for this moment, which comes one round of the log after the
-//! election. The leader of a new cluster, or of old data, first stores the cluster version.
+//! election. The leader of a new cluster, or of old data, first stores the cluster version. Each leader then begins
+//! a timeline of its own.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -18,6 +19,7 @@ use super::types::OpenRaft;
 use super::view::Published;
 use super::{Cluster, upgrade};
 use crate::limits;
+use crate::state::{ClusterChange, timeline};
 use crate::world::World;
 
 /// The log clock while this node is a ready leader.
@@ -36,6 +38,11 @@ pub(super) fn follow(
     let follow = Follow { world: world.clone(), raft, cluster, published, activity, ready: send };
     world.spawn(follow.run(changes));
     leadership
+}
+
+/// The first change of a leader.
+pub(super) fn new_timeline(world: &World) -> ClusterChange {
+    ClusterChange::BeginTimeline { id: world.entropy.u64(), accepted: None }
 }
 
 struct Follow {
@@ -103,6 +110,9 @@ impl Follow {
             let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
             let view = self.published.applied(read.index()).await;
             let Some(change) = upgrade::due_before_ready(&view.state, self.cluster.first_version()) else {
+                if view.state.cluster_version() >= timeline::FIRST_VERSION {
+                    upgrade::write_before_ready(&self.raft, term, &view.state, new_timeline(&self.world)).await?;
+                }
                 return Some(LogClock::start(term, view.state.log_time(), self.world.clock.now()));
             };
             upgrade::write_before_ready(&self.raft, term, &view.state, change).await?;

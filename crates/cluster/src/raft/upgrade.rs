@@ -10,12 +10,13 @@ use futures_util::future::join_all;
 use openraft::impls::ProgressResponder;
 use uuid::Uuid;
 
+use super::leadership::new_timeline;
 use super::message::Join;
 use super::types::{Member, OpenRaft, Proposal};
 use super::{Raft, no_leader};
 use crate::api::phrase::NO_LEADER;
 use crate::error::{Error, Result};
-use crate::state::{ClusterChange, Command, Entry, OLDEST_RUNNING_FORMAT, STATE_FORMAT, State};
+use crate::state::{ClusterChange, Command, Entry, OLDEST_RUNNING_FORMAT, STATE_FORMAT, State, timeline};
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 use crate::{codec, limits};
@@ -50,7 +51,7 @@ pub(super) fn due_before_ready(state: &State, first_version: u8) -> Option<Clust
     }
 }
 
-/// Writes the change of [`due_before_ready`]. `None` if this server no longer leads in `term`, or has no majority.
+/// Writes a change that comes before those of clients. `None` if this server no longer leads in `term`, or has no majority.
 pub(super) async fn write_before_ready(raft: &OpenRaft, term: u64, state: &State, change: ClusterChange) -> Option<()> {
     let entry = Entry::new(state.log_time(), Command::Cluster(change));
     let proposal = Proposal(codec::seal(&entry).expect("a version can be encoded").into());
@@ -135,6 +136,9 @@ impl Raft {
         if self.roster().is_some() && servers() == asked && version > self.view().state.cluster_version() {
             self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new: false })).await?;
             tracing::info!(version, "all servers support this cluster version; older servers cannot join");
+            if version >= timeline::FIRST_VERSION {
+                self.propose_in(term, Command::Cluster(new_timeline(&self.inner.world))).await?;
+            }
         }
         Ok(())
     }

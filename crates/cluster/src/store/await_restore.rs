@@ -79,22 +79,27 @@ impl Store {
             .then(|| busy::reported_as(ProblemKind::AwaitingRestore, WHY))
     }
 
-    /// Ends the wait without a backup, by a restore of the cluster's own content. So the indexes jump beyond those that
-    /// clients have from the former cluster, and its locks are delayed. It does nothing if the cluster does not wait.
+    /// Ends the wait without a backup. It does nothing if the cluster does not wait.
     ///
     /// # Errors
     /// As [`Store::submit`].
     pub async fn skip_restore(&self) -> Result<()> {
-        let raft = &self.inner.raft;
-        raft.linearizable().await?;
+        self.inner.raft.linearizable().await?;
         if self.awaits_restore() {
-            let id = self.world().entropy.uuid();
-            raft.prepare_restore(id, None).await?;
-            let response = self.submit(None, Command::Restore { id, stage: Stage::Again }).await?;
-            response.reply?;
+            self.start_again().await?;
             tracing::warn!("an operator has ended the wait for a restore: the cluster begins empty");
-            self.log_lock_delay(response.revision).await;
         }
+        Ok(())
+    }
+
+    /// Restores the cluster's own content like the backup of another cluster. So all sessions end, the indexes jump beyond
+    /// those that clients have from elsewhere, and all locks are delayed.
+    pub(super) async fn start_again(&self) -> Result<()> {
+        let id = self.world().entropy.uuid();
+        self.inner.raft.prepare_restore(id, None).await?;
+        let response = self.submit(None, Command::Restore { id, stage: Stage::Again }).await?;
+        response.reply?;
+        self.log_lock_delay(response.revision).await;
         Ok(())
     }
 

@@ -19,6 +19,7 @@ mod sessions;
 pub mod stream;
 mod unlogged;
 mod watch;
+mod witnesses;
 mod write_error;
 pub mod zookeeper;
 
@@ -102,6 +103,7 @@ struct Inner {
     raft: Raft,
     leader: Leader,
     watch: Arc<WatchIndex>,
+    dissent: witnesses::Dissent,
 }
 
 impl Store {
@@ -115,7 +117,8 @@ impl Store {
     ) -> Store {
         watch.starting_at(&raft.view());
         watch.report_to(raft.demand().clone());
-        Store { inner: Opaque::new(Inner { world: world.clone(), identity, settings, raft, leader, watch }) }
+        let (world, dissent) = (world.clone(), witnesses::Dissent::default());
+        Store { inner: Opaque::new(Inner { world, identity, settings, raft, leader, watch, dissent }) }
     }
 
     /// Tells the leader the coordinate of a node. If the node is registered, it is stored within a few seconds.

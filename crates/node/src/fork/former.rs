@@ -10,6 +10,7 @@ use crate::api::time::date;
 use crate::config::Managed;
 use crate::enrollment::FORMER_CREDENTIALS;
 use crate::error::{Error, Result};
+use crate::forward::witness::Memory;
 use crate::gossip::known::FormerCluster;
 use crate::state::State;
 use crate::state::fork::ForkView;
@@ -40,7 +41,8 @@ pub(crate) fn changes_of_datacenters(world: &World, state: &State) -> Vec<(Strin
     }))
 }
 
-/// Makes a stopped client agent start in the cluster that it has last left, and returns the id of that.
+/// Makes a stopped client agent start in the cluster that it has last left, and returns the id of that. An agent that its
+/// own cluster refuses for what it has seen forgets that instead.
 ///
 /// Only access to the data directory can authorize this. The fork may be gone, and the original's servers may be stolen.
 ///
@@ -48,6 +50,12 @@ pub(crate) fn changes_of_datacenters(world: &World, state: &State) -> Vec<(Strin
 /// [`Error::Operator`] if the agent runs, has left no cluster, or the disk fails. It is safe to do this again.
 pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
     let failed = |error| Error::io(format!("cannot use {}", dir.display()), &error);
+    let witnessed = Memory::load(world, dir).await?;
+    if witnessed.is_refused {
+        let _lock = storage::lock(world, dir).await?;
+        witnessed.taken_back_to(witnessed.cluster()).store(world, dir).await.map_err(failed)?;
+        return Ok(witnessed.cluster());
+    }
     let former = FormerCluster::load(world, dir).await.map_err(failed)?;
     let has_credentials = small::read(world, &dir.join(FORMER_CREDENTIALS)).await.map_err(failed)?.is_some();
     let id = match &former {
@@ -63,6 +71,7 @@ pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
         )));
     };
     let _lock = storage::lock(world, dir).await?;
+    witnessed.taken_back_to(id).store(world, dir).await.map_err(failed)?;
     if has_credentials {
         world.disk.rename(&dir.join(FORMER_CREDENTIALS), &dir.join(Managed::CREDENTIALS)).await.map_err(failed)?;
         world.disk.sync_dir(dir).await.map_err(failed)?;

@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use super::obstacles::{Importers, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
-use crate::context::Context;
+use crate::context::{Backend, Context};
 use crate::fork::former;
 use crate::gossip::{Life, Member, Members};
 use crate::identity::OLDEST_RUNNING_RELEASE;
@@ -105,6 +105,7 @@ impl Monitor {
                 Some(store) => problems::check_clock(world, store.raft().time(), Duration::ZERO),
                 None => world.problems().replace(ProblemKind::NoServer, self.missing_server()),
             }
+            world.problems().replace(ProblemKind::HistoryLost, self.dissenters());
             world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
             world.problems().replace(ProblemKind::HostOutdated, self.outdated_hosts());
             if let Some(store) = self.context.backend.store() {
@@ -132,6 +133,17 @@ impl Monitor {
             }
             world.problems().sweep();
         }
+    }
+
+    /// The hosts that have seen what the cluster lacks. Both sides report that, because gossip may not connect them.
+    fn dissenters(&self) -> Vec<(String, String)> {
+        let hosts = match &self.context.backend {
+            Backend::Server(store) => store.dissenters(),
+            Backend::Client(forwarder) => Vec::from_iter(forwarder.objection().map(|_| forwarder.name().into())),
+        };
+        let cause =
+            |host: &str| format!("{host} has seen a later point of the history, and uses these servers no more");
+        hosts.iter().map(|host| (host.clone(), cause(host))).collect()
     }
 
     fn missing_server(&self) -> Option<(String, String)> {

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use axum::body::Body;
 use bytes::Bytes;
 use futures_util::future::{Either, ready};
-use http::{HeaderMap, Request};
+use http::{HeaderMap, Request, Response};
 
 use crate::agent::SyncService;
 use crate::context::{Context, remote_rights};
@@ -165,15 +165,22 @@ impl Service {
         // write was applied.
         let edges = self.edges.clone();
         let answer = move |mut request: Request<Body>| {
-            let probed = edges.get().and_then(|edges| forward::probe_response(edges.store.unchecked(), &request));
             mark(request.headers_mut());
-            match probed {
-                Some(response) => Either::Left(ready(response)),
-                None => Either::Right(edges.get().map(|edges| edges.http.clone()).unwrap_or_default().answer(request)),
-            }
+            answer_forwarded(edges.clone(), request)
         };
         self.streams.serve(&self.workers, incoming, outgoing, answer).await;
     }
+}
+
+async fn answer_forwarded(edges: Arc<OnceLock<Edges>>, request: Request<Body>) -> Response<Body> {
+    let Some(Edges { store, http, .. }) = edges.get() else {
+        return Box::pin(Forwarded::default().answer(request)).await;
+    };
+    let answer = |request| match forward::probe_response(store.unchecked(), &request) {
+        Some(response) => Either::Left(ready(response)),
+        None => Either::Right(http.clone().answer(request)),
+    };
+    forward::judged(store.unchecked(), request, answer).await
 }
 
 #[cfg(test)]

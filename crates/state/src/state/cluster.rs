@@ -56,6 +56,14 @@ pub enum ClusterChange {
     /// Follows the `lock_delay` of [`ClusterChange::Configure`] in a cluster that waits for its data, which the state
     /// does not know. The first restore then adds no delay of its own.
     ChooseLockDelay(Duration),
+    /// Begins a [timeline](super::timeline). With a time in milliseconds since 1970, an operator accepts this history.
+    BeginTimeline { id: u64, accepted: Option<u64> },
+    /// Makes the revisions jump beyond one that a host has seen in another history.
+    LiftFences {
+        seen: u64,
+        /// In milliseconds since 1970.
+        time: u64,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,6 +121,8 @@ impl State {
             ClusterChange::PlanRestore(plan) => return Ok(self.plan_restore(plan, step)),
             ClusterChange::KeepToken { restore, accessor } => return Ok(self.plan_kept_token(restore, accessor)),
             ClusterChange::ChooseLockDelay(delay) => self.choose_lock_delay(delay, step)?,
+            ClusterChange::BeginTimeline { id, accepted } => self.begin_timeline(id, accepted),
+            ClusterChange::LiftFences { seen, time } => return self.lift_fences(seen, time, step),
             ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
             ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
             ClusterChange::PrepareRestore { id, time, cluster } => {

@@ -272,6 +272,9 @@ impl Command {
         match self {
             Command::Fenced { .. } => Fence::FIRST_VERSION,
             Command::Cluster(ClusterChange::ChooseLockDelay(_)) => super::RestoreDelay::FIRST_VERSION,
+            Command::Cluster(ClusterChange::BeginTimeline { .. } | ClusterChange::LiftFences { .. }) => {
+                super::timeline::FIRST_VERSION
+            }
             _ => OLDEST_RUNNING_FORMAT,
         }
     }

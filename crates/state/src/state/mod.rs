@@ -64,6 +64,7 @@ mod stored;
 mod subject;
 mod table;
 mod tables;
+pub mod timeline;
 mod tombstones;
 mod tree;
 mod twins;
@@ -134,6 +135,7 @@ pub struct State {
     authority: Authority,
     enrollment: Arc<enrollment::Tables>,
     fork: Arc<fork::Tables>,
+    timelines: Arc<table::Table<timeline::Timeline>>,
     queries: QueryTable,
     autopilot: Autopilot,
     config: config::ConfigTable,

@@ -428,7 +428,7 @@ impl Jump {
         if foreign { Jump::foreign(jumped_at, origin.map_or(0, |origin| origin.time)) } else { Jump::default() }
     }
 
-    fn foreign(last: u64, time: u64) -> Jump {
+    pub fn foreign(last: u64, time: u64) -> Jump {
         let time = time.min(*JUMP_TIMES.end());
         let elapsed = time.saturating_sub(last.max(*JUMP_TIMES.start())) * JUMP_PER_MILLISECOND;
         match (elapsed, last) {

@@ -133,6 +133,7 @@ pub(super) mod id {
     pub const JOIN_TOKEN_LABELS: u8 = 100;
     /// Locks whose former holders may still rely on them.
     pub const REVOKED_HOLDS: u8 = 101;
+    pub const TIMELINES: u8 = 102;
 }
 
 pub(super) trait Row: Stored + Eq {

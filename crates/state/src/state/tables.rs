@@ -671,6 +671,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &super::fork::FOLLOWED,
     &enrollment::token_labels::JOIN_TOKEN_LABELS,
     &super::revoked::REVOKED_HOLDS,
+    &super::timeline::TIMELINES,
 ];
 
 /// The tables of the catalog share their indexes.

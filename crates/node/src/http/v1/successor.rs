@@ -1,10 +1,11 @@
-//! `/v1/operator/successor`: declares a fork the successor of its original, and takes a datacenter back from a fork.
+//! `/v1/operator/successor`: accepts the history of a fork or of servers that were rolled back, and takes a datacenter back from a fork.
 
 use http::{HeaderMap, Method, StatusCode};
 
 use crate::acl::Authorizer;
 use crate::api::json;
-use crate::api::successor::SuccessorStatus;
+use crate::api::successor::{NO_ORIGINAL, SuccessorStatus};
+use crate::http::parameters::flag;
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::no_state;
@@ -28,8 +29,8 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/operator/successor",
-        docs: "Declares this fork the successor of its original, whose hosts and datacenters then follow it.",
-        parameters: &[],
+        docs: "Accepts the history of this cluster, if it is a fork or was rolled back. Its hosts and datacenters then use it.",
+        parameters: &[flag("rolled-back", "Says that the servers were rolled back, although no host has noticed it.")],
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
@@ -51,6 +52,7 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
     let snapshot = call.glance(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
     let state = snapshot.value.ok_or_else(no_state)?;
     let members = call.edge.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
+    let dissenters = call.store.unchecked().dissenters();
     let status = move || {
         let datacenters = EnrollmentView::of(&state).datacenters();
         SuccessorStatus {
@@ -58,6 +60,7 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
             declared: ForkView::of(&state).is_declared(),
             missing_hosts: missing_agents(&state, &members).count(),
             datacenters: datacenters.admitted().map(|row| row.datacenter.name.clone()).collect(),
+            dissenters,
         }
     };
     // It visits every node of the catalog.
@@ -75,14 +78,15 @@ async fn show(call: ServerCall) -> Outcome {
 async fn declare(call: ServerCall) -> Outcome {
     // Before the write, because nothing may fail after it.
     let status = describe(&call).await?;
-    if !status.fork {
-        return Err(Failure::new(
-            StatusCode::CONFLICT,
-            "This cluster has not started from a recovery, a copy or -init-from, so it has no original. To add an agent, \
-             run quorate join AGENT-ADDRESS on a server",
-        ));
+    let is_rolled_back = !status.dissenters.is_empty() || call.query.has("rolled-back");
+    if !status.fork && !is_rolled_back {
+        return Err(Failure::new(StatusCode::CONFLICT, NO_ORIGINAL));
     }
+    // This write checks the token, and changes nothing in a cluster that is no fork.
     call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;
+    if is_rolled_back {
+        Box::pin(call.store.unchecked().accept_history()).await?;
+    }
     Ok(respond(&call, &SuccessorStatus { declared: true, ..status }))
 }
 

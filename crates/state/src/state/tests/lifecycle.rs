@@ -241,6 +241,10 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
             id::STAGED,
             Command::Restore { id, stage: Stage::Part { number: 0, rows: Parts::new(backup).next().unwrap() } },
         ),
+        (
+            id::TIMELINES,
+            Command::Cluster(ClusterChange::BeginTimeline { id: u64::from_le_bytes(bytes), accepted: None }),
+        ),
         (id::SIZING, Command::Cluster(ClusterChange::ServerMemory(u64::from_le_bytes(bytes)))),
     ]
 }
@@ -413,6 +417,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::RESTORE_PLAN, "one row"),
     (id::SIZING, "one row"),
     (id::FORK, "one row"),
+    (id::TIMELINES, "MAX_TIMELINES rows"),
     (id::FOLLOWED, "a row for each other datacenter"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::JOIN_TOKEN_LABELS, "MAX_JOIN_TOKENS rows"),

@@ -516,6 +516,14 @@ kinds! {
         "now follows a recovered or rebuilt cluster",
         "nothing after a recovery of yours; otherwise stop that cluster, and go back with quorate operator unfollow";
 
+    /// A client agent remembers a write that the servers do not have, and refuses its clients. If most agents say so, the
+    /// servers [were rolled back](docs/operate/recovery.md#the-servers-were-rolled-back). A single one may have used a clone of a
+    /// server. The servers go on serving all other hosts, and their own clients.
+    HistoryLost, "history_lost", Error, CONDITION,
+        "the servers lack writes that a host has seen",
+        "if the servers were rolled back, run quorate operator declare-successor on one of them; if the host has used a clone, \
+         stop the host, and run quorate operator unfollow -data-dir=DIR there";
+
     /// The agent has refused its configuration at the last reload, and the message says why. The agent runs with its old
     /// configuration, but its next start can fail. The problem ends with the next successful reload.
     ReloadFailed, "reload_failed", Warning, CONDITION,

@@ -1,0 +1,100 @@
+//! The header in which a client agent and its server tell each other their points, and how a server judges a request by it.
+//!
+//! `witness.rs` has the agent's side.
+
+use std::pin::pin;
+
+use axum::body::Body;
+use base64::prelude::{BASE64_STANDARD, Engine};
+use http::{HeaderName, HeaderValue, Request, Response, StatusCode};
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{AGENT, ELSEWHERE, ITSELF, ONCE, has_parameter, witness};
+use crate::api::NO_LEADER;
+use crate::codec::{self, stored};
+use crate::error::Error;
+use crate::limits;
+use crate::state::State;
+use crate::state::timeline::Point;
+use crate::store::Store;
+
+/// In a request, the agent's [`Testimony`]. In a response, that of a server which has confirmed it, or [`REFUSED`].
+pub(super) const POINT: HeaderName = HeaderName::from_static("x-quorate-point");
+pub(super) const REFUSED: HeaderValue = HeaderValue::from_static("refused");
+
+/// A point in the history of a cluster.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Testimony {
+    pub cluster: Uuid,
+    pub point: Point,
+}
+
+stored!(Testimony, "testimony", version 1);
+
+impl Testimony {
+    pub fn of(header: &HeaderValue) -> Option<Testimony> {
+        codec::open(&BASE64_STANDARD.decode(header).ok()?).ok()
+    }
+
+    pub fn header(self) -> HeaderValue {
+        let bytes = codec::seal(&self).expect("an id and numbers can be encoded");
+        BASE64_STANDARD.encode(bytes).try_into().expect("base64 is valid in a header")
+    }
+}
+
+/// On a server: lets `answer` respond, unless the request comes from a host that has seen what this cluster lacks.
+pub async fn judged<F: Future<Output = Response<Body>>>(
+    store: &Store,
+    mut request: Request<Body>,
+    answer: impl FnOnce(Request<Body>) -> F,
+) -> Response<Body> {
+    // The point of another cluster says nothing here: the rules for forks have let that host change its cluster.
+    let testimony = request.headers_mut().remove(POINT).as_ref().and_then(Testimony::of).zip(store.cluster_id());
+    let point = testimony.map(|(it, own)| if it.cluster == own { it.point } else { Point::default() });
+    let mut is_confirmed = point.is_some_and(|point| store.confirms(point));
+
+    // This server may only lag, so the leader's state decides.
+    if let Some(point) = point.filter(|_| !is_confirmed && awaits_verdict(store, &request)) {
+        let host = request.headers().get(AGENT).map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
+        if let Some(refusal) = Box::pin(ask_leader(store, host.unwrap_or_default(), point)).await {
+            return refusal;
+        }
+        is_confirmed = true;
+    }
+
+    let mut response = answer(request).await;
+    if let Some(((_, cluster), point)) = testimony.filter(|_| is_confirmed).zip(store.here(State::point)) {
+        response.headers_mut().insert(POINT, Testimony { cluster, point }.header());
+    }
+    response
+}
+
+/// Whether a request waits for the leader's verdict. What needs no leader must work in an outage, so only its agent's probes
+/// find out.
+fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
+    let uri = request.uri();
+    if uri.path().starts_with("/v1/status/") {
+        return request.headers().contains_key(ITSELF) && store.knows_leader() && store.raft().lag().is_none();
+    }
+    !(request.method().is_safe() && (has_parameter(uri, "stale") || has_parameter(uri, "max_stale")))
+}
+
+/// The refusal, unless the host may be served.
+async fn ask_leader(store: &Store, host: String, point: Point) -> Option<Response<Body>> {
+    let refuse = |error: Error, elsewhere| {
+        let mut response = Response::new(Body::from(error.to_string()));
+        *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
+        response.headers_mut().insert(ELSEWHERE, elsewhere);
+        response
+    };
+    match store.world().timeout(limits::LEADER_WAIT, pin!(store.admits_witness(&host, point))).await {
+        Some(Ok(true)) => None,
+        Some(Ok(false)) => {
+            let mut response = refuse(witness::refusal(), ONCE);
+            response.headers_mut().insert(POINT, REFUSED);
+            Some(response)
+        }
+        Some(Err(_)) | None => Some(refuse(Error::Retry(NO_LEADER.into()), HeaderValue::from_static("true"))),
+    }
+}

@@ -1,0 +1,172 @@
+//! A client agent remembers how far its cluster had come, and uses no cluster that lacks that point (N8).
+//!
+//! Each request and each probe carries the agent's [`Testimony`], and the response has the server's own. So the agent has
+//! witnessed every fence that it has passed on. `testimony.rs` has the server's side. After a refusal, the agent sends only
+//! probes, until a server confirms the point or an operator has accepted the history.
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use http::HeaderMap;
+use serde::{Deserialize, Serialize};
+use tokio::sync::watch;
+use uuid::Uuid;
+
+use super::testimony::{POINT, REFUSED, Testimony};
+use crate::codec::{self, stored};
+use crate::error::{Error, Result};
+use crate::limits;
+use crate::state::timeline::Point;
+use crate::storage::small;
+use crate::world::{ProblemKind, World};
+
+/// What a client agent has witnessed.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Memory {
+    testimony: Testimony,
+    /// Whether the last verdict was that the cluster lacks the point.
+    pub is_refused: bool,
+}
+
+stored!(Memory, "point of a witness", version 1);
+
+impl Memory {
+    /// Its name in a data directory.
+    pub const FILE: &str = "last-point";
+
+    /// # Errors
+    /// [`Error::Operator`] if the file exists, and cannot be read.
+    pub async fn load(world: &World, dir: &Path) -> Result<Memory> {
+        let path = dir.join(Self::FILE);
+        let unreadable = |why: String| {
+            let cure = "Remove the file, and the agent trusts the first cluster that it meets";
+            Error::Operator(format!("cannot read {}: {why}. {cure}", path.display()))
+        };
+        let bytes = small::read(world, &path).await.map_err(|error| unreadable(error.to_string()))?;
+        bytes.map_or(Ok(Memory::default()), |bytes| codec::open(&bytes).map_err(|error| unreadable(error.to_string())))
+    }
+
+    /// # Errors
+    /// Those of the disk.
+    pub async fn store(&self, world: &World, dir: &Path) -> io::Result<()> {
+        let bytes = codec::seal(self).map_err(io::Error::other)?;
+        small::replace(world, &dir.join(Self::FILE), |_| bytes).await
+    }
+
+    pub fn cluster(&self) -> Uuid {
+        self.testimony.cluster
+    }
+
+    /// The memory of an agent that an operator takes back to a cluster. It keeps the highest fence, which that cluster must
+    /// then pass. If the cluster has been refused for this alone, its clock forbids that, and the operator has insisted.
+    pub fn taken_back_to(self, cluster: Uuid) -> Memory {
+        let Point { entry, revision, .. } = self.testimony.point;
+        let point = Point { revision: if self.is_refused && entry == 0 { 0 } else { revision }, ..Point::default() };
+        Memory { testimony: Testimony { cluster, point }, is_refused: false }
+    }
+
+    /// Takes the testimony of a server that has confirmed this one. Responses can overtake each other.
+    fn advance(&mut self, new: Testimony) {
+        let order = |point: Point| (point.accepted, point.entry);
+        if new.cluster != self.testimony.cluster || order(new.point) > order(self.testimony.point) {
+            self.testimony = new;
+        }
+        self.is_refused = false;
+    }
+}
+
+pub struct Witness {
+    memory: watch::Sender<Memory>,
+    /// `None` if the agent has no data directory.
+    dir: Option<PathBuf>,
+}
+
+impl Witness {
+    /// # Errors
+    /// As [`Memory::load`].
+    pub async fn open(world: &World, dir: Option<PathBuf>) -> Result<Witness> {
+        let memory = match &dir {
+            Some(dir) => Memory::load(world, dir).await?,
+            None => Memory::default(),
+        };
+        Ok(Witness { memory: watch::Sender::new(memory), dir })
+    }
+
+    /// Adds the point to a request.
+    pub(super) fn testify(&self, headers: &mut HeaderMap) {
+        headers.insert(POINT, self.memory.borrow().testimony.header());
+    }
+
+    /// Takes the verdict out of a response. A server that has not judged sends none.
+    pub(super) fn hear(&self, headers: &mut HeaderMap) {
+        let Some(verdict) = headers.remove(POINT) else { return };
+        self.memory.send_if_modified(|memory| {
+            let before = *memory;
+            match Testimony::of(&verdict) {
+                Some(new) => memory.advance(new),
+                None => memory.is_refused |= verdict == REFUSED,
+            }
+            *memory != before
+        });
+    }
+
+    /// Why this agent sends no request, if its cluster lacks its point.
+    pub(super) fn objection(&self) -> Option<Error> {
+        self.memory.borrow().is_refused.then(refusal)
+    }
+
+    /// Stores the memory whenever it changes. Runs until it is dropped.
+    pub(super) async fn keep(&self, world: &World) {
+        let Some(dir) = &self.dir else { return };
+        let mut changes = self.memory.subscribe();
+        while changes.changed().await.is_ok() {
+            let memory = *changes.borrow_and_update();
+            if let Err(error) = memory.store(world, dir).await {
+                tracing::warn!(%error, dir = %dir.display(), "cannot store how far the cluster has come");
+            }
+            // `quorate operator unfollow` needs to know of a refusal.
+            let mut verdicts = self.memory.subscribe();
+            world.timeout(limits::WITNESS_PAUSE, verdicts.wait_for(|now| now.is_refused != memory.is_refused)).await;
+        }
+    }
+}
+
+/// The error for the clients of a host whose point the cluster lacks.
+pub(super) fn refusal() -> Error {
+    Error::Retry(format!(
+        "The servers lack writes that this agent has seen: they were rolled back, or the agent has used a clone of them. Cure: {}",
+        ProblemKind::HistoryLost.cure()
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn testimony(cluster: u128, accepted: u64, entry: u64) -> Testimony {
+        Testimony { cluster: Uuid::from_u128(cluster), point: Point { timeline: 1, entry, revision: entry, accepted } }
+    }
+
+    #[test]
+    fn the_point_goes_back_only_for_an_acceptance_or_another_cluster() {
+        let mut memory = Memory::default();
+        for (heard, kept) in [
+            (testimony(1, 0, 9), testimony(1, 0, 9)),
+            (testimony(1, 0, 8), testimony(1, 0, 9)),
+            (testimony(1, 5, 3), testimony(1, 5, 3)),
+            (testimony(1, 0, 9), testimony(1, 5, 3)),
+            (testimony(2, 0, 1), testimony(2, 0, 1)),
+        ] {
+            memory.advance(heard);
+            assert_eq!(memory.testimony, kept);
+        }
+    }
+
+    #[test]
+    fn an_agent_that_is_taken_back_keeps_its_highest_fence_until_the_operator_insists() {
+        let back = Memory { testimony: testimony(2, 5, 9), is_refused: true }.taken_back_to(Uuid::from_u128(1));
+        assert_eq!(back.testimony.point, Point { revision: 9, ..Point::default() });
+        assert_eq!(back.taken_back_to(back.cluster()), back);
+        assert_eq!(Memory { is_refused: true, ..back }.taken_back_to(back.cluster()).testimony.point, Point::default());
+    }
+}

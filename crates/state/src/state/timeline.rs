@@ -1,0 +1,238 @@
+//! Timelines, which tell apart two histories with the same cluster id (N8).
+//!
+//! Servers that were rolled back or cloned reach the same terms and indexes again, with other entries. So each leader
+//! begins a *timeline* with a random id, before it writes anything else. A [`Point`] names an entry by its timeline and its
+//! number, and a host that remembers one can ask whether a cluster still has that entry. Start with [`State::judge_point`].
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+
+use super::declared::Rows;
+use super::facts::Facts;
+use super::lifecycle::{Lifecycle, Restore};
+use super::refusal::Result;
+use super::restore::Jump;
+use super::table::{self, Row, Table};
+use super::{Key, State, Step};
+use crate::codec::stored;
+use crate::limits::MAX_TIMELINES;
+
+/// The cluster version from which on there are timelines.
+pub const FIRST_VERSION: u8 = 13;
+
+/// The entries from one leader's start to the next one's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Timeline {
+    id: u64,
+    /// When an operator has last accepted this history, in milliseconds since 1970. 0 for never.
+    accepted: u64,
+}
+
+stored!(Timeline, "timeline", version 13);
+
+impl Row for Timeline {
+    const TABLE: u8 = table::id::TIMELINES;
+}
+
+pub(super) static TIMELINES: Rows<Timeline> = Rows {
+    name: "timelines of leaders",
+    kind: "Timeline",
+    of: |state| &state.timelines,
+    load: |state, key, row| drop(Arc::make_mut(&mut state.timelines).insert(key, row)),
+    lifecycle: Lifecycle::unsaved(
+        |state| state.timelines = Table::default().into(),
+        Restore::Keep(|state, at| state.timelines = at.own.timelines.clone()),
+    ),
+};
+
+/// The key of the timeline that begins with this entry. The newest comes first.
+fn key_of(first_entry: u64) -> [u8; 8] {
+    (!first_entry).to_be_bytes()
+}
+
+/// How far a cluster had come. The default is a point that every history has.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Point {
+    pub timeline: u64,
+    /// The number of a committed entry. 0 for none.
+    pub entry: u64,
+    /// No fence up to this point was higher.
+    pub revision: u64,
+    /// When an operator had last accepted the history, in milliseconds since 1970. 0 for never.
+    pub accepted: u64,
+}
+
+/// What a state says to a host's [`Point`]. Only [`Verdict::Serve`] is final, because a follower may just lag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verdict {
+    /// The history has the point, or an operator has accepted it since.
+    Serve,
+    /// The same, but the host has seen higher fences in another history.
+    LiftFences,
+    Refuse,
+}
+
+impl State {
+    /// The last entry. `None` before the first timeline.
+    pub fn point(&self) -> Option<Point> {
+        let Timeline { id, accepted } = self.timeline_of(self.entries)?;
+        Some(Point { timeline: id, entry: self.entries, revision: self.revision, accepted })
+    }
+
+    pub fn judge_point(&self, point: Point) -> Verdict {
+        if !self.contains(point) && self.point().is_none_or(|own| own.accepted <= point.accepted) {
+            Verdict::Refuse
+        } else if self.revision < point.revision {
+            Verdict::LiftFences
+        } else {
+            Verdict::Serve
+        }
+    }
+
+    fn contains(&self, point: Point) -> bool {
+        match self.timeline_of(point.entry) {
+            Some(timeline) => timeline.id == point.timeline && point.entry <= self.entries,
+            // No rollback is that long, so a point before all remembered timelines is not doubted.
+            None => point.entry == 0 || self.timelines.len() >= MAX_TIMELINES,
+        }
+    }
+
+    fn timeline_of(&self, entry: u64) -> Option<Timeline> {
+        self.timelines.starting_at(&key_of(entry)).next().map(|(_, timeline)| **timeline)
+    }
+
+    /// Takes no revision, because no answer to a client changes.
+    pub(super) fn begin_timeline(&mut self, id: u64, accepted: Option<u64>) {
+        let earlier = self.point().map_or(0, |point| point.accepted);
+        let accepted = accepted.map_or(earlier, |time| time.max(earlier.saturating_add(1)));
+        let timelines = Arc::make_mut(&mut self.timelines);
+        timelines.insert(Key::from(&key_of(self.entries)[..]), Timeline { id, accepted });
+        if let Some((oldest, _)) = timelines.clone().prefix(b"", None).nth(MAX_TIMELINES) {
+            timelines.remove(oldest.as_bytes());
+        }
+    }
+
+    /// The revision after a jump at this time, if that passes `seen`. The clock decides how far it goes, and not the host
+    /// that has seen a revision, so that no host can use up the revisions.
+    pub fn lifted_revision(&self, seen: u64, time: u64) -> Option<u64> {
+        let jump = Jump::foreign(self.facts().jumped_at, time);
+        Some(jump.beyond(0, self.revision)).filter(|lifted| jump.time > 0 && self.revision < seen && seen < *lifted)
+    }
+
+    /// Makes all later fences higher than `seen`. Returns whether it has changed the revision.
+    pub(super) fn lift_fences(&mut self, seen: u64, time: u64, step: &mut Step<'_>) -> Result<bool> {
+        let Some(revision) = self.lifted_revision(seen, time) else { return Ok(false) };
+        self.set_facts(Facts { jumped_at: Jump::foreign(self.facts().jumped_at, time).time, ..self.facts() })?;
+        step.revision = revision;
+        self.wake_timekeeper(step);
+        Ok(true)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec;
+    use crate::state::{ClusterChange, Command, Entry, LogTime};
+
+    const NOW: u64 = 1_800_000_000_000;
+
+    fn apply(state: &mut State, command: Command) -> Point {
+        state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new()).reply.unwrap();
+        state.point().unwrap_or_default()
+    }
+
+    fn begin(state: &mut State, id: u64, accepted: Option<u64>) -> Point {
+        apply(state, Command::Cluster(ClusterChange::BeginTimeline { id, accepted }))
+    }
+
+    fn write(state: &mut State) -> Point {
+        let key = Key::from(&*state.entries.to_string());
+        apply(state, Command::KvSet { key, value: "v".into(), flags: 0, cas: None })
+    }
+
+    fn founded() -> State {
+        let mut state = State::default();
+        apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: FIRST_VERSION, new: true }));
+        begin(&mut state, 1, None);
+        state
+    }
+
+    #[test]
+    fn a_history_that_was_rolled_back_lacks_a_point_however_far_it_comes() {
+        let mut real = founded();
+        let common = write(&mut real);
+        let mut rolled_back = real.clone();
+        let lost = write(&mut real);
+        assert_eq!(rolled_back.judge_point(lost), Verdict::Refuse);
+        begin(&mut real, 2, None);
+        begin(&mut rolled_back, 3, None);
+        (0..5).for_each(|_| _ = write(&mut rolled_back));
+        for (point, verdicts) in [
+            (Point::default(), [Verdict::Serve, Verdict::Serve]),
+            (common, [Verdict::Serve, Verdict::Serve]),
+            (lost, [Verdict::Serve, Verdict::Refuse]),
+            (rolled_back.point().unwrap(), [Verdict::Refuse, Verdict::Serve]),
+        ] {
+            assert_eq!([&real, &rolled_back].map(|state| state.judge_point(point)), verdicts, "{point:?}");
+        }
+    }
+
+    #[test]
+    fn an_acceptance_covers_only_what_was_lost_before_it() {
+        let mut state = founded();
+        let lost = write(&mut state.clone());
+        begin(&mut state, 2, Some(NOW));
+        assert_eq!(state.judge_point(lost), Verdict::LiftFences);
+        write(&mut state);
+        begin(&mut state, 3, None);
+        assert_eq!(state.judge_point(lost), Verdict::Serve);
+
+        let lost_again = write(&mut state.clone());
+        begin(&mut state, 4, None);
+        write(&mut state);
+        assert_eq!(state.judge_point(lost_again), Verdict::Refuse);
+        // Even with a clock that has gone back.
+        begin(&mut state, 5, Some(NOW - 1));
+        assert_eq!(state.judge_point(lost_again), Verdict::Serve);
+    }
+
+    #[test]
+    fn fences_rise_only_as_far_as_the_clock_allows() {
+        let mut state = founded();
+        let lift = |state: &mut State, seen, time| {
+            apply(state, Command::Cluster(ClusterChange::LiftFences { seen, time })).revision
+        };
+        let of_drill = state.lifted_revision(1, NOW).unwrap() + 100;
+        assert_eq!(lift(&mut state, u64::MAX, NOW), 0);
+        let lifted = lift(&mut state, of_drill, NOW + 1000);
+        assert!(lifted > of_drill);
+        assert_eq!(lift(&mut state, of_drill, NOW + 2000), lifted, "a repetition changes nothing");
+        assert_eq!(lift(&mut state, lifted + 1, NOW), lifted, "nor does a clock that has gone back");
+        assert_eq!(write(&mut state).revision, lifted + 1);
+    }
+
+    #[test]
+    fn the_oldest_timelines_are_forgotten_and_their_points_pass() {
+        let mut state = founded();
+        let lost = write(&mut state.clone());
+        for id in 2..=MAX_TIMELINES as u64 + 1 {
+            state.entries += 1;
+            state.begin_timeline(id, None);
+        }
+        assert!(!state.contains(lost));
+        state.entries += 1;
+        state.begin_timeline(0, None);
+        assert!(state.contains(lost) && state.timelines.len() == MAX_TIMELINES);
+    }
+
+    #[test]
+    fn the_row_and_the_commands_have_pinned_bytes() {
+        let changes =
+            [ClusterChange::BeginTimeline { id: 1, accepted: Some(2) }, ClusterChange::LiftFences { seen: 3, time: 4 }];
+        let entries = changes.map(|change| codec::seal(&Entry::new(LogTime(0), Command::Cluster(change))).unwrap());
+        let row = codec::seal(&Timeline { id: 1, accepted: 2 }).unwrap();
+        assert_eq!([&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)), ["PIN0", "PIN1", "PIN2"]);
+    }
+}
