@@ -57,7 +57,7 @@ use crate::tls::Certificates;
 use crate::wan::Wan;
 use crate::world::problems::Cures;
 use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
-use crate::{limits, rpc};
+use crate::{backup, limits, rpc};
 
 use edges::Joined;
 use protection::Protection;
@@ -247,7 +247,9 @@ async fn launch(
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
     let data::Data { id, wal, copied, lock } = data;
     let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
-    let cluster = cluster.expecting_restore(config.await_restore || consul::has_run_in(&world, &dir).await);
+    let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(&world, &config).await.is_some();
+    let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(&world, &dir).await;
+    let cluster = cluster.expecting_restore(replaces_cluster);
     let guard = &cluster.identity().guard;
     let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
     host.iter().try_for_each(|host| host.guard(guard, &keyring))?;

@@ -9,7 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::api::agent::Member;
-use crate::api::autopilot::Health;
+use crate::api::autopilot::{self, Health};
 use crate::api::cluster::{ClusterStatus, WithAgreement};
 use crate::api::datacenter::Federation;
 use crate::api::phrase::{ACL_NOT_FOUND, PERMISSION_DENIED};
@@ -24,6 +24,8 @@ pub struct Readings {
     pub leader: Result<Reading<String>>,
     pub voters: Result<Reading<Vec<String>>>,
     pub servers: Result<Reading<Health>>,
+    /// How many of the servers never vote.
+    pub read_replicas: usize,
     pub members: Result<Reading<Vec<Member>>>,
     pub services: Result<Reading<FailingServices>>,
     pub cluster: Result<Reading<WithAgreement<ClusterStatus>>>,
@@ -76,10 +78,15 @@ pub async fn read_all(http: &Http) -> Result<Readings> {
             Ok(_) => Box::pin(read::<Health>(http, "/v1/operator/autopilot/health", deadline)).await,
             Err(error) => Err(error.clone()),
         };
-        (leader, servers)
+        let mut read_replicas = 0;
+        if servers.as_ref().is_ok_and(|health| health.data.servers.iter().any(|server| !server.voter)) {
+            let state = Box::pin(read::<autopilot::State>(http, "/v1/operator/autopilot/state", deadline)).await;
+            read_replicas = state.map_or(0, |state| state.data.read_replicas.len());
+        }
+        (leader, servers, read_replicas)
     };
     let failing = format!("/v1/summary/services?stale&failing&limit={}", limits::MAX_PAGE);
-    let ((leader, servers), voters, members, services, cluster, diagnosis, federation) = tokio::join!(
+    let ((leader, servers, read_replicas), voters, members, services, cluster, diagnosis, federation) = tokio::join!(
         of_leader,
         Box::pin(read::<Vec<String>>(http, "/v1/status/peers", deadline)),
         Box::pin(read::<Vec<Member>>(http, "/v1/agent/members?stale", deadline)),
@@ -93,7 +100,7 @@ pub async fn read_all(http: &Http) -> Result<Readings> {
     {
         return Err(error.clone());
     }
-    Ok(Readings { leader, voters, servers, members, services, cluster, diagnosis, federation })
+    Ok(Readings { leader, voters, servers, read_replicas, members, services, cluster, diagnosis, federation })
 }
 
 async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -> Result<Reading<T>> {

@@ -113,7 +113,7 @@ fn leader(read: &Readings) -> Part {
         Err(error) => return Part::unknown(error),
     };
     let failure = match &read.servers {
-        Ok(health) => return quorum(address, &health.data),
+        Ok(health) => return quorum(address, &health.data, read.read_replicas),
         Err(error) => error,
     };
     let voters = read.voters.as_ref().ok().map(|voters| &voters.data);
@@ -141,17 +141,22 @@ fn leader(read: &Readings) -> Part {
     Part::new(Level::Error, format!("none{cause}"), facts)
 }
 
-fn quorum(address: &str, health: &Health) -> Part {
+fn quorum(address: &str, health: &Health, read_replicas: usize) -> Part {
     let leader = health.servers.iter().find(|server| server.leader).map_or(address, |server| server.name.as_str());
     let voters = health.servers.iter().filter(|server| server.voter).count();
     let healthy = health.servers.iter().filter(|server| server.voter && server.healthy).count();
     let spare = health.failure_tolerance;
     let margin = if spare == 0 { "none may fail".into() } else { format!("{spare} may fail") };
-    let level = if healthy == voters { Level::Ok } else { Level::Warning };
+    let doubt = match health.servers.len().saturating_sub(voters + read_replicas) {
+        0 if voters == 2 => "; add a third server".into(),
+        0 => String::new(),
+        waiting => format!("; {} without a vote yet", counted(waiting, "server")),
+    };
+    let level = if healthy == voters && doubt.is_empty() { Level::Ok } else { Level::Warning };
     let facts = json!({
         "Node": leader, "Address": address, "Voters": voters, "HealthyVoters": healthy, "FailureTolerance": spare,
     });
-    Part::new(level, format!("{}; {healthy} of {voters} voters healthy, {margin}", name(leader)), facts)
+    Part::new(level, format!("{}; {healthy} of {voters} voters healthy, {margin}{doubt}", name(leader)), facts)
 }
 
 fn servers(read: &Readings) -> Part {

@@ -54,6 +54,7 @@ fn healthy() -> Readings {
         leader: read(json!("10.0.0.1:8300")),
         voters: read(json!(["10.0.0.1:8300", "10.0.0.2:8300", "10.0.0.3:8300"])),
         servers: read(json!({"Healthy": true, "FailureTolerance": 1, "Servers": servers})),
+        read_replicas: 0,
         members: read((1..=3).map(|number| member(number, true, true)).collect()),
         services: read(json!({"Total": 4, "Failing": 0, "Rows": []})),
         cluster: read(json!({
@@ -147,6 +148,24 @@ fn a_leader_that_does_not_respond_is_not_well() {
         "h1:8500 answered 403: Permission denied",
     ];
     assert_eq!(errors.map(level), [Level::Error, Level::Unknown, Level::Ok]);
+}
+
+#[test]
+fn two_voters_or_a_server_that_waits_for_its_vote_are_not_well() {
+    for (count, voters, read_replicas, expected) in [
+        (1, 1, 0, Level::Ok),
+        (2, 2, 0, Level::Warning),
+        (3, 1, 0, Level::Warning),
+        (3, 1, 2, Level::Ok),
+        (4, 3, 0, Level::Warning),
+        (4, 3, 1, Level::Ok),
+    ] {
+        let mut servers = Vec::from_iter((1..=count).map(|number| server(number, 0)));
+        servers[voters..].iter_mut().for_each(|server| server["Voter"] = false.into());
+        let servers = read(json!({"Healthy": true, "FailureTolerance": (voters - 1) / 2, "Servers": servers}));
+        let parts = parts::judge(&Readings { servers, read_replicas, ..healthy() }, WallTime(DAY));
+        assert_eq!(parts[0].1.level, expected, "{}", parts[0].1.summary);
+    }
 }
 
 #[test]

@@ -19,6 +19,7 @@ mod steps;
 mod tests;
 pub mod writing;
 
+use std::path::Path;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -31,7 +32,7 @@ use uuid::Uuid;
 
 use crate::api::problem::BackupFile;
 use crate::backoff::Backoff;
-use crate::config::BackupSchedule;
+use crate::config::{BackupSchedule, Config};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::store::{Backup, Consistency, ReadOptions, Store};
@@ -283,4 +284,15 @@ fn first_pause(listing: &Listing, now: WallTime, interval: Duration) -> (Option<
 /// A backup may have ended the last process, by using up its memory. It must not do so again at each start.
 fn least_pause(listing: &Listing, interval: Duration) -> Duration {
     if listing.interrupted { interval.min(limits::MAX_BACKUP_RETRY) } else { Duration::ZERO }
+}
+
+/// The directory for this server's backups, if it has some of this datacenter. For a server without data, they are those of an
+/// earlier cluster.
+pub async fn dir_with_backups<'a>(world: &World, config: &'a Config) -> Option<&'a Path> {
+    let dir = &config.backup.as_ref()?.dir;
+    let prefix = format!("{}-", config.datacenter);
+    let is_backup =
+        |name: &String| name.starts_with(&prefix) && (name.ends_with(".snap") || name.ends_with(".snap.age"));
+    // The scheduled backups report a directory that cannot be read.
+    world.disk.list(dir).await.ok()?.iter().any(is_backup).then_some(dir)
 }

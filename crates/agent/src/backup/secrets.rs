@@ -1,7 +1,8 @@
 //! Tells which backups have the present secrets of a cluster with join tokens.
 //!
 //! No host follows a cluster that is rebuilt from a backup with an older rebuild key, and an older token of the administrator
-//! may be stolen. A server cannot read its encrypted backups, so a small file in its data directory remembers their secrets.
+//! may be stolen. Nor does a datacenter follow that the backup lacks.
+//! A server cannot read its encrypted backups, so a small file in its data directory remembers their secrets.
 
 use std::path::Path;
 
@@ -31,6 +32,12 @@ impl Secrets {
         hash.update(rebuild_key);
         for accessor in row.admins.iter().filter(|accessor| state.acl().token(**accessor).is_some()) {
             hash.update(accessor.as_bytes());
+        }
+        for row in
+            EnrollmentView::of(state).datacenters().admitted().filter(|row| !row.datacenter.roll.servers.is_empty())
+        {
+            hash.update(row.datacenter.name.as_bytes());
+            hash.update(row.datacenter.founder.as_bytes());
         }
         Some(Secrets::Settled(codec::hex(hash.finish().as_ref())))
     }

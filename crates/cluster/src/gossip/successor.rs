@@ -107,7 +107,7 @@ impl Inner {
         let has_original = self.any_serves(&addresses, original).await;
         let sighting = ForkSighting {
             has_original,
-            is_dialed: addresses.contains(&peer.address),
+            is_dialed: !self.has_roll() && addresses.contains(&peer.address),
             is_declared,
             is_rejected: false,
         };

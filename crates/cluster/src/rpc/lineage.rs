@@ -55,7 +55,8 @@ pub(crate) fn is_fork_of(new: Uuid, old: Uuid) -> bool {
 pub struct ForkSighting {
     /// A server of the original answers, with or without a leader.
     pub has_original: bool,
-    /// The fork answers at an address that the follower dials anyway.
+    /// The follower has no join tokens, and the fork answers at an address that it dials anyway. That is how Consul's
+    /// operators recover a cluster. With join tokens, an address is no consent.
     pub is_dialed: bool,
     /// An administrator has declared the fork the successor.
     pub is_declared: bool,
@@ -68,7 +69,9 @@ pub struct ForkSighting {
 pub enum Stay {
     #[error("it is a fork of a cluster that still answers. To follow the fork, stop all servers of the original")]
     OriginalAnswers,
-    #[error("it is a fork at a new address. If it replaces its original, run quorate operator declare-successor there")]
+    #[error(
+        "it is a fork that nobody has declared. If it replaces its original, run quorate operator declare-successor there"
+    )]
     Undeclared,
     #[error("quorate operator unfollow has rejected this fork. To replace its original, make a new fork")]
     Rejected,

@@ -129,7 +129,7 @@ impl Store {
             if self.awaits_restore()
                 && let Err(Error::Busy(_)) = self.require_data().await
             {
-                let cause = "a founding server had -init-from, await_restore, or Consul's data directory";
+                let cause = "a founding server had -init-from, await_restore, Consul's data directory, or older backups in backup.dir";
                 problems.report(ProblemKind::AwaitingRestore, datacenter, cause);
             }
             self.world().sleep(limits::RESTORE_WAIT_POLL).await;

@@ -91,8 +91,8 @@ async fn choice(world: &World, config: &Config) -> Result<AddressChoice> {
     let join_token = config.managed.as_ref().and_then(|managed| managed.join_token.as_ref());
     peers.extend(join_token.into_iter().flat_map(|token| token.addresses.clone()));
     peers.extend([&config.join.retry_join[..], &config.join.start_join[..], &config.wan.join[..]].concat());
-    // A client agent that has had a network needs it again, even if it has not stored its servers.
-    let has_remote_peers = peers.iter().any(|peer| !is_loopback(peer)) || (!config.server && previous.is_some());
+    // A host that has had a network needs it again, even if it has stored no peers. A server would publish its loopback address.
+    let has_remote_peers = peers.iter().any(|peer| !is_loopback(peer)) || previous.is_some();
     Ok(choose_address(config, AddressFacts { interfaces: &interfaces, previous: previous.as_ref(), has_remote_peers }))
 }
 

@@ -19,6 +19,7 @@ use crate::rpc::enrollment::hosts::Hosts;
 use crate::seats::Seats;
 use crate::state::catalog::Status;
 use crate::state::enrollment::view::EnrollmentView;
+use crate::state::fork::ForkView;
 use crate::state::session::SERF_HEALTH;
 use crate::state::{State, Subject};
 use crate::store::Store;
@@ -117,6 +118,8 @@ impl Monitor {
                 world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
                 let lost = store.raft().leads_in().and_then(|_| store.here(lost_secrets));
                 world.problems().replace(ProblemKind::SecretsLost, lost);
+                let drill = store.raft().leads_in().and_then(|_| store.here(|state| self.drill(state)));
+                world.problems().replace(ProblemKind::Drill, drill);
                 let changes =
                     store.raft().leads_in().map(|_| store.here(|state| former::changes_of_datacenters(world, state)));
                 world.problems().replace(ProblemKind::ClusterChanged, changes.unwrap_or_default());
@@ -203,6 +206,13 @@ impl Monitor {
         }
         let cause = "it is in the catalog, but these servers have not heard of it";
         hosts.into_iter().map(|name| (name.clone(), cause.into())).collect()
+    }
+
+    /// Without join tokens, a recovery needs no declaration.
+    fn drill(&self, state: &State) -> Option<(String, String)> {
+        let is_drill = !ForkView::of(state).may_call_hosts() && EnrollmentView::of(state).roll().is_some();
+        let cause = "it continues the data of another cluster, and was not declared its successor";
+        is_drill.then(|| (self.context.identity.datacenter.clone(), cause.into()))
     }
 
     fn unfinished_move(&self, state: &State) -> Option<(String, String)> {

@@ -17,7 +17,7 @@ use super::enrollment::roll::Roll;
 use super::lifecycle::{Lifecycle, Restore};
 use super::refusal::Result;
 use super::table::{self, Row, Table};
-use super::{Command, Key, OLDEST_RUNNING_FORMAT, State};
+use super::{Command, Key, OLDEST_RUNNING_FORMAT, State, Step};
 use crate::codec::stored;
 
 /// How many of its originals the copy of a copy remembers.
@@ -170,12 +170,15 @@ impl State {
         tables(self).own.insert(Key::from(""), row);
     }
 
-    pub(super) fn change_fork(&mut self, change: &ForkChange) -> Result<bool> {
+    pub(super) fn change_fork(&mut self, change: &ForkChange, step: &mut Step<'_>) -> Result<bool> {
         match (change, ForkView::of(self).row().cloned()) {
             (ForkChange::BeginRebuild(backup), None) => {
                 self.set_fork(ForkRow { rebuilt_from: Some(*backup), ..ForkRow::default() });
             }
-            (ForkChange::Declare { now }, Some(row)) => self.set_fork(ForkRow { declared: Some(*now), ..row }),
+            (ForkChange::Declare { now }, Some(row)) => {
+                self.set_fork(ForkRow { declared: Some(*now), ..row });
+                self.revoke_lost_servers(step)?;
+            }
             (ForkChange::DialedBy(name), Some(mut row)) => {
                 row.dialed_by.insert(name.clone());
                 let known = self.enrollment().datacenters();

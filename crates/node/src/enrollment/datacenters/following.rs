@@ -32,7 +32,7 @@ use crate::sync::MutexExt;
 use crate::tls::enrollment::host::Proof;
 
 /// A server that has finished its handshake.
-pub(super) struct Answer {
+struct Answer {
     proof: Proof,
     /// `None` if it has not said which cluster it belongs to.
     identity: Option<ClusterIdentity>,
@@ -57,7 +57,7 @@ fn sighting(
     };
     ForkSighting {
         has_original: dialed.iter().any(is_original),
-        is_dialed: dialed.iter().any(is_fork),
+        is_dialed: false,
         is_declared: offered.iter().any(|answer| is_fork(answer) && answer.identity.is_some_and(|it| it.is_declared)),
         is_rejected: rejected.is_some_and(|roll| is_same_cluster(roll, fork)),
     }
@@ -111,7 +111,7 @@ impl OtherDatacenters {
     }
 
     /// Asks the WAN ports at these addresses which cluster they belong to.
-    pub(super) async fn identities(&self, datacenter: &Datacenter, addresses: &[String]) -> Vec<Answer> {
+    async fn identities(&self, datacenter: &Datacenter, addresses: &[String]) -> Vec<Answer> {
         let addresses = addresses.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse().ok());
         let calls = Vec::from_iter(addresses.map(|address| self.identity_at(datacenter, address)));
         join_all(calls).await.into_iter().flatten().collect()
@@ -135,12 +135,10 @@ impl OtherDatacenters {
     }
 
     /// Tells a server of another datacenter which cluster this is. It needs no leader.
-    pub(super) async fn identify(&self, proof: &Proof) -> Result<Response, EnrollError> {
+    pub(super) fn identify(&self, proof: &Proof) -> Result<Response, EnrollError> {
         let (state, known) = (self.store.here(State::clone), self.datacenters());
-        let caller =
-            known.admitted().find(|row| server_in(&row.datacenter.roll, proof).is_some()).ok_or_else(unknown)?;
+        known.admitted().find(|row| server_in(&row.datacenter.roll, proof).is_some()).ok_or_else(unknown)?;
         let recovered_at = EnrollmentView::of(&state).roll().ok_or_else(unknown)?.roll.recovered_at;
-        self.note_dialed_by(&caller.datacenter.name).await?;
         Ok(Response::Identity(ClusterIdentity { recovered_at, is_declared: ForkView::of(&state).is_declared() }))
     }
 
@@ -177,8 +175,8 @@ mod tests {
         let another = roll(&[1, 5], 8);
         let cases = [
             ("a drill, while the original is down", &recovered, vec![], drill(), Err(Stay::Undeclared)),
-            ("a recovery at an old address", &recovered, drill(), drill(), Ok(())),
-            ("a rebuild at an old address", &rebuilt, vec![answer(3, Some((0, false)))], vec![], Ok(())),
+            ("a recovery at an old address", &recovered, drill(), drill(), Err(Stay::Undeclared)),
+            ("a rebuild at an old address", &rebuilt, vec![answer(3, Some((0, false)))], vec![], Err(Stay::Undeclared)),
             ("a declared recovery elsewhere", &recovered, vec![], declared(), Ok(())),
             (
                 "the same key still serves",

@@ -55,7 +55,7 @@ impl Federation for OtherDatacenters {
         let response = match serde_json::from_slice(request).ok()? {
             Request::Apply(application) => self.admit(proof, application).await,
             Request::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
-            Request::Identify => self.identify(proof).await,
+            Request::Identify => self.identify(proof),
         };
         serde_json::to_vec(&response).ok()
     }

@@ -5,8 +5,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::atomic::AtomicBool;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -143,9 +141,7 @@ impl OtherDatacenters {
         let mut addresses = self.addresses_in_pool(&to.roll);
         addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
         let (own, name) = (self.guards.presented(), server_name(&to.name));
-        let has_met_rebuild = AtomicBool::new(false);
         let check = |proof: &Proof| {
-            has_met_rebuild.fetch_or(is_rebuilt_from(&to.roll, proof), Relaxed);
             server_in(&to.roll, proof).map(drop).ok_or_else(|| format!("it is no server of {}", to.name))
         };
         let host = (&own.certificate, (to.ca, &*name));
@@ -158,10 +154,6 @@ impl OtherDatacenters {
                 Ok(_) => outcome = outcome.max(Some(None)),
                 Err(error) => failures.push(format!("{address}: {error}")),
             }
-        }
-        // A rebuilt cluster gets no gossip keys yet. But it may report here once it knows that this datacenter dials it.
-        if has_met_rebuild.load(Relaxed) {
-            self.identities(to, &to.wan).await;
         }
         outcome.ok_or_else(|| match failures.is_empty() {
             true => "its first server has not reported yet".into(),
@@ -190,8 +182,7 @@ impl OtherDatacenters {
         if !is_listed || report.sender.roll.recovered_at != roll.recovered_at {
             self.note_offer(report);
             return Err(EnrollError::Unavailable(
-                "it follows this fork only while no server of the original answers. At new addresses, the fork also needs \
-                 quorate operator declare-successor"
+                "it follows this fork only after quorate operator declare-successor, and while no server of the original answers"
                     .into(),
             ));
         }

@@ -68,8 +68,8 @@ impl Round {
     }
 
     /// Whether the host takes the credentials that a fork offers after this round.
-    pub fn may_follow(&self, is_dialed: bool, is_declared: bool, is_rejected: bool) -> Result<(), Stay> {
-        ForkSighting { has_original: self.has_original, is_dialed, is_declared, is_rejected }.may_follow()
+    pub fn may_follow(&self, is_declared: bool, is_rejected: bool) -> Result<(), Stay> {
+        ForkSighting { has_original: self.has_original, is_dialed: false, is_declared, is_rejected }.may_follow()
     }
 }
 

@@ -11,8 +11,8 @@ use quorate_base::probe;
 use super::credentials::Credentials;
 use super::{Host, write};
 use crate::archive::{Archive, Purpose};
-use crate::backup::Decoder;
 use crate::backup::reading::{BackupReader, Identity};
+use crate::backup::{Decoder, dir_with_backups};
 use crate::config::enrollment::in_place::has_implied_deny;
 use crate::config::enrollment::init_file::InitFile;
 use crate::config::{Config, HostIdentity, Managed};
@@ -53,15 +53,11 @@ pub(super) async fn check_no_cluster(world: &World, config: &Config) -> Result<(
              retry_join and start_join"
         )));
     }
-    let Some(backup) = &config.backup else { return Ok(()) };
-    // The scheduled backups report a directory that cannot be read.
-    let names = world.disk.list(&backup.dir).await.unwrap_or_default();
-    let prefix = format!("{}-", config.datacenter);
-    if names.iter().any(|name| name.starts_with(&prefix) && (name.ends_with(".snap") || name.ends_with(".snap.age"))) {
+    if let Some(dir) = dir_with_backups(world, config).await {
         return Err(Error::Operator(format!(
             "init would create an empty cluster, but {} has the backups of an earlier one. {CURE}. To restore a backup, \
              set init_from, or await_restore for a new CA. To begin empty, move the backups away",
-            backup.dir.display()
+            dir.display()
         )));
     }
     Ok(())

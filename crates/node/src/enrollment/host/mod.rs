@@ -18,7 +18,7 @@ mod prepared;
 mod renewal;
 mod servers;
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -139,9 +139,12 @@ impl Host {
         })
     }
 
-    /// The other servers, as last seen.
+    /// The other servers as last seen, and the DNS names of the join token, which still lead to them after all have moved.
     pub fn known_servers(&self) -> impl Iterator<Item = String> {
-        self.credentials.servers.iter().map(ToString::to_string)
+        let servers = &self.credentials.servers;
+        let is_name = |text: &&String| text.parse::<SocketAddr>().is_err() && text.parse::<IpAddr>().is_err();
+        let names = self.token_addresses().iter().filter(is_name).filter(|_| !servers.is_empty());
+        servers.iter().map(ToString::to_string).chain(names.cloned())
     }
 
     /// A fork must not call the servers of its original.

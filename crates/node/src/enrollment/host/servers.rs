@@ -49,8 +49,7 @@ impl Host {
                     continue;
                 };
                 if wanted == Wanted::Fork
-                    && let Err(stay) =
-                        last.may_follow(is_dialed, response.is_declared, self.has_rejected(&response).await)
+                    && let Err(stay) = last.may_follow(response.is_declared, self.has_rejected(&response).await)
                 {
                     probe!("a client agent does not follow an undeclared fork");
                     round.failures.push(format!("{server}: {stay}"));

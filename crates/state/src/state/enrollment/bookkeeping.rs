@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Change;
+use crate::state::Step;
 use crate::state::fork::ForkChange;
 use crate::state::refusal::Result;
 use crate::state::{Command, State};
@@ -27,9 +28,9 @@ impl From<BookkeepingChange> for Command {
 
 impl State {
     /// Returns whether the state has changed. The caller undoes a refused change.
-    pub(super) fn keep_books(&mut self, change: &BookkeepingChange) -> Result<bool> {
+    pub(super) fn keep_books(&mut self, change: &BookkeepingChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
-            BookkeepingChange::Fork(change) => self.change_fork(change),
+            BookkeepingChange::Fork(change) => self.change_fork(change, step),
             BookkeepingChange::CancelMove => Ok(self.cancel_move()),
             BookkeepingChange::LabelJoinToken { id, datacenter } => Ok(self.label_join_token(id, datacenter)),
         }

@@ -84,6 +84,18 @@ pub fn recover_roll(state: &mut State, kept: &[Uuid], time: u64) -> crate::error
 }
 
 impl State {
+    /// Revokes the servers that a rebuilt cluster knows only from its backup. A new server may have the name of a lost one,
+    /// so the keys in the roll tell them apart.
+    pub(in crate::state) fn revoke_lost_servers(&mut self, step: &mut Step<'_>) -> Result<()> {
+        let roll = self.enrollment().roll().filter(|_| self.semantics().declaration_revokes_lost_servers());
+        let Some(roll) = roll.map(|row| row.roll.clone()) else { return Ok(()) };
+        let lost = self.enrolled_hosts().filter(|host| host.server && !roll.servers.contains_key(&host.id));
+        for name in Vec::from_iter(lost.map(|host| host.name.clone())) {
+            self.remove_host(&name, true, step)?;
+        }
+        Ok(())
+    }
+
     /// Also if the survivor has never heard of the host, which may still have a join token.
     fn revoke_by_id(&mut self, id: Uuid, step: &mut Step<'_>) -> Result<()> {
         match self.enrollment().host_key(id).map(|row| row.name.clone()) {

@@ -132,6 +132,8 @@ rules! {
     folders_spare_locks since 13;
     /// Before, the restore of another cluster's backup delayed only the locks that it knew.
     foreign_restore_delays_all_locks since 13;
+    /// Before, the servers of a rebuild's backup stayed enrolled until an operator revoked them by name.
+    declaration_revokes_lost_servers since 13;
 }
 
 impl Semantics {

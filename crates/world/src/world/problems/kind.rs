@@ -509,6 +509,12 @@ kinds! {
         "a background task keeps failing",
         "remove the cause that the message names, and look for other problems of the servers; the task tries again";
 
+    /// The cluster has started from a recovery, from a copy or with `-init-from`, and nobody has declared it the successor of
+    /// its original. No client agent and no other datacenter follows it.
+    Drill, "drill", Warning, CONDITION,
+        "this cluster is a drill",
+        "nothing if you only practise; if it replaces the original, run quorate operator declare-successor";
+
     /// Within the last day, this client agent or this datacenter has left its cluster for a
     /// [fork](docs/reference/backups.md#forks) of it. After a recovery or a rebuild, that is what you want. If the fork is a
     /// drill, [go back](docs/operate/recovery.md#a-host-has-followed-the-wrong-cluster).
