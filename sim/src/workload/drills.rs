@@ -10,7 +10,8 @@
 //!   may show the data of the drill. When the servers are back, all hosts must show their data.
 //! - Before the servers return, the operator declares the drill the successor. All hosts must follow it, and go back when
 //!   the operator tells them to.
-//! - An only server boots from a copy for good. It grants no lock for a minute, and all hosts follow it.
+//! - An only server boots from a copy for good. It grants no lock for a minute, and all hosts follow it. With join
+//!   tokens, the operator declares it for that.
 
 mod spare;
 
@@ -227,6 +228,9 @@ impl Drills {
         grants_no_lock(admin_of(&client, server), LOCK_DELAY).await;
         let retry = calm.retry(SOON);
         while retry.again(client.put(SIDE, FORK.into()).await).await? {}
+        if calm.shared.setup.managed {
+            client.put(SUCCESSOR, Value::Null).await?;
+        }
         probe!("an only server goes on with a copy");
         self.all_show(calm, FORK).await.map_err(|why| format!("{why}, after the only server has booted from a copy"))
     }

@@ -141,7 +141,7 @@ impl Monitor {
     /// The hosts that have seen what the cluster lacks. Both sides report that, because gossip may not connect them.
     fn dissenters(&self) -> Vec<(String, String)> {
         let hosts = match &self.context.backend {
-            Backend::Server(store) => store.dissenters(),
+            Backend::Server(store) => store.unchecked().dissenters(),
             Backend::Client(forwarder) => Vec::from_iter(forwarder.objection().map(|_| forwarder.name().into())),
         };
         let cause =

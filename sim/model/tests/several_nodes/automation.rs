@@ -218,9 +218,11 @@ pub async fn hosts_after_the_servers_have_moved(t: &Testbed) -> Checked {
     let rebuilt = Cluster::of(t, "s2").await?;
     t.sleep(5.0).await;
     rebuilt.at("s2").restore(&backup).await?;
+    reports(&rebuilt, "s2", "this cluster is a drill", true).await?;
+    rebuilt.declare("s2").await?;
     rebuilt.works("a1").await?;
-    reports(&rebuilt, "s2", "run quorate operator declare-successor", true).await?;
-    t.start("a2", &[&format!("retry_join = [\"{}\"]", ip("s2"))]).await?;
+    reports(&rebuilt, "s2", "this cluster is a drill", false).await?;
+    reports(&rebuilt, "s2", "host_missing", true).await?;
     rebuilt.works("a2").await?;
     rebuilt.at("s2").delete("/v1/operator/host/a3").await?;
     reports(&rebuilt, "s2", "host_missing", false).await?;

@@ -279,6 +279,7 @@ pub async fn primary_datacenter_is_rebuilt_and_then_replaced(t: &Testbed) -> Che
     t.write_bytes("s1", "old.snap", backup.to_vec()).await;
     let cluster = Cluster::init(t, "init_from = \"/data/old.snap\"").await?;
     cluster.at("s1").restore(&backup).await?;
+    cluster.declare("s1").await?;
     cluster.at("s1").soon(120.0, &format!("{READ}&dc=dc2"), status(200)).await?;
     cluster.replicates("s1", "t1").await?;
 
@@ -309,7 +310,8 @@ pub async fn recovered_copy_replaces_no_running_datacenter(t: &Testbed) -> Check
     let keys = cluster.at("s1").get("/v1/operator/keyring?local-only=true").await?.to_string();
     ensure!(listed.contains(key) && !keys.contains(key), "the copy has {listed}, and dc1 has {keys}")?;
 
-    // A true recovery counts.
+    // A declared recovery counts.
+    cluster.declare("t3").await?;
     for server in ["t1", "t2"] {
         t.kill(server).await;
     }

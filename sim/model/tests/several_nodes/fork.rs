@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::managed::{Cluster, fails, setting};
 use crate::successor::MARK;
 use crate::testbed::{Testbed, ip};
+use crate::witnesses::lock;
 use crate::{Checked, ensure};
 
 const INIT: &str = "init = true";
@@ -73,6 +74,65 @@ pub async fn drill_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     t.start("s1", &[]).await?;
     cluster.is_with_original("a1").await?;
     cluster.at("t1").soon(60.0, REMOTE_MARK, status(404)).await.map(drop)
+}
+
+/// The machine of the first server is retired, and its hosts still dial it.
+pub async fn drill_at_the_address_of_a_server_gets_nobody(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add("a1").await?;
+    cluster.add_datacenter("dc2", &["t1"]).await?;
+    let backup = cluster.at("s1").backup().await?;
+    t.destroy("s1").await;
+    let drill = rebuild(t, "s1", &backup).await?;
+    drill.at("s1").restore(&backup).await?;
+    drill.at("s1").put("/v1/kv/copy", Value::Null).await?;
+    t.sleep(90.0).await;
+    for (host, read) in [("a1", MARK), ("t1", REMOTE_MARK)] {
+        ensure!(cluster.at(host).send(read, Value::Null).await.status != 200, "{host} follows a drill")?;
+    }
+    drill.declare("s1").await?;
+    cluster.has_followed("a1", "s1").await?;
+    cluster.at("t1").soon(60.0, REMOTE_MARK, status(200)).await.map(drop)
+}
+
+pub async fn declaration_revokes_lost_servers_and_not_their_namesakes(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
+    let backup = cluster.at("s1").backup().await?;
+    for server in ["s1", "s2", "s3"] {
+        t.destroy(server).await;
+    }
+    let rebuilt = rebuild(t, "s1", &backup).await?;
+    rebuilt.at("s1").restore(&backup).await?;
+    rebuilt.declare("s1").await?;
+    let hosts = rebuilt.at("s1").get("/v1/operator/hosts").await?;
+    let names = Vec::from_iter(hosts.as_array().unwrap().iter().map(|host| text(&host["Node"])));
+    ensure!(names == ["a1", "s1"], "the hosts are {names:?}")?;
+    for server in ["s2", "s3"] {
+        rebuilt.add(server).await?;
+    }
+    rebuilt.declare("s1").await?;
+    t.sleep(20.0).await;
+    rebuilt.has_servers("s1", &["s1", "s2", "s3"]).await?;
+    rebuilt.works("a1").await
+}
+
+pub async fn fences_rise_after_unfollow(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, INIT).await?;
+    cluster.add("a1").await?;
+    let backup = cluster.at("s1").backup().await?;
+    t.kill("s1").await;
+    let drill = rebuild(t, "s7", &backup).await?;
+    drill.at("s7").restore(&backup).await?;
+    drill.at("s7").put("/v1/kv/copy", Value::Null).await?;
+    drill.declare("s7").await?;
+    cluster.has_followed("a1", "s7").await?;
+    let seen = lock(&cluster.at("a1"), "db").await?;
+    t.kill("s7").await;
+    t.start("s1", &[]).await?;
+    t.unfollow("a1").await?;
+    cluster.is_with_original("a1").await?;
+    let fence = lock(&cluster.at("a1"), "db").await?;
+    ensure!(fence > seen, "the fence {fence} follows {seen}")
 }
 
 /// The original is a declared successor itself, so it can get its hosts back before the operator comes.

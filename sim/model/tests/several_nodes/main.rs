@@ -47,6 +47,7 @@ mod successor;
 mod testbed;
 mod upgrade;
 mod views;
+mod witnesses;
 mod writes;
 mod zookeeper;
 
@@ -139,7 +140,8 @@ cases! {
     fork: unfollow_never_leads_to_the_drill
         drill_gets_nobody_until_it_is_declared copy_without_join_tokens_gets_nobody_until_it_is_declared
         old_copy_of_the_first_server_grants_no_lock_and_stops old_copy_without_join_tokens_stops
-        rebuild_keeps_its_revocations_and_its_name;
+        rebuild_keeps_its_revocations_and_its_name drill_at_the_address_of_a_server_gets_nobody
+        declaration_revokes_lost_servers_and_not_their_namesakes fences_rise_after_unfollow;
     forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes
         relayed_requests relayed_waits
         streamed_bodies silent_datacenter_after_a_quiet_time;
@@ -198,13 +200,15 @@ cases! {
     settings: key_lists turning_access_control_off query_times ageing_root first_token least_rights waits_of_summaries;
     strangers: requests_without_a_token handshakes_without_a_token hidden_keys_in_transactions writes_without_an_entry;
     successor: recovered_copy_enrolls_no_server_of_the_original
-        agents_follow_a_recovery_at_a_known_address_or_a_declared_one agent_behind_a_long_cut_follows_a_copy_alone
+        agents_follow_a_recovery_only_after_its_declaration agent_behind_a_long_cut_follows_a_copy_alone
         restarted_agents_follow_a_recovery_together retry_max_lets_an_agent_wait_for_a_recovery
         agent_without_its_last_cluster_id_stays_too
         copy_at_an_announced_address_stops_no_server;
     upgrade: a_forgotten_server_stops_nobody_and_is_named backups_of_releases;
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
+    witnesses: agent_refuses_servers_that_were_rolled_back rollback_without_a_witness clone_of_the_only_server_takes_no_agent
+        agent_that_has_used_a_clone_goes_back lagging_follower_is_no_rollback;
     writes: transactions_of_one_verb writes_without_a_change canary_fails_while_a_publish_waits;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
         events_between_pings watches_before_credentials

@@ -54,6 +54,11 @@ impl<'a> Cluster<'a> {
         self.t.join(node, &[&setting(&token)]).await
     }
 
+    /// Declares the cluster of this server the successor of its original.
+    pub async fn declare(&self, server: &'static str) -> Checked {
+        self.at(server).soon(30.0, "PUT /v1/operator/successor", status(200)).await.map(drop)
+    }
+
     /// The host forwards a read, and its own token writes a new check of its node.
     pub async fn works(&self, node: &'static str) -> Checked {
         self.at(node).soon(60.0, READ, status(200)).await?;
@@ -308,6 +313,7 @@ pub async fn hosts_after_a_restore_and_a_rebuild(t: &Testbed) -> Checked {
     t.write_bytes("s1", "old.snap", backup.to_vec()).await;
     let rebuilt = Cluster::init(t, "init_from = \"/data/old.snap\"").await?;
     rebuilt.at("s1").restore(&backup).await?;
+    rebuilt.declare("s1").await?;
     rebuilt.works("a1").await?;
     t.write_file("a3", "join-token", rebuilt.token(json!({})).await?.encode().unwrap()).await;
     t.replace_settings("a3", "join_token", "join_token_file = \"/data/join-token\"");

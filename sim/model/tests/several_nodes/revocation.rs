@@ -234,7 +234,7 @@ pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
             t.prepare_recovery("s3").await;
             t.start("s3", &[]).await?;
         }
-        cluster.at("s3").soon(30.0, READ, status(200)).await?;
+        cluster.declare("s3").await?;
         t.start("a1", &[&only_s3]).await?;
         t.sleep(100.0).await;
         let answer = cluster.at("a1").send(READ, Value::Null).await;
@@ -300,6 +300,7 @@ pub async fn recovery_from_a_survivor_that_missed_revocations(t: &Testbed) -> Ch
     }
     t.prepare_recovery("s3").await;
     t.start("s3", &[]).await?;
+    cluster.declare("s3").await?;
     cluster.at("a2").soon(120.0, READ, status(200)).await?;
     t.start("s4", &[]).await?;
     t.sleep(30.0).await;

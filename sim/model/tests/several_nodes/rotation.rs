@@ -263,6 +263,7 @@ pub async fn stolen_backup(t: &Testbed) -> Checked {
     t.write_bytes("s1", "later.snap", later.to_vec()).await;
     let rebuilt = Cluster::init(t, "init_from = \"/data/later.snap\"").await?;
     rebuilt.at("s1").restore(&later).await?;
+    rebuilt.declare("s1").await?;
     is_clean(&rebuilt).await
 }
 
@@ -287,6 +288,7 @@ pub async fn gossip_key_after_a_rebuild(t: &Testbed) -> Checked {
     t.write_bytes("s1", "old.snap", backup.to_vec()).await;
     let rebuilt = Cluster::init(t, "init_from = \"/data/old.snap\"").await?;
     rebuilt.at("s1").restore(&backup).await?;
+    rebuilt.declare("s1").await?;
     rebuilt.at("a1").soon(90.0, READ, status(200)).await?;
     t.sleep(10.0).await;
     ensure!(rebuilt.gossip_key(2).await? != lost, "the key of the lost cluster is in use")
@@ -307,6 +309,7 @@ pub async fn gossip_key_after_a_recovery(t: &Testbed) -> Checked {
     }
     t.prepare_recovery("s1").await;
     t.start("s1", &[]).await?;
+    cluster.declare("s1").await?;
     cluster.at("a1").soon(120.0, READ, status(200)).await?;
     t.sleep(60.0).await;
     cluster.rotate(gossip).await?;

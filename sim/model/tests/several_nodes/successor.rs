@@ -21,6 +21,12 @@ impl Cluster<'_> {
         self.at("s3").soon(30.0, "PUT /v1/kv/copy", status(200)).await.map(drop)
     }
 
+    /// The same with the operator's declaration.
+    async fn recover(&self) -> Checked {
+        self.recover_copy().await?;
+        self.declare("s3").await
+    }
+
     /// The agent has stored the cluster id of this server, and forwards to it.
     pub async fn has_followed(&self, agent: &'static str, server: &'static str) -> Checked {
         let id = self.t.read_file(server, "cluster-id").await;
@@ -40,7 +46,7 @@ impl Cluster<'_> {
 
 pub async fn recovered_copy_takes_no_agent_of_a_running_cluster(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
-    cluster.recover_copy().await?;
+    cluster.recover().await?;
     t.sleep(80.0).await;
     cluster.is_with_original("a1").await?;
 
@@ -80,8 +86,8 @@ pub async fn recovered_copy_enrolls_no_server_of_the_original(t: &Testbed) -> Ch
     cluster.is_with_original("s4").await
 }
 
-/// `a2` was off before the survivor joined, so it does not dial that address.
-pub async fn agents_follow_a_recovery_at_a_known_address_or_a_declared_one(t: &Testbed) -> Checked {
+/// `a2` was off before the survivor joined, so only `a1` dials that address.
+pub async fn agents_follow_a_recovery_only_after_its_declaration(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "a1", "a2"]).await?;
     t.kill("a2").await;
     cluster.add("s3").await?;
@@ -90,11 +96,13 @@ pub async fn agents_follow_a_recovery_at_a_known_address_or_a_declared_one(t: &T
         t.destroy(server).await;
     }
     cluster.recover_copy().await?;
-    cluster.at("a1").soon(40.0, MARK, status(200)).await?;
     t.start("a2", &[]).await?;
     t.sleep(70.0).await;
-    ensure!(cluster.at("a2").send(MARK, Value::Null).await.status != 200, "a2 follows a fork at a new address")?;
-    cluster.at("s3").put("/v1/operator/successor", Value::Null).await?;
+    for agent in ["a1", "a2"] {
+        ensure!(cluster.at(agent).send(MARK, Value::Null).await.status != 200, "{agent} follows a drill")?;
+    }
+    cluster.declare("s3").await?;
+    cluster.at("a1").soon(30.0, MARK, status(200)).await?;
     cluster.at("a2").soon(30.0, MARK, status(200)).await?;
     t.sleep(5.0).await;
     t.start("a2", &[]).await?;
@@ -107,7 +115,7 @@ pub async fn retry_max_lets_an_agent_wait_for_a_recovery(t: &Testbed) -> Checked
     for host in ["a1", "s1", "s2"] {
         t.kill(host).await;
     }
-    cluster.recover_copy().await?;
+    cluster.recover().await?;
     t.start("a1", &["retry_max = 2", "retry_interval = \"5s\""]).await?;
     t.sleep(30.0).await;
     let failure = t.failure("a1").await;
@@ -119,17 +127,17 @@ pub async fn agent_without_its_last_cluster_id_stays_too(t: &Testbed) -> Checked
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
     t.kill("a1").await;
     t.remove_file("a1", "last-cluster-id").await;
-    cluster.recover_copy().await?;
+    cluster.recover().await?;
     t.start("a1", &[&format!("retry_join = [\"{}\"]", ip("s3"))]).await?;
     t.sleep(20.0).await;
     cluster.is_with_original("a1").await
 }
 
-/// To this agent, the copy looks like a true recovery.
+/// To this agent, the declared copy looks like a true recovery.
 pub async fn agent_behind_a_long_cut_follows_a_copy_alone(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1", "a2"]).await?;
     t.cut(&["a1"], &["s1", "s2", "a2"]);
-    cluster.recover_copy().await?;
+    cluster.recover().await?;
     cluster.at("a1").soon(120.0, MARK, status(200)).await?;
     t.heal();
     t.cut(&["s3"], &ORIGINAL);
@@ -150,7 +158,7 @@ pub async fn restarted_agents_follow_a_recovery_together(t: &Testbed) -> Checked
     for host in ["a1", "a2", "s1", "s2"] {
         t.kill(host).await;
     }
-    cluster.recover_copy().await?;
+    cluster.recover().await?;
     t.start("a1", &[]).await?;
     t.start("a2", &[]).await?;
     cluster.has_followed("a1", "s3").await?;
@@ -164,7 +172,7 @@ pub async fn agent_follows_a_second_recovery_with_a_lower_id(t: &Testbed) -> Che
     for server in ORIGINAL {
         t.destroy(server).await;
     }
-    cluster.recover_copy().await?;
+    cluster.recover().await?;
     for agent in ["a1", "a2"] {
         cluster.has_followed(agent, "s3").await?;
     }
@@ -178,6 +186,7 @@ pub async fn agent_follows_a_second_recovery_with_a_lower_id(t: &Testbed) -> Che
     t.prepare_recovery("s4").await;
     t.start("s4", &[]).await?;
     t.cut(&["a1"], &["a2"]);
+    cluster.declare("s4").await?;
     t.start("a2", &[&format!("retry_join = [\"{}\"]", ip("s4"))]).await?;
     cluster.has_followed("a2", "s4").await?;
     t.heal();

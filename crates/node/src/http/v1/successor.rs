@@ -30,7 +30,10 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: "/v1/operator/successor",
         docs: "Accepts the history of this cluster, if it is a fork or was rolled back. Its hosts and datacenters then use it.",
-        parameters: &[flag("rolled-back", "Says that the servers were rolled back, although no host has noticed it.")],
+        parameters: &[&[flag(
+            "rolled-back",
+            "Says that the servers were rolled back, although no host has noticed it.",
+        )]],
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::secret::Secret;
+use crate::state::Step;
 use crate::state::fork::ForkChange;
 use crate::state::{Entry, LogTime, Reply};
 
@@ -66,6 +67,10 @@ fn a_directory_brings_back_no_server_and_revokes_what_it_omits() {
     assert_eq!(third(state).former, [2, 4].map(Uuid::from_u128));
 }
 
+fn change_fork(state: &mut State, change: &ForkChange) -> bool {
+    state.change_fork(change, &mut Step::new(2, 1, state.log_time, &mut Vec::new())).unwrap()
+}
+
 #[test]
 fn a_datacenter_goes_back_to_the_cluster_that_it_has_left_unless_that_was_revoked() {
     let state = &mut State::default();
@@ -75,17 +80,14 @@ fn a_datacenter_goes_back_to_the_cluster_that_it_has_left_unless_that_was_revoke
     let report = Report { sender: datacenter("dc1", 7, 2), directory: None };
     let (original, follow) = (servers(state), |seen| ForkChange::Follow { report: report.clone(), seen, now: 0 });
     let unfollow = ForkChange::Unfollow("dc1".into());
-    assert_eq!(
-        [&unfollow, &follow(0), &follow(1)].map(|change| state.change_fork(change).unwrap()),
-        [false, false, true]
-    );
+    assert_eq!([&unfollow, &follow(0), &follow(1)].map(|change| change_fork(state, change)), [false, false, true]);
     assert_ne!(servers(state), original);
-    assert!(state.change_fork(&unfollow).unwrap() && !state.change_fork(&unfollow).unwrap());
+    assert!(change_fork(state, &unfollow) && !change_fork(state, &unfollow));
     assert_eq!(servers(state), original);
     assert_eq!(crate::state::fork::ForkView::of(state).rejected("dc1"), Some(&*report.sender.roll));
 
-    assert!(state.change_fork(&follow(1)).unwrap());
+    assert!(change_fork(state, &follow(1)));
     state.change_datacenters(&DatacenterChange::Revoke("dc1".into())).unwrap();
-    assert!(!state.change_fork(&unfollow).unwrap());
+    assert!(!change_fork(state, &unfollow));
     assert_eq!(servers(state), None);
 }
