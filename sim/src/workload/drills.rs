@@ -12,7 +12,9 @@
 //!   the operator tells them to.
 //! - An only server boots from a copy for good. It grants no lock for a minute, and all hosts follow it. With join
 //!   tokens, the operator declares it for that.
+//! - A hypervisor clones the only server, or rolls all servers back (`hypervisor.rs`).
 
+mod hypervisor;
 mod spare;
 
 use std::sync::Mutex;
@@ -59,6 +61,8 @@ pub struct Drills {
     from_backup: bool,
     /// Whether the operator declares the drill the successor, and then takes that back.
     pub declares: bool,
+    /// Whether a hypervisor clones and rolls back whole disks in the end.
+    has_hypervisor: bool,
     old_copy: Mutex<Option<Image>>,
     /// Whether all hosts have joined, and the faults are over.
     has_all_hosts: AtomicBool,
@@ -77,7 +81,8 @@ impl Workload for Drills {
             rng.within(latest)
         });
         let old_copy_at = rng.chance(600).then_some(old_copy_at);
-        Drills { old_copy_at, drill_at, from_backup: rng.chance(400), declares: rng.chance(400), ..Drills::default() }
+        let [from_backup, declares, has_hypervisor] = [400, 400, 700].map(|chance| rng.chance(chance));
+        Drills { old_copy_at, drill_at, from_backup, declares, has_hypervisor, ..Drills::default() }
     }
 
     fn about(&self) -> About {
@@ -138,6 +143,8 @@ impl Workload for Drills {
         calm.shared.machines.switch(spare(&calm.shared).ip, Switch::Off);
         if is_replaced {
             self.replace_only_server(calm).await?;
+        } else if self.has_hypervisor {
+            hypervisor::play(self, calm).await?;
         }
         // Its replicas wait at the servers, which the last audit would take for a leak.
         calm.shared.machines.switch(far(&calm.shared).ip, Switch::Off);
@@ -165,6 +172,10 @@ impl Drills {
     /// All servers are down for longer than any timeout, and come back.
     async fn outage(&self, calm: &Calm) -> Result<(), String> {
         let (shared, mut client) = (&calm.shared, calm.client());
+        if shared.setup.managed {
+            // As if the spare machine had been a server.
+            agents(shared).for_each(|agent| agent.edit(&[("retry_join", json!([spare(shared).rpc_addr()]))]));
+        }
         servers(shared).for_each(|server| shared.machines.switch(server.ip, Switch::Off));
         let end = trace::now() + Duration::from_secs(client.rng.between(80, 100));
         while trace::now() < end {
@@ -258,7 +269,11 @@ fn servers(shared: &Shared) -> impl Iterator<Item = &Node> {
 
 /// The hosts that can follow a fork: the client agents, and the server of dc2.
 fn followers(shared: &Shared) -> impl Iterator<Item = &Node> {
-    shared.hosts.iter().filter(|host| !host.is_server()).map(|host| &**host).chain([far(shared)])
+    agents(shared).chain([far(shared)])
+}
+
+fn agents(shared: &Shared) -> impl Iterator<Item = &Node> {
+    shared.hosts.iter().filter(|host| !host.is_server()).map(|host| &**host)
 }
 
 fn spare(shared: &Shared) -> &Node {

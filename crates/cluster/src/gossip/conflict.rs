@@ -116,7 +116,8 @@ impl Inner {
         // One missed probe does not free the id, nor does a peer that has just started and knows nobody. The clone of a server
         // never gets it, because it would take the hosts while the real one restarts.
         let request = ProbeRequest { sender: self.core().claim(), challenger: None };
-        if twin.is_some() || self.server || self.claim_of(&first, &request).await.is_some() {
+        let is_server_clone = self.server && !self.area.is_wan();
+        if twin.is_some() || is_server_clone || self.claim_of(&first, &request).await.is_some() {
             return Err(conflict(twin.unwrap_or(&first), &request.sender.card));
         }
         let mut core = self.core();

@@ -262,7 +262,8 @@ impl Guard {
         self.0.original.get().is_some()
     }
 
-    /// Notes a server of a cluster from which this one may have been copied. `raft/integrity/meeting.rs` decides what follows.
+    /// Notes a server of a cluster that this one may have been copied from, or be in the place of.
+    /// `raft/integrity/meeting.rs` decides what follows.
     pub(crate) fn note_original(&self, cluster: Uuid, at: SocketAddr) {
         if let Some(original) = self.0.original.get() {
             *hold(original) = Some((cluster, at));

@@ -256,11 +256,15 @@ impl Node {
         Ok(Some((lane?, seat, stream)))
     }
 
-    /// Notes a server of a cluster from which this one may have been copied. It comes before the admission, because the copy's roll
-    /// lacks the servers that have joined since.
+    /// Notes a server of a cluster from which this one may have been copied, or which expects one of its own servers here. It comes
+    /// before the admission, because this server's roll lacks those servers.
     fn notice_original(&self, unjudged: &Unjudged, hello: &Hello, has_server_certificate: bool, at: SocketAddr) {
         let (Some(ours), Some(theirs)) = (self.identity.cluster(), hello.cluster) else { return };
         if !are_relatives(ours, theirs) {
+            let expects_other = hello.target.is_some_and(|target| target != self.identity.node);
+            if ours != theirs && expects_other && hello.claims_server() {
+                self.identity.guard.note_original(theirs, at);
+            }
             return;
         }
         let is_server = match unjudged {

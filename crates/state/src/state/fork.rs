@@ -155,6 +155,19 @@ pub fn begin_fork(state: &mut State, remembered: RememberedAddresses, copy_of: O
     state.set_fork(ForkRow { remembered, copied_from, ..ForkRow::default() });
 }
 
+/// Whether a cluster has neither restored a backup, nor got any data from a client. Its first server has registered itself,
+/// and may have made the tokens of the administrator, of that server, and of anonymous clients.
+pub fn is_unused(state: &State) -> bool {
+    state.epoch() == 0
+        && state.kv.is_empty()
+        && state.sessions.is_empty()
+        && state.config.is_empty()
+        && state.catalog.counts().instances <= 1
+        && state.acl.tokens.len() <= 3
+        && state.etcd.key_count() == 0
+        && state.zookeeper.zxid() == State::default().zookeeper.zxid()
+}
+
 /// Whether two rolls are of one cluster. A recovery changes `recovered_at`, and a rebuild has only new servers.
 pub fn is_same_cluster(one: &Roll, other: &Roll) -> bool {
     one.recovered_at == other.recovered_at

@@ -233,6 +233,9 @@ mod tests {
             [ClusterChange::BeginTimeline { id: 1, accepted: Some(2) }, ClusterChange::LiftFences { seen: 3, time: 4 }];
         let entries = changes.map(|change| codec::seal(&Entry::new(LogTime(0), Command::Cluster(change))).unwrap());
         let row = codec::seal(&Timeline { id: 1, accepted: 2 }).unwrap();
-        assert_eq!([&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)), ["PIN0", "PIN1", "PIN2"]);
+        assert_eq!(
+            [&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)),
+            ["04bd8527880000190901010200", "04c1d4e6320000190a030400", "0d5b4333910102"]
+        );
     }
 }

@@ -7,6 +7,7 @@ use quorate_testkit::disk::SimDisk;
 use serde_json::{Value, json};
 
 use crate::client::Client;
+use crate::managed::{Cluster, INIT};
 use crate::testbed::{THREE, Testbed};
 use crate::{Checked, ensure};
 
@@ -148,4 +149,37 @@ pub async fn lagging_follower_is_no_rollback(t: &Testbed) -> Checked {
     reports_a1(t, "a1", false).await?;
     t.heal();
     agent.soon(30.0, READ, status(200)).await.map(drop)
+}
+
+pub async fn first_server_founds_no_second_cluster(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
+    cluster.at("s1").put("/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false})).await?;
+    t.destroy("s1").await;
+    t.start("s1", &[INIT]).await?;
+    let failure = t.failure("s1").await?;
+    ensure!(failure.contains("has founded an empty cluster"), "{failure}")?;
+    cluster.at("s2").soon(20.0, "PUT /v1/kv/k", status(200)).await?;
+
+    // The second cure of the message.
+    t.destroy("s1").await;
+    t.start("s1", &[INIT, "await_restore = true"]).await?;
+    let separate = Cluster::of(t, "s1").await?.at("s1");
+    separate.put("/v1/operator/cluster", json!({"AwaitRestore": false})).await?;
+    let failure = t.failure("s1").await;
+    ensure!(failure.is_err(), "s1 has stopped: {failure:?}")?;
+
+    // A cluster that got data before the first dial goes on.
+    t.destroy("s1").await;
+    t.cut(&["s1"], &["s2", "s3"]);
+    Cluster::init(t, INIT).await?.at("s1").put("/v1/kv/k", Value::Null).await?;
+    t.heal();
+    let failure = t.failure("s1").await;
+    ensure!(failure.is_err(), "s1 has stopped: {failure:?}")
+}
+
+pub async fn server_beside_old_backups_waits_for_a_restore(t: &Testbed) -> Checked {
+    t.write_bytes("s1", "old/dc1-s1-c1000000-20270101T000000Z-7.snap", Vec::new()).await;
+    t.start("s1", &["bootstrap_expect = 1", "backup { dir = \"/data/old\" }"]).await?;
+    t.sleep(5.0).await;
+    t.at("s1").refuses(READ, Value::Null, "waits for its data").await
 }

@@ -1,4 +1,5 @@
-//! Decides what a server does when it meets a fork of its cluster, or the original of its own fork.
+//! Decides what a server does when it meets a fork of its cluster, the original of its own fork, or a cluster in which
+//! its machine was a server.
 //!
 //! The handshake keeps the two clusters apart in any case. But clients can still reach both, and then a lock has two holders.
 //! So the server stops for good where it is certain that the other cluster is the one that counts.
@@ -20,6 +21,8 @@ pub(super) struct Meeting {
     pub is_alone: bool,
     /// An administrator has declared this cluster the successor of its original.
     pub is_declared: bool,
+    /// This cluster serves clients, but has no data of theirs.
+    pub is_empty: bool,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -28,6 +31,7 @@ pub(super) enum Reaction {
     Refuse,
     StopAsLost,
     StopAsCopy,
+    StopAsEmpty,
 }
 
 impl Meeting {
@@ -40,6 +44,11 @@ impl Meeting {
         // The original runs, and nobody has decided for this copy, by a declaration or by adding servers to it.
         if self.is_copy_of_other && self.is_alone && !self.is_declared {
             return Reaction::StopAsCopy;
+        }
+        // The first server has started with its usual command on a new disk, and would tell clients that nothing exists. Anybody
+        // can claim to be a server, so this never stops a cluster that has something to lose.
+        if self.is_empty && self.is_alone {
+            return Reaction::StopAsEmpty;
         }
         Reaction::Refuse
     }
@@ -61,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_lost_server_and_a_lone_undeclared_copy_stop() {
+    fn only_a_lost_server_a_lone_undeclared_copy_and_a_lone_empty_cluster_stop() {
         let (original, stranger) = (Uuid::from_u128(7 << 90), Uuid::from_u128(9 << 90));
         let (recovered, copy) = (successor(original, &Always(1)), copy_of(original, &Always(1)));
         let sibling = copy_of(original, &Always(2));
@@ -80,9 +89,18 @@ mod tests {
             ("a copy meets a stranger", copy, stranger, [true, true, false], Refuse),
         ] {
             let is_copy_of_other = own_cluster == copy && other_cluster == original;
-            let meeting =
-                Meeting { own_cluster, other_cluster, is_copy_of_other, is_at_member_address, is_alone, is_declared };
+            let meeting = Meeting {
+                own_cluster,
+                other_cluster,
+                is_copy_of_other,
+                is_at_member_address,
+                is_alone,
+                is_declared,
+                is_empty: false,
+            };
             assert_eq!(meeting.reaction(), expected, "{name}");
+            let if_empty = if expected == Refuse && is_alone { StopAsEmpty } else { expected };
+            assert_eq!(Meeting { is_empty: true, ..meeting }.reaction(), if_empty, "{name}");
         }
     }
 }

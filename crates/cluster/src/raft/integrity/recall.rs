@@ -39,7 +39,7 @@ use crate::raft::message::Ticket;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
 use crate::rpc::{CallError, CallType, Refusal, RpcError, TypedCall};
-use crate::state::fork::ForkView;
+use crate::state::fork::{ForkView, is_unused};
 use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
 use crate::world::{ProblemKind, World};
@@ -293,15 +293,33 @@ impl Recall {
         let fork = ForkView::of(&view.state);
         let is_copy_of_other = fork.row().is_some_and(|row| row.copied_from.contains(&other_cluster));
         let is_declared = fork.is_declared();
-        match (Meeting { own_cluster, other_cluster, is_at_member_address, is_copy_of_other, is_alone, is_declared })
-            .reaction()
-        {
+        let is_empty = !self.links.cluster.is_for_restore() && is_unused(&view.state);
+        let meeting = Meeting {
+            own_cluster,
+            other_cluster,
+            is_at_member_address,
+            is_copy_of_other,
+            is_alone,
+            is_declared,
+            is_empty,
+        };
+        match meeting.reaction() {
             Reaction::Refuse => Ok(()),
             Reaction::StopAsLost => {
                 probe!("a server hears that the cluster was recovered without it");
                 Err(self.stop(format!(
                     "the cluster was recovered without this server, and continues at {at}. Move this server's data \
                      directory away and start it again, so that it joins as a new server"
+                )))
+            }
+            Reaction::StopAsEmpty => {
+                probe!("an empty cluster meets the cluster whose server it replaces");
+                Err(self.stop(format!(
+                    "this server has founded an empty cluster, but the server at {} expects a server of its own cluster here. \
+                     To add this machine to that cluster, move this data directory away, and join without -init or -bootstrap. \
+                     To begin a separate cluster here, move it away too, start with -await-restore, and restore a backup or run \
+                     quorate operator cluster set -await-restore=false",
+                    at.ip().to_canonical()
                 )))
             }
             Reaction::StopAsCopy => {

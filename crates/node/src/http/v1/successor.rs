@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/operator/successor",
-        docs: "Accepts the history of this cluster, if it is a fork or was rolled back. Its hosts and datacenters then use it.",
+        docs: "Makes hosts and datacenters use this cluster, which is a fork or was rolled back.",
         parameters: &[&[flag(
             "rolled-back",
             "Says that the servers were rolled back, although no host has noticed it.",
