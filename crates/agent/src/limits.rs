@@ -301,7 +301,7 @@ pub(crate) const EARLY_ANSWER: Duration = Duration::from_millis(100);
 /// How often a client agent probes a server that it uses. With [`SERVER_SLOW`], the agent switches away from an
 /// unresponsive server within 1.5 s.
 pub(crate) const SERVER_PROBE_INTERVAL: Duration = Duration::from_millis(500);
-/// Between two writes of the point that a client agent remembers. An agent that restarts has forgotten this much.
+/// Between two writes of the point that a client agent remembers. An agent that crashes forgets this much.
 pub(crate) const WITNESS_PAUSE: Duration = Duration::from_secs(10);
 /// The same for a healthy server while the agent is idle. The probes still replace the pings of their connection, and
 /// still keep request ids available.

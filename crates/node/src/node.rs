@@ -534,6 +534,9 @@ impl Node {
         for protocols in [first, last] {
             join_all(protocols.into_iter().map(Protocol::shutdown)).await;
         }
+        if let Backend::Client(forwarder) = &self.context.backend {
+            forwarder.store_point().await;
+        }
         if let Some(server) = self.server {
             server.shutdown().await;
         }

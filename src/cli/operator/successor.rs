@@ -6,6 +6,7 @@ use clap::Args;
 use http::Method;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_api::api::successor::{NO_ORIGINAL, SuccessorStatus};
+use quorate_node::fork::former;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
@@ -44,8 +45,7 @@ pub struct DeclareSuccessor {
 /// Takes a client agent or a datacenter back to the cluster that it has left for a fork
 ///
 /// Stop the fork first. The former cluster's servers are trusted again, so do not go back to servers that were stolen.
-/// A client agent that has used a clone of a server forgets what it has seen there. When a client agent returns, the fencing
-/// tokens of its cluster jump above those that it has seen.
+/// When a client agent returns, the fencing tokens of its cluster jump above those that it has seen.
 #[derive(Args)]
 #[group(id = "follower", required = true, multiple = false, args = ["name", "data_dir"])]
 #[command(after_help = "Examples:\n  \
@@ -58,6 +58,9 @@ pub struct Unfollow {
     /// The data directory of the stopped client agent
     #[arg(long, value_name = "DIR")]
     data_dir: Option<PathBuf>,
+    /// The agent has used a clone of a server, and now refuses the real one
+    #[arg(long, requires = "data_dir")]
+    from_clone: bool,
     #[command(flatten)]
     http: HttpFlags,
 }
@@ -90,7 +93,7 @@ fn of_fork(status: &SuccessorStatus, dry_run: bool) -> String {
 They follow as soon as no server of the original answers. They then lose every write that the original has \
             accepted
 since this cluster's data was saved, also new tokens, revocations and replicated keys. Their sessions \
-            and locks end."
+            and locks end.\nWith join tokens, the declaration revokes the servers of the original."
 }
 
 fn of_rollback(status: &SuccessorStatus, dry_run: bool) -> String {
@@ -105,16 +108,20 @@ fn of_rollback(status: &SuccessorStatus, dry_run: bool) -> String {
     };
     format!(
         "{first} for at least a minute.
-Every write that the rollback has undone is lost, also new tokens and revocations.
+Every write that the rollback has undone is lost, also new tokens, revocations and rotations.
 \
          Hosts that have seen such writes: {hosts}"
     )
 }
 
-pub async fn unfollow(cx: &mut Context, Unfollow { name, data_dir, http }: Unfollow) -> anyhow::Result<()> {
+pub async fn unfollow(cx: &mut Context, Unfollow { name, data_dir, from_clone, http }: Unfollow) -> anyhow::Result<()> {
     if let Some(dir) = data_dir {
         require_owner(&dir, &dir.join("node-id"))?;
-        let cluster = quorate_node::fork::former::unfollow(&cx.world, &dir).await?;
+        let cluster = if from_clone {
+            former::forget_clone(&cx.world, &dir).await?
+        } else {
+            former::unfollow(&cx.world, &dir).await?
+        };
         return cx.print(&json!({ "Cluster": cluster }), |out| {
             writeln!(out, "Start the agent. It returns to the cluster {cluster}.")
         });

@@ -14,6 +14,7 @@ use crate::api::cluster::{ClusterStatus, WithAgreement};
 use crate::api::datacenter::Federation;
 use crate::api::phrase::{ACL_NOT_FOUND, PERMISSION_DENIED};
 use crate::api::problem::Diagnosis;
+use crate::api::successor::HISTORY_LOST;
 use crate::client::http::{Http, Request};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -95,6 +96,12 @@ pub async fn read_all(http: &Http) -> Result<Readings> {
         Box::pin(read::<Diagnosis>(http, "/v1/operator/problems?stale&details", deadline)),
         Box::pin(read::<Federation>(http, "/v1/operator/datacenters?stale", deadline)),
     );
+    // Every part would fail for this one cause, and its line has no room for the cure.
+    if let Err(error) = &leader
+        && error.to_string().contains(HISTORY_LOST)
+    {
+        return Err(error.clone());
+    }
     if let (Err(error), Err(other), Err(_)) = (&leader, &members, &diagnosis)
         && error.http_status().or(other.http_status()).is_none()
     {

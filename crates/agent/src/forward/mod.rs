@@ -343,6 +343,15 @@ impl Forwarder {
         self.inner.known().len()
     }
 
+    /// Stores how far the cluster has come, before this agent stops.
+    pub async fn store_point(&self) {
+        if let Some(witness) = &self.inner.witness
+            && let Some(Err(error)) = self.world().timeout(limits::SHUTDOWN_GRACE, witness.store(self.world())).await
+        {
+            tracing::warn!(%error, "cannot store how far the cluster has come");
+        }
+    }
+
     /// Why this agent uses none of its servers, if they lack what it has seen.
     pub fn objection(&self) -> Option<Error> {
         self.inner.witness.as_ref()?.objection()

@@ -2,10 +2,9 @@
 //!
 //! `witness.rs` has the agent's side.
 
-use std::pin::pin;
-
 use axum::body::Body;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use futures_util::FutureExt;
 use http::{HeaderName, HeaderValue, Request, Response, StatusCode};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -16,7 +15,7 @@ use crate::codec::{self, stored};
 use crate::error::Error;
 use crate::limits;
 use crate::state::State;
-use crate::state::timeline::Point;
+use crate::state::timeline::{Point, Verdict};
 use crate::store::Store;
 
 /// In a request, the agent's [`Testimony`]. In a response, that of a server which has confirmed it, or [`REFUSED`].
@@ -56,8 +55,10 @@ pub async fn judged<F: Future<Output = Response<Body>>>(
 
     // This server may only lag, so the leader's state decides.
     if let Some(point) = point.filter(|_| !is_confirmed && awaits_verdict(store, &request)) {
-        let host = request.headers().get(AGENT).map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
-        if let Some(refusal) = Box::pin(ask_leader(store, host.unwrap_or_default(), point)).await {
+        // An agent of 0.5.0 passes on the header of a client, but marks only its own probes.
+        let name = request.headers().get(AGENT).filter(|_| request.headers().contains_key(ITSELF));
+        let prober = name.map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
+        if let Some(refusal) = Box::pin(ask_leader(store, prober, point)).await {
             return refusal;
         }
         is_confirmed = true;
@@ -81,20 +82,27 @@ fn awaits_verdict(store: &Store, request: &Request<Body>) -> bool {
 }
 
 /// The refusal, unless the host may be served.
-async fn ask_leader(store: &Store, host: String, point: Point) -> Option<Response<Body>> {
+async fn ask_leader(store: &Store, prober: Option<String>, point: Point) -> Option<Response<Body>> {
     let refuse = |error: Error, elsewhere| {
         let mut response = Response::new(Body::from(error.to_string()));
         *response.status_mut() = StatusCode::INTERNAL_SERVER_ERROR;
         response.headers_mut().insert(ELSEWHERE, elsewhere);
         response
     };
-    match store.world().timeout(limits::LEADER_WAIT, pin!(store.admits_witness(&host, point))).await {
-        Some(Ok(true)) => None,
-        Some(Ok(false)) => {
+    let verdict = match &prober {
+        Some(host) => store.hear_witness(host, point).boxed(),
+        None => store.judge_point(point).boxed(),
+    };
+    match store.world().timeout(limits::LEADER_WAIT, verdict).await {
+        Some(Ok(Verdict::Serve)) => None,
+        Some(Ok(Verdict::Refuse)) => {
             let mut response = refuse(witness::refusal(), ONCE);
             response.headers_mut().insert(POINT, REFUSED);
             Some(response)
         }
-        Some(Err(_)) | None => Some(refuse(Error::Retry(NO_LEADER.into()), HeaderValue::from_static("true"))),
+        // The agent asks again. Its next probe makes the fences rise.
+        Some(Ok(Verdict::LiftFences) | Err(_)) | None => {
+            Some(refuse(Error::Retry(NO_LEADER.into()), HeaderValue::from_static("true")))
+        }
     }
 }

@@ -1,7 +1,8 @@
 //! A client agent remembers how far its cluster had come, and uses no cluster that lacks that point (N8).
 //!
 //! Each request and each probe carries the agent's [`Testimony`], and the response has the server's own. So the agent has
-//! witnessed every fence that it has passed on. `testimony.rs` has the server's side. After a refusal, the agent sends only
+//! witnessed a fence when it passes it on, or with its next probe if a lagging server has relayed the request.
+//! `testimony.rs` has the server's side. After a refusal, the agent sends only
 //! probes, until a server confirms the point or an operator has accepted the history.
 
 use std::io;
@@ -9,10 +10,11 @@ use std::path::{Path, PathBuf};
 
 use http::HeaderMap;
 use serde::{Deserialize, Serialize};
-use tokio::sync::watch;
+use tokio::sync::{Mutex, watch};
 use uuid::Uuid;
 
 use super::testimony::{POINT, REFUSED, Testimony};
+use crate::api::successor::HISTORY_LOST;
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -79,6 +81,8 @@ pub struct Witness {
     memory: watch::Sender<Memory>,
     /// `None` if the agent has no data directory.
     dir: Option<PathBuf>,
+    /// What the file has. Whoever holds this writes it.
+    stored: Mutex<Memory>,
 }
 
 impl Witness {
@@ -89,7 +93,7 @@ impl Witness {
             Some(dir) => Memory::load(world, dir).await?,
             None => Memory::default(),
         };
-        Ok(Witness { memory: watch::Sender::new(memory), dir })
+        Ok(Witness { memory: watch::Sender::new(memory), dir, stored: Mutex::new(memory) })
     }
 
     /// Adds the point to a request.
@@ -115,18 +119,31 @@ impl Witness {
         self.memory.borrow().is_refused.then(refusal)
     }
 
+    /// Stores the memory, unless the file has it.
+    pub(super) async fn store(&self, world: &World) -> io::Result<()> {
+        let mut stored = self.stored.lock().await;
+        let memory = *self.memory.borrow();
+        if let Some(dir) = self.dir.as_ref().filter(|_| memory != *stored) {
+            memory.store(world, dir).await?;
+            *stored = memory;
+        }
+        Ok(())
+    }
+
     /// Stores the memory whenever it changes. Runs until it is dropped.
     pub(super) async fn keep(&self, world: &World) {
-        let Some(dir) = &self.dir else { return };
-        let mut changes = self.memory.subscribe();
+        let (mut changes, mut has_warned) = (self.memory.subscribe(), false);
         while changes.changed().await.is_ok() {
-            let memory = *changes.borrow_and_update();
-            if let Err(error) = memory.store(world, dir).await {
-                tracing::warn!(%error, dir = %dir.display(), "cannot store how far the cluster has come");
+            let was_refused = changes.borrow_and_update().is_refused;
+            if let Err(error) = self.store(world).await {
+                changes.mark_changed();
+                if !std::mem::replace(&mut has_warned, true) {
+                    tracing::warn!(%error, "cannot store how far the cluster has come");
+                }
             }
             // `quorate operator unfollow` needs to know of a refusal.
             let mut verdicts = self.memory.subscribe();
-            world.timeout(limits::WITNESS_PAUSE, verdicts.wait_for(|now| now.is_refused != memory.is_refused)).await;
+            world.timeout(limits::WITNESS_PAUSE, verdicts.wait_for(|now| now.is_refused != was_refused)).await;
         }
     }
 }
@@ -134,7 +151,7 @@ impl Witness {
 /// The error for the clients of a host whose point the cluster lacks.
 pub(super) fn refusal() -> Error {
     Error::Retry(format!(
-        "The servers lack writes that this agent has seen: they were rolled back, or the agent has used a clone of them. Cure: {}",
+        "{HISTORY_LOST}: they were rolled back, or the agent has used a clone of them. Cure: {}",
         ProblemKind::HistoryLost.cure()
     ))
 }

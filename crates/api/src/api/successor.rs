@@ -2,8 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
+/// How the error begins with which a client agent refuses servers that were rolled back or cloned.
+pub const HISTORY_LOST: &str = "The servers lack writes that this agent has seen";
+
 /// Why there is nothing to declare.
-#[doc(hidden)]
 pub const NO_ORIGINAL: &str = "This cluster has not started from a recovery, a copy or -init-from, so it has no original, and no \
     host has seen writes that it lacks. If its servers were rolled back all the same, add -rolled-back. To add an agent, run \
     quorate join AGENT-ADDRESS on a server";

@@ -83,6 +83,11 @@ impl Raft {
         Profile { time: self.inner.world.clock.wall().0, settings }
     }
 
+    /// See [`Cluster::displace`](super::Cluster::displace).
+    pub(crate) fn is_displacing(&self) -> bool {
+        self.inner.links.cluster.is_displacing()
+    }
+
     /// See [`Cluster::is_for_restore`](super::Cluster::is_for_restore).
     pub(crate) fn is_for_restore(&self) -> bool {
         self.inner.links.cluster.is_for_restore()

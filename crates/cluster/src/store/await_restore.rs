@@ -2,7 +2,7 @@
 //! writes the restore would erase.
 //!
 //! The wait needs no row: the cluster's id says that it was founded for a restore, and the epoch says whether one has
-//! happened. So the wait never begins again, and a request that has passed [`Store::require_data`] needs no second check.
+//! happened. An only server without data also begins to wait when it learns that it has displaced a server of another cluster.
 //! A server that has no cluster yet cannot know whether another founder expects a restore, so it lets no request pass.
 //! Nor does a server whose state is empty, or has an old version that the leader has yet to raise.
 
@@ -10,15 +10,27 @@ use std::time::Duration;
 
 use super::Store;
 use crate::error::{Error, Result};
+use crate::state::fork::is_unused;
 use crate::state::restore::Stage;
 use crate::state::{ClusterChange, Command, State};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
 
 impl Store {
-    /// Whether the state of this server is older than the restore that its cluster was founded for.
+    /// Whether the state of this server is older than the restore that its cluster waits for.
     pub fn awaits_restore(&self) -> bool {
-        self.inner.raft.is_for_restore() && self.here(State::epoch) == 0
+        self.expects_restore() && self.here(State::epoch) == 0
+    }
+
+    fn expects_restore(&self) -> bool {
+        self.inner.raft.is_for_restore() || self.inner.raft.is_displacing()
+    }
+
+    /// Why a restore may be the wrong cure, if the cluster was not founded for one.
+    fn displacement(&self) -> Option<&'static str> {
+        const WHY: &str = "the servers of another cluster expect one of their own at this address. To add this machine to that \
+                           cluster, move its data directory away, and join without -init or -bootstrap";
+        (self.inner.raft.is_displacing() && !self.inner.raft.is_for_restore()).then_some(WHY)
     }
 
     /// Whether [`Store::require_data`] passes at once.
@@ -65,6 +77,10 @@ impl Store {
         }
         let problem = ProblemKind::AwaitingRestore;
         Err(match is_current {
+            true if let Some(why) = self.displacement() => busy::reported_as(
+                problem,
+                format!("The cluster is empty, and {why}. For a separate cluster, {}", problem.cure()),
+            ),
             true => busy::reported_as(problem, format!("The cluster waits for its data: {}", problem.cure())),
             false => Error::Retry("This server waits for its data, and has no leader yet".into()),
         })
@@ -75,8 +91,7 @@ impl Store {
     pub(super) fn token_awaits_restore(&self, state: &State) -> Option<Error> {
         const WHY: &str = "The cluster waits for its data, and does not know this token yet. For the restore, use the \
                            token initial_management, or one from quorate acl bootstrap";
-        (self.inner.raft.is_for_restore() && state.epoch() == 0)
-            .then(|| busy::reported_as(ProblemKind::AwaitingRestore, WHY))
+        (self.expects_restore() && state.epoch() == 0).then(|| busy::reported_as(ProblemKind::AwaitingRestore, WHY))
     }
 
     /// Ends the wait without a backup. It does nothing if the cluster does not wait.
@@ -121,16 +136,16 @@ impl Store {
         Ok(())
     }
 
-    /// Keeps the wait in the register of problems, and returns when it is over.
+    /// Keeps the wait in the register of problems, and returns when the cluster has data.
     pub async fn report_restore_wait(self) {
         let problems = self.world().problems();
         let datacenter = &self.identity().datacenter;
-        while self.cluster_id().is_none() || self.awaits_restore() {
+        while self.cluster_id().is_none() || self.awaits_restore() || self.here(is_unused) {
             if self.awaits_restore()
                 && let Err(Error::Busy(_)) = self.require_data().await
             {
                 let cause = "a founding server had -init-from, await_restore, Consul's data directory, or older backups in backup.dir";
-                problems.report(ProblemKind::AwaitingRestore, datacenter, cause);
+                problems.report(ProblemKind::AwaitingRestore, datacenter, self.displacement().unwrap_or(cause));
             }
             self.world().sleep(limits::RESTORE_WAIT_POLL).await;
         }

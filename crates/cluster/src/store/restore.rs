@@ -136,7 +136,7 @@ impl Store {
         let is_fork = self.inner.raft.cluster().is_some_and(|own| crate::rpc::is_fork_of(own, cluster));
         let is_related = !foreign || is_fork || self.here(State::first_cluster) == Some(first_cluster);
         // A cluster that was created for this restore expects the backup of another one.
-        let was_in_use = !(self.inner.raft.is_for_restore() && self.here(State::epoch) == 0);
+        let was_in_use = !self.awaits_restore();
         // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
         let has_logins = |state: &State| state.acl().all_tokens().next().is_some() || state.users().is_enabled();
         let before = if self.here(has_logins) { Some(self.newest_credentials().await) } else { None };

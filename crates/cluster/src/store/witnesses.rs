@@ -25,32 +25,36 @@ impl Store {
         self.here(|state| state.judge_point(point)) == Verdict::Serve
     }
 
-    /// Whether a host with this point may be served, by a state that the leader has confirmed.
+    /// The verdict of a state that the leader has confirmed.
     ///
     /// # Errors
     /// There is no leader.
-    pub async fn admits_witness(&self, host: &str, point: Point) -> Result<bool> {
-        let raft = &self.inner.raft;
-        let (view, time) = (raft.linearizable().await?, raft.time().0);
-        if view.state.judge_point(point) == Verdict::LiftFences
-            && view.state.lifted_revision(point.revision, time).is_some()
-        {
+    pub async fn judge_point(&self, point: Point) -> Result<Verdict> {
+        Ok(self.inner.raft.linearizable().await?.state.judge_point(point))
+    }
+
+    /// The same for the word of a host itself, which can make the fences rise. A refused host is noted.
+    ///
+    /// # Errors
+    /// There is no leader.
+    pub async fn hear_witness(&self, host: &str, point: Point) -> Result<Verdict> {
+        let (seen, time) = (point.revision, self.inner.raft.time().0);
+        let mut verdict = self.judge_point(point).await?;
+        if verdict == Verdict::LiftFences && self.here(|state| state.lifted_revision(seen, time).is_some()) {
             probe!("fences rise above those that a host has seen in another history");
-            self.submit(None, Command::Cluster(ClusterChange::LiftFences { seen: point.revision, time }))
-                .await?
-                .reply?;
-            raft.linearizable().await?;
+            self.submit(None, Command::Cluster(ClusterChange::LiftFences { seen, time })).await?.reply?;
             tracing::warn!(host, "indexes and fencing tokens have jumped, because a host has seen higher ones");
+            verdict = self.judge_point(point).await?;
         }
-        if self.confirms(point) {
-            return Ok(true);
+        if verdict == Verdict::Serve {
+            return Ok(verdict);
         }
         probe!("a host remembers a point that its cluster lacks");
         let mut dissent = self.inner.dissent.0.locked();
         if dissent.len() < limits::MAX_DISSENTERS || dissent.contains_key(host) {
             dissent.insert(host.into(), (point, self.world().clock.now()));
         }
-        Ok(false)
+        Ok(Verdict::Refuse)
     }
 
     /// The hosts that this server refuses for their points.

@@ -41,8 +41,7 @@ pub(crate) fn changes_of_datacenters(world: &World, state: &State) -> Vec<(Strin
     }))
 }
 
-/// Makes a stopped client agent start in the cluster that it has last left, and returns the id of that. An agent that its
-/// own cluster refuses for what it has seen forgets that instead.
+/// Makes a stopped client agent start in the cluster that it has last left, and returns the id of that.
 ///
 /// Only access to the data directory can authorize this. The fork may be gone, and the original's servers may be stolen.
 ///
@@ -52,9 +51,12 @@ pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
     let failed = |error| Error::io(format!("cannot use {}", dir.display()), &error);
     let witnessed = Memory::load(world, dir).await?;
     if witnessed.is_refused {
-        let _lock = storage::lock(world, dir).await?;
-        witnessed.taken_back_to(witnessed.cluster()).store(world, dir).await.map_err(failed)?;
-        return Ok(witnessed.cluster());
+        return Err(Error::Operator(
+            "this agent has seen writes that its servers lack. If they were rolled back, start the agent again, and run \
+             quorate operator declare-successor on a server, because its clients may still hold locks. Only if the agent has \
+             used a clone of a server, add -from-clone"
+                .into(),
+        ));
     }
     let former = FormerCluster::load(world, dir).await.map_err(failed)?;
     let has_credentials = small::read(world, &dir.join(FORMER_CREDENTIALS)).await.map_err(failed)?.is_some();
@@ -80,4 +82,22 @@ pub async fn unfollow(world: &World, dir: &Path) -> Result<Uuid> {
         former.put_back(world, &dir.join(LAN_MEMBERS)).await.map_err(failed)?;
     }
     Ok(id)
+}
+
+/// Makes a stopped client agent forget what it has seen at the clone of a server, and returns the id of its cluster.
+///
+/// # Errors
+/// [`Error::Operator`] if the agent runs, was not refused by its cluster, or the disk fails.
+pub async fn forget_clone(world: &World, dir: &Path) -> Result<Uuid> {
+    let witnessed = Memory::load(world, dir).await?;
+    if !witnessed.is_refused {
+        return Err(Error::Operator(format!(
+            "{} is not of a client agent that refuses its servers: check -data-dir, or leave out -from-clone",
+            dir.display()
+        )));
+    }
+    let _lock = storage::lock(world, dir).await?;
+    let stored = witnessed.taken_back_to(witnessed.cluster()).store(world, dir).await;
+    stored.map_err(|error| Error::io(format!("cannot use {}", dir.display()), &error))?;
+    Ok(witnessed.cluster())
 }

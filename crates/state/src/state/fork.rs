@@ -10,6 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::catalog::Counts;
 use super::declared::Rows;
 use super::enrollment::BookkeepingChange;
 use super::enrollment::datacenters::{Datacenter, Report};
@@ -17,7 +18,7 @@ use super::enrollment::roll::Roll;
 use super::lifecycle::{Lifecycle, Restore};
 use super::refusal::Result;
 use super::table::{self, Row, Table};
-use super::{Command, Key, OLDEST_RUNNING_FORMAT, State, Step};
+use super::{Command, Key, OLDEST_RUNNING_FORMAT, State, Step, Subject};
 use crate::codec::stored;
 
 /// How many of its originals the copy of a copy remembers.
@@ -155,17 +156,15 @@ pub fn begin_fork(state: &mut State, remembered: RememberedAddresses, copy_of: O
     state.set_fork(ForkRow { remembered, copied_from, ..ForkRow::default() });
 }
 
-/// Whether a cluster has neither restored a backup, nor got any data from a client. Its first server has registered itself,
-/// and may have made the tokens of the administrator, of that server, and of anonymous clients.
+/// Whether a cluster has neither restored a backup, nor ever got data from a client. Its first server has registered itself. It
+/// may also have made the built-in policies, and the tokens of the administrator, of that server and of anonymous clients.
 pub fn is_unused(state: &State) -> bool {
-    state.epoch() == 0
-        && state.kv.is_empty()
-        && state.sessions.is_empty()
-        && state.config.is_empty()
-        && state.catalog.counts().instances <= 1
+    let of_clients = [Subject::Kv, Subject::Session, Subject::Query, Subject::Config, Subject::Etcd, Subject::Znode];
+    let Counts { nodes, instances, .. } = state.catalog.counts();
+    of_clients.into_iter().all(|subject| state.index_of(subject) <= 1)
+        && nodes.max(instances) <= 1
         && state.acl.tokens.len() <= 3
-        && state.etcd.key_count() == 0
-        && state.zookeeper.zxid() == State::default().zookeeper.zxid()
+        && state.acl.policies.len() <= 2
 }
 
 /// Whether two rolls are of one cluster. A recovery changes `recovered_at`, and a rebuild has only new servers.

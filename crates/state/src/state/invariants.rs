@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use uuid::Uuid;
 
+use super::ClusterChange;
 use super::catalog::Status;
 use super::session::Behavior;
 use super::table::{Row, Table};
@@ -145,7 +146,8 @@ impl State {
             }
             return;
         }
-        assert!(self.revision <= before.revision.max(1) + 1, "a command has skipped a revision");
+        let may_jump = matches!(command, Command::Cluster(ClusterChange::LiftFences { .. }));
+        assert!(may_jump || self.revision <= before.revision.max(1) + 1, "a command has skipped a revision");
         self.assert_stamps(before, |state| &state.kv.rows, |row| row.create_index);
         self.assert_stamps(before, |state| &state.catalog.nodes, |row| row.create_index);
         self.assert_stamps(before, |state| &state.catalog.services, |row| row.create_index);

@@ -83,7 +83,7 @@ impl State {
     pub fn judge_point(&self, point: Point) -> Verdict {
         if !self.contains(point) && self.point().is_none_or(|own| own.accepted <= point.accepted) {
             Verdict::Refuse
-        } else if self.revision < point.revision {
+        } else if self.revision < point.revision && self.point().is_some() {
             Verdict::LiftFences
         } else {
             Verdict::Serve

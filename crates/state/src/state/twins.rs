@@ -45,10 +45,10 @@ impl State {
             || of(lock).any(|twin| self.is_claimed(&twin, |id| id == session) || self.has_leased_slots(&twin, session))
     }
 
-    /// Whether another exact session relies on a lock, or waits for it. A queue passes its lock on without a
-    /// look at the twins.
+    /// Whether another exact session relies on a lock, or any other session is in its queue. A queue passes its lock on
+    /// without a look at the twins, and Consul's clients do not use it.
     pub(super) fn is_claimed(&self, lock: &Key, is_own: impl Fn(Uuid) -> bool) -> bool {
-        let waiters = self.queues.of(lock).map(|(_, waiter)| waiter.session).filter(|id| self.is_revocable(*id));
-        self.lessee(lock).into_iter().chain(waiters).any(|id| !is_own(id))
+        let waiters = self.queues.of(lock).map(|(_, waiter)| waiter.session);
+        self.semantics().refuses_twin_locks() && self.lessee(lock).into_iter().chain(waiters).any(|id| !is_own(id))
     }
 }

@@ -158,7 +158,11 @@ impl Model {
     /// The sessions that hold a lock, have a revoked hold of it, or wait for it.
     pub(super) fn users_of(&self, lock: &str) -> impl Iterator<Item = &str> {
         let revoked = self.tables.revoked.get(lock).map(|hold| &*hold.session);
-        self.holder(lock).into_iter().chain(revoked).chain(self.queue(lock).iter().map(|own| &*own.session))
+        self.holder(lock).into_iter().chain(revoked).chain(self.waiters_of(lock))
+    }
+
+    pub(super) fn waiters_of(&self, lock: &str) -> impl Iterator<Item = &str> {
+        self.queue(lock).iter().map(|own| &*own.session)
     }
 
     pub(super) fn locks_of(&self, session: &str) -> Vec<String> {

@@ -87,10 +87,9 @@ impl Model {
         self.holder(lock).filter(|id| self.leased(id).is_some()).or(revoked)
     }
 
-    /// Whether another leased session has a lock, or waits for it.
+    /// Whether another leased session has a lock, or any other session waits for it.
     pub(super) fn is_claimed(&self, lock: &str, is_own: impl Fn(&str) -> bool) -> bool {
-        let users = self.users_of(lock).filter(|id| self.leased(id).is_some());
-        users.chain(self.lessee(lock)).any(|id| !is_own(id))
+        self.version >= SINCE && self.waiters_of(lock).chain(self.lessee(lock)).any(|id| !is_own(id))
     }
 
     pub(super) fn has_claimed_twin(&self, lock: &str, is_own: impl Fn(&str) -> bool) -> bool {

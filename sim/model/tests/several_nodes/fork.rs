@@ -102,6 +102,7 @@ pub async fn declaration_revokes_lost_servers_and_not_their_namesakes(t: &Testbe
         t.destroy(server).await;
     }
     let rebuilt = rebuild(t, "s1", &backup).await?;
+    rebuilt.at("s1").refuses(&format!("PUT {SUCCESSOR}"), Value::Null, "waits for its data").await?;
     rebuilt.at("s1").restore(&backup).await?;
     rebuilt.declare("s1").await?;
     let hosts = rebuilt.at("s1").get("/v1/operator/hosts").await?;

@@ -209,7 +209,7 @@ cases! {
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
     witnesses: agent_refuses_servers_that_were_rolled_back rollback_without_a_witness clone_of_the_only_server_takes_no_agent
         agent_that_has_used_a_clone_goes_back first_server_founds_no_second_cluster
-        server_beside_old_backups_waits_for_a_restore lagging_follower_is_no_rollback;
+        server_beside_old_backups_waits_for_a_restore lagging_follower_is_no_rollback stopped_agent_remembers_its_last_response;
     writes: transactions_of_one_verb writes_without_a_change canary_fails_while_a_publish_waits;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
         events_between_pings watches_before_credentials

@@ -250,6 +250,15 @@ impl Testbed {
         self.start(name, &[]).await
     }
 
+    /// Restarts a client agent that has used a clone.
+    pub async fn forget_clone(&self, name: &'static str) -> Checked {
+        self.stop(name).await;
+        let world = self.host(name).world.clone();
+        let outcome = world.enter(quorate_node::fork::former::forget_clone(&world, Path::new("/data"))).await;
+        outcome.map_err(|error| format!("{name} does not go back: {error}"))?;
+        self.start(name, &[]).await
+    }
+
     /// A file below the data directory.
     pub async fn read_file(&self, name: &'static str, path: &str) -> String {
         String::from_utf8(self.read_bytes(name, path).await).unwrap()

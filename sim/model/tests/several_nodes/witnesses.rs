@@ -95,6 +95,20 @@ pub async fn agent_refuses_servers_that_were_rolled_back(t: &Testbed) -> Checked
     reports_a1(t, "s1", false).await
 }
 
+pub async fn stopped_agent_remembers_its_last_response(t: &Testbed) -> Checked {
+    let disks = found(t, &["s1"]).await?;
+    // The agent stores this point at once, and then pauses.
+    t.sleep(30.0).await;
+    t.at("a1").put("/v1/kv/k", Value::Null).await?;
+    t.sleep(1.0).await;
+    let saved = snapshots(&disks);
+    lock(&t.at("a1"), "job").await?;
+    t.stop("a1").await;
+    roll_back(t, &saved).await?;
+    t.join("a1", &[]).await?;
+    t.at("a1").refuses(READ, Value::Null, CAUSE).await
+}
+
 pub async fn rollback_without_a_witness(t: &Testbed) -> Checked {
     let disks = t.mount_disks(&["s1"]);
     t.found(&["s1"], &[NO_CHECKPOINTS]).await?;
@@ -102,6 +116,7 @@ pub async fn rollback_without_a_witness(t: &Testbed) -> Checked {
     let held = lock(&server, "job").await?;
     roll_back(t, &saved).await?;
     server.refuses(&format!("PUT {DECLARE}"), Value::Null, "add -rolled-back").await?;
+    server.expect(&format!("PUT {DECLARE}?rolled-back=false"), Value::Null, status(400)).await?;
     server.put(&format!("{DECLARE}?rolled-back"), Value::Null).await?;
     let fence = lock(&server, "job").await?;
     ensure!(fence > held, "the fence {fence} follows {held}")
@@ -130,7 +145,9 @@ pub async fn agent_that_has_used_a_clone_goes_back(t: &Testbed) -> Checked {
     t.sleep(60.0).await;
     t.at("a1").refuses(READ, Value::Null, CAUSE).await?;
 
-    t.unfollow("a1").await?;
+    let refusal = t.unfollow("a1").await;
+    ensure!(refusal.as_ref().is_err_and(|why| why.contains("add -from-clone")), "{refusal:?}")?;
+    t.forget_clone("a1").await?;
     t.at("a1").soon(20.0, READ, status(404)).await?;
     let fence = lock(&t.at("a1"), "job").await?;
     ensure!(fence > seen, "the fence {fence} follows {seen}")
@@ -156,25 +173,29 @@ pub async fn first_server_founds_no_second_cluster(t: &Testbed) -> Checked {
     cluster.at("s1").put("/v1/operator/autopilot/configuration", json!({"CleanupDeadServers": false})).await?;
     t.destroy("s1").await;
     t.start("s1", &[INIT]).await?;
-    let failure = t.failure("s1").await?;
-    ensure!(failure.contains("has founded an empty cluster"), "{failure}")?;
+    let empty = Cluster::of(t, "s1").await?.at("s1");
+    t.sleep(5.0).await;
+    empty.refuses(READ, Value::Null, "expect one of their own").await?;
     cluster.at("s2").soon(20.0, "PUT /v1/kv/k", status(200)).await?;
+    t.cut(&["s1"], &["s2", "s3"]);
+    t.start("s1", &[]).await?;
+    t.sleep(5.0).await;
+    empty.refuses(READ, Value::Null, "expect one of their own").await?;
+    let problems = empty.get("/v1/agent/problems").await?.to_string();
+    ensure!(problems.contains("expect one of their own"), "s1 reports {problems}")?;
 
-    // The second cure of the message.
-    t.destroy("s1").await;
-    t.start("s1", &[INIT, "await_restore = true"]).await?;
-    let separate = Cluster::of(t, "s1").await?.at("s1");
-    separate.put("/v1/operator/cluster", json!({"AwaitRestore": false})).await?;
-    let failure = t.failure("s1").await;
-    ensure!(failure.is_err(), "s1 has stopped: {failure:?}")?;
+    t.heal();
+    empty.put("/v1/operator/cluster", json!({"AwaitRestore": false})).await?;
+    empty.stays(10.0, READ, status(404)).await?;
 
-    // A cluster that got data before the first dial goes on.
+    // A cluster that a client has used before the first dial goes on.
     t.destroy("s1").await;
     t.cut(&["s1"], &["s2", "s3"]);
-    Cluster::init(t, INIT).await?.at("s1").put("/v1/kv/k", Value::Null).await?;
+    let used = Cluster::init(t, INIT).await?.at("s1");
+    used.put("/v1/kv/k", Value::Null).await?;
+    used.delete("/v1/kv/k").await?;
     t.heal();
-    let failure = t.failure("s1").await;
-    ensure!(failure.is_err(), "s1 has stopped: {failure:?}")
+    used.stays(20.0, READ, status(404)).await
 }
 
 pub async fn server_beside_old_backups_waits_for_a_restore(t: &Testbed) -> Checked {

@@ -31,7 +31,7 @@ pub(super) enum Reaction {
     Refuse,
     StopAsLost,
     StopAsCopy,
-    StopAsEmpty,
+    AwaitRestore,
 }
 
 impl Meeting {
@@ -46,9 +46,9 @@ impl Meeting {
             return Reaction::StopAsCopy;
         }
         // The first server has started with its usual command on a new disk, and would tell clients that nothing exists. Anybody
-        // can claim to be a server, so this never stops a cluster that has something to lose.
+        // can claim to be a server, so this never concerns a cluster that clients use.
         if self.is_empty && self.is_alone {
-            return Reaction::StopAsEmpty;
+            return Reaction::AwaitRestore;
         }
         Reaction::Refuse
     }
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_lost_server_a_lone_undeclared_copy_and_a_lone_empty_cluster_stop() {
+    fn only_a_lost_server_and_a_lone_undeclared_copy_stop_and_an_empty_cluster_waits() {
         let (original, stranger) = (Uuid::from_u128(7 << 90), Uuid::from_u128(9 << 90));
         let (recovered, copy) = (successor(original, &Always(1)), copy_of(original, &Always(1)));
         let sibling = copy_of(original, &Always(2));
@@ -99,7 +99,7 @@ mod tests {
                 is_empty: false,
             };
             assert_eq!(meeting.reaction(), expected, "{name}");
-            let if_empty = if expected == Refuse && is_alone { StopAsEmpty } else { expected };
+            let if_empty = if expected == Refuse && is_alone { AwaitRestore } else { expected };
             assert_eq!(Meeting { is_empty: true, ..meeting }.reaction(), if_empty, "{name}");
         }
     }

@@ -275,7 +275,7 @@ impl Recall {
             Err(CallError::Rpc(
                 refusal @ RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, .. } },
             )) => {
-                self.meet(server, at, !self.links.is_only_announced(peer, at))?;
+                self.meet(server, at, !self.links.is_only_announced(peer, at)).await?;
                 Err(refusal.into())
             }
             Err(error) => Err(error.into()),
@@ -286,14 +286,15 @@ impl Recall {
     ///
     /// # Errors
     /// It has to stop.
-    fn meet(&self, other_cluster: Uuid, at: SocketAddr, is_at_member_address: bool) -> Result<()> {
+    async fn meet(&self, other_cluster: Uuid, at: SocketAddr, is_at_member_address: bool) -> Result<()> {
         let Some(own_cluster) = self.links.cluster.id() else { return Ok(()) };
         let view = self.published.view();
-        let is_alone = view.membership.membership().nodes().all(|(id, _)| *id == self.id());
+        let is_alone = view.membership.membership().nodes().map(|(id, _)| *id).eq([self.id()]);
         let fork = ForkView::of(&view.state);
         let is_copy_of_other = fork.row().is_some_and(|row| row.copied_from.contains(&other_cluster));
         let is_declared = fork.is_declared();
-        let is_empty = !self.links.cluster.is_for_restore() && is_unused(&view.state);
+        // After a restart, the data can still be in the log.
+        let is_empty = view.applied_index() == self.last() && is_unused(&view.state);
         let meeting = Meeting {
             own_cluster,
             other_cluster,
@@ -312,15 +313,10 @@ impl Recall {
                      directory away and start it again, so that it joins as a new server"
                 )))
             }
-            Reaction::StopAsEmpty => {
+            Reaction::AwaitRestore => {
                 probe!("an empty cluster meets the cluster whose server it replaces");
-                Err(self.stop(format!(
-                    "this server has founded an empty cluster, but the server at {} expects a server of its own cluster here. \
-                     To add this machine to that cluster, move this data directory away, and join without -init or -bootstrap. \
-                     To begin a separate cluster here, move it away too, start with -await-restore, and restore a backup or run \
-                     quorate operator cluster set -await-restore=false",
-                    at.ip().to_canonical()
-                )))
+                self.links.cluster.displace(other_cluster).await;
+                Ok(())
             }
             Reaction::StopAsCopy => {
                 probe!("a copy meets a server of its original");
@@ -385,7 +381,7 @@ pub(crate) async fn run(raft: Raft) {
         raft.notice_followers();
         if let Some((cluster, at)) = recall.links.cluster.identity().guard.take_original() {
             // The reason to stop reaches `refused`.
-            let _ = recall.meet(cluster, at, false);
+            let _ = recall.meet(cluster, at, false).await;
         }
         let servers = raft.servers_here();
         hold(&recall.known).retain(|id, _| servers.iter().any(|server| server.id == *id));

@@ -29,6 +29,8 @@ pub struct Cluster {
     /// Prevents two tasks from storing an id at the same time.
     keeping: Arc<Mutex<()>>,
     left: Arc<AtomicBool>,
+    /// Whether this server has founded its cluster in the place of a server of another one.
+    is_displacing: Arc<AtomicBool>,
     supported_version: u8,
     /// Whether a cluster that this server helps to found waits for a restore.
     expects_restore: bool,
@@ -39,6 +41,8 @@ pub const NODE_ID_FILE: &str = "node-id";
 pub(crate) const FILE: &str = "cluster-id";
 /// This file exists while the server has left the cluster.
 pub(crate) const LEFT: &str = "left-cluster-id";
+/// The id of the cluster that has expected one of its servers here.
+const DISPLACED: &str = "displaced-cluster-id";
 /// The position of [`Cluster::first_version`] in the id.
 const VERSION_BYTE: usize = 7;
 /// The end of the id of a cluster that was founded to wait for a restore.
@@ -56,6 +60,7 @@ impl Cluster {
             let _ = identity.cluster.set(id);
         }
         let left = Arc::new(AtomicBool::new(read_id(world, dir, LEFT).await?.is_some()));
+        let is_displacing = Arc::new(AtomicBool::new(read_id(world, dir, DISPLACED).await?.is_some()));
         let (world, keeping) = (world.clone(), Arc::default());
         Ok(Cluster {
             world,
@@ -63,6 +68,7 @@ impl Cluster {
             identity,
             keeping,
             left,
+            is_displacing,
             supported_version: STATE_FORMAT,
             expects_restore: false,
         })
@@ -82,6 +88,19 @@ impl Cluster {
     /// before it has any entry, and at every start.
     pub(crate) fn is_for_restore(&self) -> bool {
         self.id().map_or(self.expects_restore, |id| id.as_bytes().ends_with(FOR_RESTORE))
+    }
+
+    pub(crate) fn is_displacing(&self) -> bool {
+        self.is_displacing.load(Ordering::Relaxed)
+    }
+
+    /// Notes that another cluster expects a server of its own here. If the disk fails, the next dial after a restart says so again.
+    pub(crate) async fn displace(&self, other: Uuid) {
+        if !self.is_displacing.swap(true, Ordering::Relaxed)
+            && let Err(error) = write_id(&self.world, &self.dir, DISPLACED, other).await
+        {
+            tracing::warn!(%error, "cannot store that another cluster expects a server here");
+        }
     }
 
     /// The newest cluster version that this server supports.

@@ -79,6 +79,13 @@ async fn show(call: ServerCall) -> Outcome {
 }
 
 async fn declare(call: ServerCall) -> Outcome {
+    if call.query.text("rolled-back").is_some_and(|value| !["", "true"].contains(&&*value)) {
+        return Err(Failure::bad_request(
+            "Invalid query parameter: \"rolled-back\" - it takes no value; leave it out for false",
+        ));
+    }
+    // The backup names the hosts to call, and the servers to revoke.
+    call.store.unchecked().require_data().await?;
     // Before the write, because nothing may fail after it.
     let status = describe(&call).await?;
     let is_rolled_back = !status.dissenters.is_empty() || call.query.has("rolled-back");

@@ -132,7 +132,8 @@ kinds! {
     NoServer, "no_server", Error, SUSTAINED,
         "this agent has no server",
         "start the servers, and name them in retry_join",
-        "start the servers, and open their ports. If they have new addresses, restart this agent with a new join token";
+        "start the servers, and open their ports. If they have new addresses, restart this agent with a new join token. \
+         After a recovery or a rebuild, run quorate operator declare-successor on a server";
 
     /// The peer was revoked, has a different gossip key, CA or cluster id, or has opened too many connections. Run
     /// `quorate doctor -local` on that host to see its view. If the address does not belong to a node, a scanner or an
