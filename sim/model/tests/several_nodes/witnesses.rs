@@ -199,8 +199,8 @@ pub async fn first_server_founds_no_second_cluster(t: &Testbed) -> Checked {
 }
 
 pub async fn server_beside_old_backups_waits_for_a_restore(t: &Testbed) -> Checked {
-    t.write_bytes("s1", "old/dc1-s1-c1000000-20270101T000000Z-7.snap", Vec::new()).await;
-    t.start("s1", &["bootstrap_expect = 1", "backup { dir = \"/data/old\" }"]).await?;
+    t.write_bytes("s1", "/backups/dc1-s1-c1000000-20270101T000000Z-7.snap", Vec::new()).await;
+    t.start("s1", &["bootstrap_expect = 1", "backup { dir = \"/backups\" }"]).await?;
     t.sleep(5.0).await;
     t.at("s1").refuses(READ, Value::Null, "waits for its data").await
 }
