@@ -225,6 +225,11 @@ impl Node {
         self.copied.store(is_copy, Ordering::Relaxed);
     }
 
+    /// Lets its process refuse to run, until it gets another disk.
+    pub fn allow_refusal(&self) {
+        self.copied.store(true, Ordering::Relaxed);
+    }
+
     /// Whether its process may refuse to run, again and again, because it is revoked or has a copy of a disk.
     pub fn may_refuse(&self) -> bool {
         self.is_revoked() || self.copied.load(Ordering::Relaxed)

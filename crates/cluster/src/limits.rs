@@ -378,6 +378,8 @@ pub(crate) const BUSY_SYNC_MEMORY: Duration = Duration::from_secs(12);
 /// Leadership is not transferred to a server whose log write has been pending this long. Below [`SLOW_SYNC`], because a
 /// follower begins a write later than the leader: if all disks stall together, the leader must stay.
 pub(crate) const SUCCESSOR_STALL: Duration = Duration::from_secs(1);
+/// User-facing: A cluster that had no leader for this long was down, and yields to a successor that was declared meanwhile.
+pub(crate) const OUTAGE: Duration = Duration::from_secs(30);
 /// While a write of the log has waited this long, a server accepts no more entries.
 pub(crate) const DISK_STALL: Duration = Duration::from_secs(5);
 /// While a log write has been pending this long, a server takes no part in Raft, so that no messages pile up.

@@ -329,6 +329,10 @@ pub(crate) const SUCCESSOR_POLL: Duration = Duration::from_secs(2);
 pub(crate) const SUCCESSOR_CALLS: usize = 32;
 /// User-facing: For how long after its declaration a successor calls the hosts and datacenters that have not followed it.
 pub(crate) const SUCCESSOR_SEARCH: Duration = Duration::from_secs(3 * 24 * 3600);
+/// User-facing: How often it calls the servers of its original after that time.
+pub(crate) const LATE_SUCCESSOR_POLL: Duration = Duration::from_secs(20);
+/// How many of its client agents a successor names to its original.
+pub(crate) const CLAIMED_HOSTS: usize = 32;
 /// How often a client agent looks whether it has followed another cluster.
 pub(crate) const FORMER_CLUSTER_POLL: Duration = Duration::from_secs(10);
 /// User-facing: For how long a client agent or a datacenter reports that it has followed another cluster.

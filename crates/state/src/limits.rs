@@ -79,6 +79,10 @@ pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
 pub const FOREIGN_JUMP: u64 = 1 << 40;
 /// How many timelines a cluster remembers. Each leader begins one, and a host that has missed more can witness nothing.
 pub(crate) const MAX_TIMELINES: usize = 1024;
+/// How many servers of its original a fork remembers.
+pub(crate) const MAX_ORIGINAL_SERVERS: usize = 32;
+/// For how long one entry withholds the locks of a cluster that yields to another.
+pub(crate) const YIELD_DELAY: Duration = Duration::from_secs(120);
 /// Restoring another cluster's backup also raises the revision by this much per millisecond since the last such
 /// restore, or else since 2020. No cluster sustains 256,000 writes a second.
 pub const JUMP_PER_MILLISECOND: u64 = 256;

@@ -9,13 +9,15 @@
 //! - All servers are down for 80 to 100 s, while the drill goes on and some hosts restart. No client agent and no datacenter
 //!   may show the data of the drill. When the servers are back, all hosts must show their data.
 //! - Before the servers return, the operator declares the drill the successor. All hosts must follow it, and go back when
-//!   the operator tells them to.
+//!   the operator tells them to. With join tokens, the old servers may return before that, and only one cluster may grant a lock.
 //! - An only server boots from a copy for good. It grants no lock for a minute, and all hosts follow it. With join
 //!   tokens, the operator declares it for that.
-//! - A hypervisor clones the only server, or rolls all servers back (`hypervisor.rs`).
+//! - A hypervisor clones the only server, or rolls servers back (`hypervisor.rs`).
 
 mod hypervisor;
+mod rivals;
 mod spare;
+mod two_leaders;
 
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -61,6 +63,8 @@ pub struct Drills {
     from_backup: bool,
     /// Whether the operator declares the drill the successor, and then takes that back.
     pub declares: bool,
+    /// Whether the old servers return beside that successor.
+    meets: bool,
     /// Whether a hypervisor clones and rolls back whole disks in the end.
     has_hypervisor: bool,
     old_copy: Mutex<Option<Image>>,
@@ -81,8 +85,8 @@ impl Workload for Drills {
             rng.within(latest)
         });
         let old_copy_at = rng.chance(600).then_some(old_copy_at);
-        let [from_backup, declares, has_hypervisor] = [400, 400, 700].map(|chance| rng.chance(chance));
-        Drills { old_copy_at, drill_at, from_backup, declares, has_hypervisor, ..Drills::default() }
+        let [from_backup, declares, has_hypervisor, meets] = [400, 400, 700, 700].map(|chance| rng.chance(chance));
+        Drills { old_copy_at, drill_at, from_backup, declares, meets, has_hypervisor, ..Drills::default() }
     }
 
     fn about(&self) -> About {
@@ -160,7 +164,7 @@ impl Drills {
     /// The first server boots from an old copy at its own address, where the other servers reach it.
     async fn boot_old_copy(&self, calm: &Calm, copy: Image) -> Result<(), String> {
         let (first, second) = (&calm.shared.hosts[0], &calm.shared.hosts[1]);
-        lock(&mut calm.client_of(second.http_addr())).await?;
+        lock(&mut calm.client_of(second.http_addr()), "lock").await?;
         let own_disk = swap_disk(calm, first, copy, true).await;
         // A copy that takes itself for a fork would have ended its delay by then.
         grants_no_lock(admin_of(&calm.client(), first), LOCK_DELAY + Duration::from_secs(20)).await;
@@ -213,6 +217,10 @@ impl Drills {
         if !shared.setup.managed {
             calm.world.sleep(quorate::limits::KNOWN_PAUSE + AGAIN).await;
         }
+        let meets = self.meets && shared.setup.managed;
+        if meets {
+            rivals::meet(calm).await?;
+        }
 
         shared.machines.switch(spare(shared).ip, Switch::Off);
         for host in followers(shared) {
@@ -226,14 +234,14 @@ impl Drills {
                 calm.power_cycle(host).await;
             }
         }
-        Ok(())
+        if meets { rivals::resume(calm).await } else { Ok(()) }
     }
 
     /// The only server goes on with a copy of its disk, which lacks a lock.
     async fn replace_only_server(&self, calm: &Calm) -> Result<(), String> {
         let server = &calm.shared.hosts[0];
         let (copy, mut client) = (server.machine.image(), admin_of(&calm.client(), server));
-        lock(&mut client).await?;
+        lock(&mut client, "lock").await?;
         calm.shared.end_clients();
         swap_disk(calm, server, copy, true).await;
         grants_no_lock(admin_of(&client, server), LOCK_DELAY).await;
@@ -326,10 +334,10 @@ async fn swap_disk(calm: &Calm, node: &Node, disk: Image, is_copy: bool) -> Imag
 }
 
 /// Acquires the lock with a new session, which never ends by itself.
-async fn lock(client: &mut Client) -> Result<(), String> {
+async fn lock(client: &mut Client, name: &str) -> Result<(), String> {
     let session = client.put("/v1/session/create", json!({"Checks": [], "LockDelay": "0s"})).await?;
     let id = session["ID"].as_str().unwrap_or_default();
-    if client.put(&format!("/v1/kv/drills/lock?acquire={id}"), Value::Null).await? == true {
+    if client.put(&format!("/v1/kv/drills/{name}?acquire={id}"), Value::Null).await? == true {
         return Ok(());
     }
     client.put(&format!("/v1/session/destroy/{id}"), Value::Null).await?;
@@ -340,7 +348,7 @@ async fn lock(client: &mut Client) -> Result<(), String> {
 async fn grants_no_lock(mut client: Client, time: Duration) {
     let began = trace::now();
     while trace::now() < began + time {
-        if lock(&mut client).await.is_ok() && trace::now() < began + time {
+        if lock(&mut client, "lock").await.is_ok() && trace::now() < began + time {
             let (copy, after) = (client.http.server(), trace::now() - began);
             return client
                 .shared

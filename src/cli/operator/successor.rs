@@ -9,6 +9,7 @@ use quorate_api::api::successor::{NO_ORIGINAL, SuccessorStatus};
 use quorate_node::fork::former;
 use serde::de::DeserializeOwned;
 use serde_json::json;
+use uuid::Uuid;
 
 use super::recover::require_owner;
 use crate::cli::context::Context;
@@ -21,7 +22,10 @@ const PATH: &str = "/v1/operator/successor";
 /// Makes hosts and datacenters use this cluster, after it was recovered, rebuilt or rolled back
 ///
 /// A cluster that has started from a recovery, from a copy or with -init-from is a drill until you run this command. With
-/// join tokens, no host follows a drill. Nobody follows a successor while a server of the original still answers.
+/// join tokens, no host follows a drill. The command refuses while the original serves, and nobody follows a
+/// successor while a server of the original still answers.
+///
+/// In a cluster that withholds its locks because it has met its successor or its original, the command ends that.
 ///
 /// After a rollback of all servers, client agents refuse the cluster until you run this command. It then ends all
 /// sessions, blocks all locks for at least a minute, and makes fencing tokens jump ahead.
@@ -74,8 +78,12 @@ pub async fn declare(cx: &mut Context, command: DeclareSuccessor) -> anyhow::Res
     };
     let status: SuccessorStatus = send(cx, &http, method, path).await?;
     let is_rolled_back = rolled_back || !status.dissenters.is_empty();
-    anyhow::ensure!(status.fork || is_rolled_back, NO_ORIGINAL);
-    let parts = [status.fork.then(|| of_fork(&status, dry_run)), is_rolled_back.then(|| of_rollback(&status, dry_run))];
+    anyhow::ensure!(status.fork || is_rolled_back || status.yields_to.is_some(), NO_ORIGINAL);
+    let parts = [
+        status.fork.then(|| of_fork(&status, dry_run)),
+        is_rolled_back.then(|| of_rollback(&status, dry_run)),
+        status.yields_to.map(|rival| of_yield(rival, dry_run)),
+    ];
     cx.print(&status, |out| parts.iter().flatten().try_for_each(|text| writeln!(out, "{text}")))
 }
 
@@ -111,6 +119,14 @@ fn of_rollback(status: &SuccessorStatus, dry_run: bool) -> String {
 Every write that the rollback has undone is lost, also new tokens, revocations and rotations.
 \
          Hosts that have seen such writes: {hosts}"
+    )
+}
+
+fn of_yield(rival: Uuid, dry_run: bool) -> String {
+    let first = if dry_run { "This is a dry run. This cluster would grant" } else { "This cluster grants" };
+    format!(
+        "{first} locks again within minutes, in place of the cluster {rival}.\n\
+         Stop that cluster: its writes are lost. Take its hosts back with quorate operator unfollow."
     )
 }
 

@@ -8,6 +8,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
 use super::health::Status;
+use super::witness::Witness;
 use super::{Content, Forwarder, Inner, Servers};
 use crate::budget::Client;
 use crate::error::{Error, Result};
@@ -113,7 +114,7 @@ impl Forwarder {
             name,
             Servers::Gossip(datacenter.servers.clone()),
             Some(remote),
-            None,
+            Some(Witness::default()),
         )
     }
 
@@ -133,7 +134,7 @@ impl Forwarder {
     /// [`Error::Retry`] if none can be reached.
     pub(crate) async fn open_stream(&self, kind: StreamType) -> Result<(Sender, Receiver)> {
         let inner = &self.inner;
-        inner.unreachable().map_or(Ok(()), Err)?;
+        inner.obstacle().map_or(Ok(()), Err)?;
         let (address, id) = inner.servers().into_iter().next().ok_or_else(super::retry::nobody)?;
         Ok(inner.pool.get(address, Some(id)).stream(kind.number()).await?)
     }

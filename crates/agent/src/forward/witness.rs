@@ -77,6 +77,8 @@ impl Memory {
     }
 }
 
+/// The default stores nothing. A server has such a one for each other datacenter.
+#[derive(Default)]
 pub struct Witness {
     memory: watch::Sender<Memory>,
     /// `None` if the agent has no data directory.

@@ -1,6 +1,7 @@
 //! The body of `/v1/operator/successor`.
 
 use serde::{Deserialize, Serialize};
+use uuid::Uuid;
 
 /// How the error begins with which a client agent refuses servers that were rolled back or cloned.
 pub const HISTORY_LOST: &str = "The servers lack writes that this agent has seen";
@@ -25,4 +26,7 @@ pub struct SuccessorStatus {
     /// The client agents that have seen writes which this cluster lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dissenters: Vec<String>,
+    /// The id of the successor or the original beside which this cluster withholds its locks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub yields_to: Option<Uuid>,
 }

@@ -14,13 +14,15 @@ use tokio::sync::watch;
 
 use super::changes::Changes;
 use super::figures::Activity;
+use super::links::Links;
 use super::log_clock::LogClock;
 use super::types::OpenRaft;
+use super::upgrade;
 use super::view::Published;
-use super::{Cluster, upgrade};
 use crate::limits;
-use crate::state::{ClusterChange, timeline};
-use crate::world::World;
+use crate::state::ClusterChange;
+use crate::state::timeline::{self, TimelineCause};
+use crate::world::{Instant, World};
 
 /// The log clock while this node is a ready leader.
 pub(super) type Leadership = watch::Receiver<Option<LogClock>>;
@@ -29,26 +31,26 @@ pub(super) type Leadership = watch::Receiver<Option<LogClock>>;
 pub(super) fn follow(
     world: &World,
     raft: OpenRaft,
-    cluster: Cluster,
+    links: Arc<Links>,
     changes: Changes,
     published: Arc<Published>,
     activity: Arc<Activity>,
 ) -> Leadership {
     let (send, leadership) = watch::channel(None);
-    let follow = Follow { world: world.clone(), raft, cluster, published, activity, ready: send };
+    let follow = Follow { world: world.clone(), raft, links, published, activity, ready: send };
     world.spawn(follow.run(changes));
     leadership
 }
 
 /// The first change of a leader.
-pub(super) fn new_timeline(world: &World) -> ClusterChange {
-    ClusterChange::BeginTimeline { id: world.entropy.u64(), accepted: None }
+pub(super) fn new_timeline(world: &World, cause: TimelineCause) -> ClusterChange {
+    ClusterChange::BeginTimeline { id: world.entropy.u64(), time: world.clock.wall().0, cause }
 }
 
 struct Follow {
     world: World,
     raft: OpenRaft,
-    cluster: Cluster,
+    links: Arc<Links>,
     published: Arc<Published>,
     activity: Arc<Activity>,
     ready: watch::Sender<Option<LogClock>>,
@@ -57,6 +59,8 @@ struct Follow {
 impl Follow {
     async fn run(self, mut metrics: Changes) {
         let mut last = None;
+        // When this server has last lost the lead.
+        let mut deposed = None;
         loop {
             let (leads, term) = {
                 let now = metrics.borrow_and_update();
@@ -67,10 +71,10 @@ impl Follow {
             };
             if !leads {
                 probe!(self.ready.borrow().is_some(), "a ready leader loses the lead");
-                self.ready.send_if_modified(|earlier| earlier.take().is_some());
+                deposed = self.step_down().or(deposed);
             } else if self.ready.borrow().is_none_or(|clock| clock.term != term) {
-                self.ready.send_if_modified(|earlier| earlier.take().is_some());
-                self.ready.send_replace(self.started(term).await);
+                deposed = self.step_down().or(deposed);
+                self.ready.send_replace(self.started(term, self.cause(deposed)).await);
             }
             debug_assert!(
                 self.ready.borrow().is_none_or(|clock| leads && clock.term == term),
@@ -93,6 +97,18 @@ impl Follow {
         }
     }
 
+    /// The time, if this server was a ready leader.
+    fn step_down(&self) -> Option<Instant> {
+        self.ready.send_if_modified(|earlier| earlier.take().is_some()).then(|| self.world.clock.now())
+    }
+
+    /// Whether this server has lately heard a leader, or has been one.
+    fn cause(&self, deposed: Option<Instant>) -> TimelineCause {
+        let silences = [self.links.contact.heard(), deposed.map(|then| self.world.clock.now().since(then))];
+        let is_recent = silences.into_iter().flatten().any(|silence| silence < limits::OUTAGE);
+        if is_recent { TimelineCause::Election } else { TimelineCause::Outage }
+    }
+
     fn count(&self, state: ServerState, term: u64) {
         if state == ServerState::Candidate {
             self.activity.candidacies.fetch_add(1, Relaxed);
@@ -105,13 +121,14 @@ impl Follow {
 
     /// Only a leader that has committed its first entry can answer a read-index round. Then this waits until the entry
     /// is applied.
-    async fn started(&self, term: u64) -> Option<LogClock> {
+    async fn started(&self, term: u64, cause: TimelineCause) -> Option<LogClock> {
         loop {
             let (read, _) = self.raft.get_read_log_id(ReadPolicy::ReadIndex).await.ok()?;
             let view = self.published.applied(read.index()).await;
-            let Some(change) = upgrade::due_before_ready(&view.state, self.cluster.first_version()) else {
+            let Some(change) = upgrade::due_before_ready(&view.state, self.links.cluster.first_version()) else {
                 if view.state.cluster_version() >= timeline::FIRST_VERSION {
-                    upgrade::write_before_ready(&self.raft, term, &view.state, new_timeline(&self.world)).await?;
+                    upgrade::write_before_ready(&self.raft, term, &view.state, new_timeline(&self.world, cause))
+                        .await?;
                 }
                 return Some(LogClock::start(term, view.state.log_time(), self.world.clock.now()));
             };

@@ -269,7 +269,7 @@ impl Raft {
         let leadership = leadership::follow(
             world,
             raft.clone(),
-            options.cluster,
+            links.clone(),
             changes.clone(),
             published.clone(),
             activity.clone(),

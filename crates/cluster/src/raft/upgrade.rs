@@ -137,7 +137,11 @@ impl Raft {
             self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new: false })).await?;
             tracing::info!(version, "all servers support this cluster version; older servers cannot join");
             if version >= timeline::FIRST_VERSION {
-                self.propose_in(term, Command::Cluster(new_timeline(&self.inner.world))).await?;
+                self.propose_in(
+                    term,
+                    Command::Cluster(new_timeline(&self.inner.world, timeline::TimelineCause::Election)),
+                )
+                .await?;
             }
         }
         Ok(())

@@ -109,7 +109,10 @@ impl Store {
 
     /// Restores the cluster's own content like the backup of another cluster. So all sessions end, the indexes jump beyond
     /// those that clients have from elsewhere, and all locks are delayed.
-    pub(super) async fn start_again(&self) -> Result<()> {
+    ///
+    /// # Errors
+    /// As [`Store::submit`].
+    pub async fn start_again(&self) -> Result<()> {
         let id = self.world().entropy.uuid();
         self.inner.raft.prepare_restore(id, None).await?;
         let response = self.submit(None, Command::Restore { id, stage: Stage::Again }).await?;

@@ -10,7 +10,7 @@ use quorate_base::probe;
 use super::Store;
 use crate::error::Result;
 use crate::limits;
-use crate::state::timeline::{self, Point, Verdict};
+use crate::state::timeline::{self, Point, TimelineCause, Verdict};
 use crate::state::{ClusterChange, Command, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
@@ -23,6 +23,14 @@ impl Store {
     /// Whether this server's own state already shows that a host with this point may be served.
     pub fn confirms(&self, point: Point) -> bool {
         self.here(|state| state.judge_point(point)) == Verdict::Serve
+    }
+
+    /// A state that the leader has confirmed, also in a cluster that serves no clients yet.
+    ///
+    /// # Errors
+    /// There is no leader.
+    pub async fn confirmed_state(&self) -> Result<State> {
+        Ok(self.inner.raft.linearizable().await?.state.clone())
     }
 
     /// The verdict of a state that the leader has confirmed.
@@ -75,9 +83,9 @@ impl Store {
     pub async fn accept_history(&self) -> Result<()> {
         self.inner.raft.require_version(timeline::FIRST_VERSION).await?;
         self.start_again().await?;
-        let (id, accepted) = (self.world().entropy.u64(), Some(self.inner.raft.time().0));
-        self.submit(None, Command::Cluster(ClusterChange::BeginTimeline { id, accepted })).await?.reply?;
-        tracing::warn!("an operator has accepted this history: all sessions have ended");
+        let (id, time, cause) = (self.world().entropy.u64(), self.inner.raft.time().0, TimelineCause::Acceptance);
+        self.submit(None, Command::Cluster(ClusterChange::BeginTimeline { id, time, cause })).await?.reply?;
+        tracing::warn!("this history is accepted: all sessions have ended");
         Ok(())
     }
 }

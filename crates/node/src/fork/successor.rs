@@ -49,7 +49,7 @@ impl Duty for Caller {
         let state = self.store.here(State::clone);
         let Some(row @ ForkRow { declared: Some(declared), .. }) = ForkView::of(&state).row() else { return Ok(()) };
         let now = self.store.raft().world_with_cluster_time().clock.wall().0;
-        if Duration::from_millis(now.saturating_sub(*declared)) > limits::SUCCESSOR_SEARCH {
+        if Duration::from_millis(now.saturating_sub(*declared)) > limits::SUCCESSOR_SEARCH || state.rival().is_some() {
             return Ok(());
         }
         let hosts = self.next_hosts(&state, row);

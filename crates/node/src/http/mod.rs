@@ -48,6 +48,7 @@ use crate::agent::Agent;
 use crate::api::json::Style;
 use crate::budget::{Account, Client, Host, Permit, Resource};
 use crate::context::Context;
+use crate::enrollment::Rivals;
 use crate::error::Error;
 use crate::forward::{AnswerCache, SharedQueries};
 use crate::gossip::Gossip;
@@ -96,6 +97,8 @@ pub(crate) struct NodeParts {
     /// `None` on a client agent, like the next.
     pub wan: Option<Wan>,
     pub replication: Option<Replication>,
+    /// `None` except on a server with join tokens.
+    pub rivals: Option<Rivals>,
     /// Requests for the program around the node.
     pub asks: mpsc::Sender<Ask>,
     /// Counts the answers to DNS questions.

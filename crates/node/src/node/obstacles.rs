@@ -26,7 +26,8 @@ pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)
         let left = GoDuration::from(Duration::from_secs(left.as_secs() + 1));
         (subject.to_string(), format!("after a restore or a recovery, they are delayed for another {left}{end}"))
     };
-    blocked_locks(state, now).into_iter().map(describe).collect()
+    // The problem `two_clusters` has the cause and the cure of that delay.
+    blocked_locks(state, now).into_iter().filter(|_| state.rival().is_none()).map(describe).collect()
 }
 
 /// The subject and the cause of `secrets_lost`.

@@ -15,6 +15,7 @@ use super::formats::UNSTORED_FORMAT;
 use super::recovery::check_lock_delay;
 use super::refusal::{Refusal, Result};
 use super::restore::RestorePlan;
+use super::timeline::TimelineCause;
 use super::{AclMode, Key, STATE_FORMAT, State, Step, Subject};
 use crate::error::Error;
 
@@ -56,8 +57,13 @@ pub enum ClusterChange {
     /// Follows the `lock_delay` of [`ClusterChange::Configure`] in a cluster that waits for its data, which the state
     /// does not know. The first restore then adds no delay of its own.
     ChooseLockDelay(Duration),
-    /// Begins a [timeline](super::timeline). With a time in milliseconds since 1970, an operator accepts this history.
-    BeginTimeline { id: u64, accepted: Option<u64> },
+    /// Begins a [timeline](super::timeline).
+    BeginTimeline {
+        id: u64,
+        /// In milliseconds since 1970.
+        time: u64,
+        cause: TimelineCause,
+    },
     /// Makes the revisions jump beyond one that a host has seen in another history.
     LiftFences {
         seen: u64,
@@ -121,7 +127,7 @@ impl State {
             ClusterChange::PlanRestore(plan) => return Ok(self.plan_restore(plan, step)),
             ClusterChange::KeepToken { restore, accessor } => return Ok(self.plan_kept_token(restore, accessor)),
             ClusterChange::ChooseLockDelay(delay) => self.choose_lock_delay(delay, step)?,
-            ClusterChange::BeginTimeline { id, accepted } => self.begin_timeline(id, accepted),
+            ClusterChange::BeginTimeline { id, time, cause } => self.begin_timeline(id, time, cause, step.time),
             ClusterChange::LiftFences { seen, time } => return self.lift_fences(seen, time, step),
             ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
             ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
@@ -129,6 +135,9 @@ impl State {
                 self.set_facts(Facts { restore: Some(RestoreOrigin { id, time, cluster }), ..self.facts() })?;
             }
             ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota } => {
+                if lock_delay.is_some() && self.rival().is_some() {
+                    return Err(Refusal::ClusterYields);
+                }
                 let Some(cluster) = &mut self.cluster else {
                     return Err(Refusal::SettingsNeedUpgrade);
                 };

@@ -17,6 +17,7 @@ use super::enrollment::datacenters::{Datacenter, Report};
 use super::enrollment::roll::Roll;
 use super::lifecycle::{Lifecycle, Restore};
 use super::refusal::Result;
+use super::rivalry::Rival;
 use super::table::{self, Row, Table};
 use super::{Command, Key, OLDEST_RUNNING_FORMAT, State, Step, Subject};
 use crate::codec::stored;
@@ -78,6 +79,8 @@ pub enum ForkChange {
     },
     /// Undoes that for the datacenter with this name.
     Unfollow(String),
+    /// Withholds all locks, because this cluster has met its successor or its original.
+    Yield(Rival),
 }
 
 impl From<ForkChange> for Command {
@@ -108,8 +111,9 @@ impl<'a> ForkView<'a> {
         self.0.fork.own.get(b"").map(|row| &**row)
     }
 
+    /// A successor that yields to its original takes no more hosts, so it counts as a drill.
     pub fn is_declared(self) -> bool {
-        self.row().is_some_and(|row| row.declared.is_some())
+        self.row().is_some_and(|row| row.declared.is_some()) && self.0.rival().is_none()
     }
 
     /// Whether this cluster may call the hosts in its catalog that have not called it.
@@ -199,6 +203,7 @@ impl State {
             }
             (ForkChange::Follow { report, seen, now }, _) => return self.follow_datacenter(report, *seen, *now),
             (ForkChange::Unfollow(name), _) => return Ok(self.unfollow_datacenter(name)),
+            (ForkChange::Yield(rival), _) => return Ok(self.yield_to(rival, step)),
             (ForkChange::BeginRebuild(_), Some(_)) | (ForkChange::Declare { .. } | ForkChange::DialedBy(_), None) => {
                 return Ok(false);
             }

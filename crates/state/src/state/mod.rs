@@ -57,6 +57,7 @@ mod requests;
 pub mod restore;
 mod revocations;
 mod revoked;
+pub mod rivalry;
 mod semaphore;
 pub mod session;
 mod sizing;
@@ -136,6 +137,7 @@ pub struct State {
     enrollment: Arc<enrollment::Tables>,
     fork: Arc<fork::Tables>,
     timelines: Arc<table::Table<timeline::Timeline>>,
+    rivalry: Arc<table::Table<rivalry::RivalryRow>>,
     queries: QueryTable,
     autopilot: Autopilot,
     config: config::ConfigTable,

@@ -134,6 +134,8 @@ pub(super) mod id {
     /// Locks whose former holders may still rely on them.
     pub const REVOKED_HOLDS: u8 = 101;
     pub const TIMELINES: u8 = 102;
+    /// The original of a fork, and the cluster to which this one yields.
+    pub const RIVALRY: u8 = 103;
 }
 
 pub(super) trait Row: Stored + Eq {

@@ -672,6 +672,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &enrollment::token_labels::JOIN_TOKEN_LABELS,
     &super::revoked::REVOKED_HOLDS,
     &super::timeline::TIMELINES,
+    &super::rivalry::RIVALRY,
 ];
 
 /// The tables of the catalog share their indexes.

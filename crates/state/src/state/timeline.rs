@@ -14,7 +14,7 @@ use super::lifecycle::{Lifecycle, Restore};
 use super::refusal::Result;
 use super::restore::Jump;
 use super::table::{self, Row, Table};
-use super::{Key, State, Step};
+use super::{Key, LogTime, State, Step};
 use crate::codec::stored;
 use crate::limits::MAX_TIMELINES;
 
@@ -27,6 +27,21 @@ pub(super) struct Timeline {
     id: u64,
     /// When an operator has last accepted this history, in milliseconds since 1970. 0 for never.
     accepted: u64,
+    cause: TimelineCause,
+    /// When it has begun, in milliseconds since 1970 and in the time of the log.
+    began: u64,
+    log_time: LogTime,
+}
+
+/// Why a timeline begins.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TimelineCause {
+    /// Its leader has taken over from one that served until moments before.
+    Election,
+    /// Its leader knows of no such predecessor.
+    Outage,
+    /// An operator accepts this history.
+    Acceptance,
 }
 
 stored!(Timeline, "timeline", version 13);
@@ -76,8 +91,23 @@ pub enum Verdict {
 impl State {
     /// The last entry. `None` before the first timeline.
     pub fn point(&self) -> Option<Point> {
-        let Timeline { id, accepted } = self.timeline_of(self.entries)?;
+        let Timeline { id, accepted, .. } = self.timeline_of(self.entries)?;
         Some(Point { timeline: id, entry: self.entries, revision: self.revision, accepted })
+    }
+
+    /// When an operator has last accepted this history, in milliseconds since 1970. 0 for never.
+    pub fn accepted_at(&self) -> u64 {
+        self.point().map_or(0, |point| point.accepted)
+    }
+
+    /// Whether this time lies between the last entry before an outage and the end of that outage.
+    pub(super) fn was_down_at(&self, time: u64) -> bool {
+        let newest_first = || self.timelines.prefix(b"", None).map(|(_, timeline)| **timeline);
+        newest_first().zip(newest_first().skip(1)).any(|(next, before)| {
+            // The time of the log stands still between two leaders.
+            let last_entry = before.began.saturating_add(next.log_time.0.saturating_sub(before.log_time.0));
+            next.cause == TimelineCause::Outage && (last_entry..next.began).contains(&time)
+        })
     }
 
     pub fn judge_point(&self, point: Point) -> Verdict {
@@ -103,11 +133,13 @@ impl State {
     }
 
     /// Takes no revision, because no answer to a client changes.
-    pub(super) fn begin_timeline(&mut self, id: u64, accepted: Option<u64>) {
-        let earlier = self.point().map_or(0, |point| point.accepted);
-        let accepted = accepted.map_or(earlier, |time| time.max(earlier.saturating_add(1)));
+    pub(super) fn begin_timeline(&mut self, id: u64, began: u64, cause: TimelineCause, log_time: LogTime) {
+        let accepted = match cause {
+            TimelineCause::Acceptance => began.max(self.accepted_at().saturating_add(1)),
+            TimelineCause::Election | TimelineCause::Outage => self.accepted_at(),
+        };
         let timelines = Arc::make_mut(&mut self.timelines);
-        timelines.insert(Key::from(&key_of(self.entries)[..]), Timeline { id, accepted });
+        timelines.insert(Key::from(&key_of(self.entries)[..]), Timeline { id, accepted, cause, began, log_time });
         if let Some((oldest, _)) = timelines.clone().prefix(b"", None).nth(MAX_TIMELINES) {
             timelines.remove(oldest.as_bytes());
         }
@@ -134,7 +166,7 @@ impl State {
 mod tests {
     use super::*;
     use crate::codec;
-    use crate::state::{ClusterChange, Command, Entry, LogTime};
+    use crate::state::{ClusterChange, Command, Entry};
 
     const NOW: u64 = 1_800_000_000_000;
 
@@ -144,7 +176,8 @@ mod tests {
     }
 
     fn begin(state: &mut State, id: u64, accepted: Option<u64>) -> Point {
-        apply(state, Command::Cluster(ClusterChange::BeginTimeline { id, accepted }))
+        let (time, cause) = accepted.map_or((0, TimelineCause::Election), |time| (time, TimelineCause::Acceptance));
+        apply(state, Command::Cluster(ClusterChange::BeginTimeline { id, time, cause }))
     }
 
     fn write(state: &mut State) -> Point {
@@ -219,20 +252,21 @@ mod tests {
         let lost = write(&mut state.clone());
         for id in 2..=MAX_TIMELINES as u64 + 1 {
             state.entries += 1;
-            state.begin_timeline(id, None);
+            state.begin_timeline(id, 0, TimelineCause::Election, LogTime(0));
         }
         assert!(!state.contains(lost));
         state.entries += 1;
-        state.begin_timeline(0, None);
+        state.begin_timeline(0, 0, TimelineCause::Election, LogTime(0));
         assert!(state.contains(lost) && state.timelines.len() == MAX_TIMELINES);
     }
 
     #[test]
     fn the_row_and_the_commands_have_pinned_bytes() {
+        let cause = TimelineCause::Acceptance;
         let changes =
-            [ClusterChange::BeginTimeline { id: 1, accepted: Some(2) }, ClusterChange::LiftFences { seen: 3, time: 4 }];
+            [ClusterChange::BeginTimeline { id: 1, time: 2, cause }, ClusterChange::LiftFences { seen: 3, time: 4 }];
         let entries = changes.map(|change| codec::seal(&Entry::new(LogTime(0), Command::Cluster(change))).unwrap());
-        let row = codec::seal(&Timeline { id: 1, accepted: 2 }).unwrap();
+        let row = codec::seal(&Timeline { id: 1, accepted: 2, cause, began: 3, log_time: LogTime(4) }).unwrap();
         assert_eq!(
             [&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)),
             ["04bd8527880000190901010200", "04c1d4e6320000190a030400", "0d5b4333910102"]

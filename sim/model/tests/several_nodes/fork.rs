@@ -15,7 +15,7 @@ const SUCCESSOR: &str = "/v1/operator/successor";
 const REMOTE_MARK: &str = "GET /v1/kv/copy?dc=dc1";
 
 /// Starts a spare machine with `-init-from`.
-async fn rebuild<'a>(t: &'a Testbed, spare: &'static str, backup: &[u8]) -> Checked<Cluster<'a>> {
+pub async fn rebuild<'a>(t: &'a Testbed, spare: &'static str, backup: &[u8]) -> Checked<Cluster<'a>> {
     t.forget_addresses(spare);
     t.write_bytes(spare, "old.snap", backup.to_vec()).await;
     t.start(spare, &[INIT_FROM]).await?;
@@ -44,7 +44,9 @@ pub async fn drill_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     cluster.is_with_original("a1").await?;
     cluster.at("t1").soon(40.0, REMOTE_MARK, status(404)).await?;
 
-    // Not even a declaration takes them from a cluster that answers.
+    // Not even a declaration behind a cut takes them from a cluster that answers.
+    drill.at("s7").refuses(&format!("PUT {SUCCESSOR}"), Value::Null, "still serves").await?;
+    t.cut(&["s1"], &["s7"]);
     let called = ok(json!({"Declared": true, "Datacenters": ["dc2"]}));
     drill.at("s7").expect(&format!("PUT {SUCCESSOR}"), Value::Null, called).await?;
     t.sleep(20.0).await;
@@ -282,7 +284,7 @@ pub async fn third_datacenter_decides_for_itself(t: &Testbed) -> Checked {
     t.start("t1", &[]).await?;
     t.start("t7", &[]).await?;
     cluster.at("t7").soon(20.0, "PUT /v1/kv/copy", status(200)).await?;
-    t.cut(&["s1"], &["t1"]);
+    t.cut(&["s1", "t7"], &["t1"]);
     cluster.at("t7").put(SUCCESSOR, Value::Null).await?;
     ensure!(has_changed_cluster(&cluster, "s1").await?, "dc1 does not follow the fork")?;
     t.sleep(30.0).await;

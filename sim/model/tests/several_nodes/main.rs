@@ -39,6 +39,7 @@ mod replicas;
 mod restore;
 mod retention;
 mod revocation;
+mod rivals;
 mod rotation;
 mod secondary;
 mod settings;
@@ -170,6 +171,8 @@ cases! {
     federation: first_server_of_a_datacenter_is_lost all_servers_change_while_datacenters_are_apart
         primary_datacenter_is_rebuilt_and_then_replaced administrator_in_a_secondary_datacenter
         server_of_a_secondary_datacenter_returns;
+    rivals: old_servers_yield_until_an_operator_chooses_them old_servers_yield_until_their_hosts_return
+        production_that_has_served_does_not_yield_to_a_drill;
     rotation: intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation gossip_key_after_a_rebuild
         token_of_a_host_keeps_its_grants rebuild_continues_the_overlap_of_cas;
     outages: queries_at_a_cut_off_server queries_in_a_cut_off_zone queries_survive_elections

@@ -1,11 +1,14 @@
-//! A hypervisor copies whole disks, which no server can notice. The client agents must be witnesses (N8).
+//! A hypervisor copies whole disks, which no server can notice. Client agents and other datacenters must be witnesses (N8).
 
 use std::time::Duration;
 
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::{AGAIN, Drills, FORK, LOCK_DELAY, ORIGINAL, SIDE, SOON, SUCCESSOR, agents, servers, side, spare};
+use super::{
+    AGAIN, Drills, FORK, LOCK_DELAY, ORIGINAL, SIDE, SOON, SUCCESSOR, agents, followers, servers, side, spare,
+    two_leaders,
+};
 use crate::node::Node;
 use crate::trace;
 use crate::workload::{Calm, Client, Switch};
@@ -17,14 +20,14 @@ pub async fn play(drills: &Drills, calm: &Calm) -> Result<(), String> {
     let Some(witness) = agents(&calm.shared).next() else { return Ok(()) };
     calm.shared.end_clients();
     if let [only] = Vec::from_iter(servers(&calm.shared))[..] {
-        clone(calm, only).await?;
+        clone(drills, calm, only).await?;
         drills.all_show(calm, ORIGINAL).await.map_err(|why| format!("{why}, after a clone has run"))?;
     }
     roll_back(drills, calm, witness).await
 }
 
 /// A clone of the only server boots on the spare machine, and then the server restarts.
-async fn clone(calm: &Calm, server: &Node) -> Result<(), String> {
+async fn clone(drills: &Drills, calm: &Calm, server: &Node) -> Result<(), String> {
     let (machines, spare) = (&calm.shared.machines, spare(&calm.shared));
     calm.world.sleep(quorate::limits::KNOWN_PAUSE + AGAIN).await;
     spare.insert_disk(server.machine.image(), false);
@@ -34,10 +37,13 @@ async fn clone(calm: &Calm, server: &Node) -> Result<(), String> {
     let (mut there, retry) = (calm.client_of(spare.http_addr()), calm.retry(SOON));
     while retry.again(there.put(SIDE, FORK.into()).await).await? {}
     calm.world.sleep(WATCH).await;
+    // Then the clone lacks something that each of the other hosts has seen.
+    calm.client_of(server.http_addr()).put("/v1/kv/drills/after-clone", Value::Null).await?;
+    drills.all_show(calm, ORIGINAL).await?;
 
     machines.switch(server.ip, Switch::Off);
-    for agent in agents(&calm.shared) {
-        refuses(calm, agent).await.map_err(|why| format!("{why}, a clone of its server"))?;
+    for host in followers(&calm.shared) {
+        refuses(calm, host).await.map_err(|why| format!("{why}, a clone of its server"))?;
     }
     machines.switch(spare.ip, Switch::Off);
     machines.switch(server.ip, Switch::On);
@@ -51,6 +57,7 @@ async fn roll_back(drills: &Drills, calm: &Calm, witness: &Node) -> Result<(), S
     let images = Vec::from_iter(servers(shared).map(|server| (server, server.machine.image())));
     let mut holder = calm.client_of(witness.http_addr());
     let held = fence_of_lock(&mut holder).await?;
+    two_leaders::play(calm).await?;
     servers(shared).for_each(|server| shared.machines.switch(server.ip, Switch::Off));
     calm.world.sleep(AGAIN).await;
     for (server, image) in images {

@@ -16,7 +16,6 @@ use serde_json::{Value, json};
 
 use self::in_place::Stage;
 use self::init_file::InitFile;
-use self::join_token::primary_of;
 use super::{AutoEncrypt, address, certificates};
 use crate::config::merge::Merged;
 use crate::config::rules::Read;
@@ -77,9 +76,6 @@ pub struct HostIdentity {
 struct Stored {
     identity: HostIdentity,
     ca: Option<String>,
-    /// Those of the cluster's later CAs.
-    #[serde(default)]
-    fingerprints: Vec<Fingerprint>,
 }
 
 type Settings = Vec<(&'static str, Value)>;
@@ -216,7 +212,7 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
 fn identity(read: &Read, managed: &Managed, joined: Option<Stored>) -> Result<HostIdentity> {
     let token = managed.join_token.as_ref();
     let server = token.map(|token| token.server).or(managed.init.then_some(true));
-    let Some(Stored { identity: joined, fingerprints, .. }) = joined else {
+    let Some(Stored { identity: joined, .. }) = joined else {
         let text = |key| read.text(key).filter(|text| !text.is_empty());
         return Ok(HostIdentity {
             name: text("node_name").map_or_else(|| read.net.host_name(), String::from),
@@ -225,13 +221,7 @@ fn identity(read: &Read, managed: &Managed, joined: Option<Stored>) -> Result<Ho
             fingerprint: token.map(|token| token.fingerprint).unwrap_or_default(),
         });
     };
-    let is_known = |ca: &Fingerprint| *ca == joined.fingerprint || fingerprints.contains(ca);
-    // Such a token names a CA of the primary datacenter, and a host that has joined never uses it.
-    let is_unused = |token: &JoinToken| primary_of(token).is_some() && token.datacenter == joined.datacenter;
     let owner = match server {
-        _ if token.is_some_and(|token| !is_known(&token.fingerprint) && !is_unused(token)) => {
-            "another cluster than the join token, or has missed a rotation of the CA"
-        }
         Some(true) if !joined.server => "a client agent, which cannot become a server",
         Some(false) if joined.server => "a server, but the join token is for client agents",
         _ => return Ok(joined),

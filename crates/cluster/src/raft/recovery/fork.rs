@@ -1,5 +1,6 @@
 //! Makes the data of a stopped server the first state of a fork: in a recovery, or because it is the copy of an only server.
 
+use std::net::SocketAddr;
 use std::path::Path;
 
 use uuid::Uuid;
@@ -35,6 +36,9 @@ pub async fn fork(survivor: &mut Survivor, world: &World, dir: &Path, plan: Fork
         ForkCause::Recovery(listed) => (successor(plan.original, &*world.entropy), listed),
         ForkCause::Copy => (copy_of(plan.original, &*world.entropy), vec![plan.own.0]),
     };
+    let addresses = survivor.members().filter_map(|(_, member)| member.address.parse::<SocketAddr>().ok());
+    let servers = Vec::from_iter(addresses.map(|address| (address.ip().to_string(), address.port())));
+    survivor.view.state.note_original(servers.into_iter());
     recover_roll(&mut survivor.view.state, &kept, world.clock.wall().0)?;
     begin_fork(&mut survivor.view.state, plan.remembered, copied);
     survivor.continue_as(world, dir, cluster, plan.own).await

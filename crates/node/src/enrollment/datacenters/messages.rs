@@ -1,9 +1,10 @@
-//! What the servers of different datacenters send each other, in JSON.
+//! What the servers of different clusters send each other, in JSON.
 
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
+use crate::enrollment::rivals::{Claim, Stance};
 use crate::secret::Secret;
 use crate::state::enrollment::SecretHash;
 use crate::state::enrollment::datacenters::Report;
@@ -16,6 +17,8 @@ pub(in crate::enrollment) enum Request {
     Report(Base64Encoded<(Report, Vec<u8>)>),
     /// To a WAN port. It has no secret, so it can go to a server that is not trusted yet.
     Identify,
+    /// To the port for servers of a fork's original.
+    Meet(Option<Claim>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -39,6 +42,7 @@ pub(in crate::enrollment) enum Response {
     /// The receiver of a report has this newer version of the sender's roll.
     Outdated(u64),
     Identity(ClusterIdentity),
+    Met(Stance),
 }
 
 /// Tells a fork from its original, whose servers can have the same keys.

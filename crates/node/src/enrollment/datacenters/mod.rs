@@ -23,6 +23,7 @@ use self::reports::Reporter;
 use super::guards::Guards;
 use super::leader::while_leading;
 use super::messages::{Base64Encoded, EnrollError};
+use super::rivals;
 use crate::gossip::{Gossip, Keyring, Life};
 use crate::limits;
 use crate::rpc::enrollment::hosts::Federation;
@@ -56,6 +57,7 @@ impl Federation for OtherDatacenters {
             Request::Apply(application) => self.admit(proof, application).await,
             Request::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
             Request::Identify => self.identify(proof),
+            Request::Meet(claim) => rivals::answer(&self.store, proof, claim).await,
         };
         serde_json::to_vec(&response).ok()
     }

@@ -27,7 +27,7 @@ use crate::world::World;
 /// The file with the credentials of the cluster that this host has last left.
 pub(crate) const FORMER_CREDENTIALS: &str = "former-credentials";
 
-/// Stored as JSON. The configuration reads `identity`, `in_place`, `ca` and `fingerprints` too.
+/// Stored as JSON. The configuration reads `identity`, `in_place` and `ca` too.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Credentials {
     pub identity: HostIdentity,

@@ -181,26 +181,35 @@ impl Host {
         claim: &Claim,
         join_secret: Option<Secret>,
     ) -> Result<EnrollResponse, EnrollError> {
-        let attested = self.credentials.roll.as_ref().zip(self.credentials.attestation.as_ref());
-        let request = EnrollRequest {
-            identity: self.credentials.identity.clone(),
-            id: self.id,
-            advertise: self.advertise,
-            host_secret: claim.secret.clone(),
-            join_secret,
-            public_key: claim.key.public(),
-            in_place: self.is_in_place(),
-            former_cluster: self.former_cluster().await?,
-            has_implied_deny: has_implied_deny(&self.settings),
-            has_token_file: has_token_file(&self.settings),
-            revocations: attested.map(|(roll, signed)| Base64Encoded((Revocations::of(&roll.0), signed.0.clone()))),
-            cluster: None,
-        };
+        let request = self.enroll_request(claim.secret.clone(), &claim.key, join_secret).await?;
         let first = match (via, &self.issuer) {
             (Via::State, Some(issuer)) => return issuer.issue(self.advertise, claim.key.public(), request).await,
             (Via::State, None) => None,
             (Via::Servers(first), _) => first,
         };
         Box::pin(self.ask_servers(first, &claim.key, request)).await
+    }
+
+    pub(super) async fn enroll_request(
+        &self,
+        host_secret: Secret,
+        key: &HostKey,
+        join_secret: Option<Secret>,
+    ) -> Result<EnrollRequest> {
+        let attested = self.credentials.roll.as_ref().zip(self.credentials.attestation.as_ref());
+        Ok(EnrollRequest {
+            identity: self.credentials.identity.clone(),
+            id: self.id,
+            advertise: self.advertise,
+            host_secret,
+            join_secret,
+            public_key: key.public(),
+            in_place: self.is_in_place(),
+            former_cluster: self.former_cluster().await?,
+            has_implied_deny: has_implied_deny(&self.settings),
+            has_token_file: has_token_file(&self.settings),
+            revocations: attested.map(|(roll, signed)| Base64Encoded((Revocations::of(&roll.0), signed.0.clone()))),
+            cluster: None,
+        })
     }
 }

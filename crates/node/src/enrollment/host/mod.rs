@@ -14,6 +14,7 @@ mod founding;
 mod in_place;
 mod init;
 mod join;
+mod new_token;
 mod prepared;
 mod renewal;
 mod servers;
@@ -30,7 +31,7 @@ use self::credentials::Credentials;
 use super::datacenters::OtherDatacenters;
 use super::guards::{Guards, Inviter};
 use super::issuer::Issuer;
-use super::{leader, messages};
+use super::{Rivals, leader, messages};
 use crate::config::enrollment::in_place::is_in_place;
 use crate::config::enrollment::init_file::InitFile;
 use crate::config::secrets::has_met_others;
@@ -117,6 +118,7 @@ impl Host {
                 domain: config.dns.domain.trim_end_matches('.').into(),
                 retry_join: [&config.join.retry_join[..], &config.join.start_join].concat(),
             });
+            Box::pin(host.check_join_token()).await?;
             if host.credentials.admin.is_some() {
                 host.prepare_init(config).await?;
             } else if !host.is_in_place()
@@ -156,6 +158,10 @@ impl Host {
         Inviter(self.guards.clone())
     }
 
+    pub fn rivals(&self, store: &Store) -> Rivals {
+        Rivals { store: store.clone(), guards: self.guards.clone() }
+    }
+
     /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.
     pub fn guard(&self, server: &Guard, keyring: &Keyring) -> Result<()> {
         self.guards.set_ports(server.clone(), keyring.guard())
@@ -187,7 +193,9 @@ impl Host {
         let (guards, datacenters, ttl) = (self.guards.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
         let as_server = async {
             if let Some((store, datacenters)) = context.backend.store().zip(datacenters.as_deref()) {
+                let rivals = Rivals { store: store.clone(), guards: guards.clone() };
                 tokio::join!(
+                    Box::pin(rivals.run(&gossip)),
                     Box::pin(leader::run(store, &gossip, datacenters, ttl)),
                     Box::pin(datacenters.run(&gossip))
                 );

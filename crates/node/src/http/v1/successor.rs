@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
     Route {
         method: Method::PUT,
         path: "/v1/operator/successor",
-        docs: "Makes hosts and datacenters use this cluster, which is a fork or was rolled back.",
+        docs: "Makes hosts and datacenters use this cluster, which is a fork, was rolled back, or withholds its locks.",
         parameters: &[&[flag(
             "rolled-back",
             "Says that the servers were rolled back, although no host has noticed it.",
@@ -64,6 +64,7 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
             missing_hosts: missing_agents(&state, &members).count(),
             datacenters: datacenters.admitted().map(|row| row.datacenter.name.clone()).collect(),
             dissenters,
+            yields_to: state.rival().map(|rival| rival.cluster),
         }
     };
     // It visits every node of the catalog.
@@ -89,12 +90,20 @@ async fn declare(call: ServerCall) -> Outcome {
     // Before the write, because nothing may fail after it.
     let status = describe(&call).await?;
     let is_rolled_back = !status.dissenters.is_empty() || call.query.has("rolled-back");
-    if !status.fork && !is_rolled_back {
+    let needs_acceptance = is_rolled_back || status.yields_to.is_some();
+    if !status.fork && !needs_acceptance {
         return Err(Failure::new(StatusCode::CONFLICT, NO_ORIGINAL));
+    }
+    if let Some(rivals) = &call.edge.node.rivals
+        && let Some(server) = Box::pin(rivals.serving_original()).await
+    {
+        let why =
+            format!("The original of this cluster still serves at {server}. To replace it, stop all its servers first");
+        return Err(Failure::new(StatusCode::CONFLICT, why));
     }
     // This write checks the token, and changes nothing in a cluster that is no fork.
     call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;
-    if is_rolled_back {
+    if needs_acceptance {
         Box::pin(call.store.unchecked().accept_history()).await?;
     }
     Ok(respond(&call, &SuccessorStatus { declared: true, ..status }))

@@ -6,7 +6,7 @@ use super::Change;
 use crate::state::Step;
 use crate::state::fork::ForkChange;
 use crate::state::refusal::Result;
-use crate::state::{Command, State};
+use crate::state::{Command, OLDEST_RUNNING_FORMAT, State, rivalry};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BookkeepingChange {
@@ -23,6 +23,18 @@ pub enum BookkeepingChange {
 impl From<BookkeepingChange> for Command {
     fn from(change: BookkeepingChange) -> Command {
         Command::Enrollment(Change::Bookkeeping(change.into()).into())
+    }
+}
+
+impl Change {
+    /// See [`Command::first_version`].
+    pub(in crate::state) fn first_version(&self) -> u8 {
+        match self {
+            Change::Bookkeeping(change) if matches!(**change, BookkeepingChange::Fork(ForkChange::Yield(_))) => {
+                rivalry::FIRST_VERSION
+            }
+            _ => OLDEST_RUNNING_FORMAT,
+        }
     }
 }
 

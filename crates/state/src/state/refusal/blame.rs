@@ -61,7 +61,7 @@ impl State {
 
             // In the order of `table.rs`.
             SequenceZero | IncarnationFromFuture | TooManyOpenRequests | RequestIdReused
-            | RequestIdOfAnotherToken | ClusterLockDelayTooLong => Blame::Client,
+            | RequestIdOfAnotherToken | ClusterLockDelayTooLong | ClusterYields => Blame::Client,
             EmptyKey | KeyTooLong { .. } | ValueTooLarge { .. } | VerbNotFenceable
             | LockedTwice { .. } | LockWaitTooLong { .. } | LockHasTwin { .. } => Blame::Client,
             SessionNotFound { .. } | SessionEnded { .. } | SessionIdTaken { .. }

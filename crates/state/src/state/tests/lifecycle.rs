@@ -13,11 +13,14 @@ use crate::state::catalog::{Check, Node, Service};
 use crate::state::config::{ConfigChange, StoredEntry};
 use crate::state::declared::{Decisions, Declared, RestoreKind};
 use crate::state::folder::{Commit, Edit, FolderChange, NewDraft, Report, Rule, Stamp, Value};
+use crate::state::fork::ForkChange;
 use crate::state::lifecycle::{AtQuota, Backup, Import, Promotion, Replication};
 use crate::state::replica::{Ancestor, Dataset, Lineage, Position, ReplicaChange, Source, Staged, Update};
 use crate::state::restore::{Parts, RestorePlan, Stage};
+use crate::state::rivalry::Rival;
 use crate::state::table::id;
 use crate::state::tables::TABLES;
+use crate::state::timeline::TimelineCause;
 use crate::state::users;
 
 /// Eight bytes, so that they also fit into a number.
@@ -243,8 +246,13 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         ),
         (
             id::TIMELINES,
-            Command::Cluster(ClusterChange::BeginTimeline { id: u64::from_le_bytes(bytes), accepted: None }),
+            Command::Cluster(ClusterChange::BeginTimeline {
+                id: u64::from_le_bytes(bytes),
+                time: 1,
+                cause: TimelineCause::Election,
+            }),
         ),
+        (id::RIVALRY, ForkChange::Yield(Rival { cluster: id, taken_hosts: Vec::new(), epoch: 0, accepted: 0 }).into()),
         (id::SIZING, Command::Cluster(ClusterChange::ServerMemory(u64::from_le_bytes(bytes)))),
     ]
 }
@@ -418,6 +426,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::SIZING, "one row"),
     (id::FORK, "one row"),
     (id::TIMELINES, "MAX_TIMELINES rows"),
+    (id::RIVALRY, "one row"),
     (id::FOLLOWED, "a row for each other datacenter"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::JOIN_TOKEN_LABELS, "MAX_JOIN_TOKENS rows"),

@@ -531,6 +531,13 @@ kinds! {
         "if the servers were rolled back, run quorate operator declare-successor on one of them; if the host has used a clone, \
          stop the host, and run quorate operator unfollow -data-dir=DIR there";
 
+    /// A declared successor and its original both run, so their data drifts apart. One of them
+    /// [withholds all locks](docs/reference/backups.md#when-the-original-returns), and the message says which.
+    TwoClusters, "two_clusters", Error, RETRIED,
+        "a cluster and its successor both run",
+        "stop all servers of the cluster that you do not want; if the one that you keep withholds locks, run \
+         quorate operator declare-successor there";
+
     /// The agent has refused its configuration at the last reload, and the message says why. The agent runs with its old
     /// configuration, but its next start can fail. The problem ends with the next successful reload.
     ReloadFailed, "reload_failed", Warning, CONDITION,

@@ -1,0 +1,224 @@
+//! A declared successor and its original meet, and one of them stops granting locks (N9).
+//!
+//! The leader of the successor calls the addresses of the original's servers for as long as it runs. The original decides
+//! by [`State::yields_to_declaration`], and the successor yields unless the original does. Each knows the other by its roll.
+//! [`answer`] is the original's side, and [`Rivals`] the successor's.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use futures_util::future::join_all;
+use quorate_base::probe;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::datacenters::messages::{Request, Response, decode};
+use super::guards::Guards;
+use super::leader::{Duty, while_leading};
+use super::messages::EnrollError;
+use crate::error::Result;
+use crate::gossip::{Gossip, Life, Member};
+use crate::limits;
+use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
+use crate::rpc::enrollment::exchange::enroll_host;
+use crate::state::State;
+use crate::state::enrollment::view::EnrollmentView;
+use crate::state::fork::{ForkChange, ForkView};
+use crate::state::rivalry::{self, Original, Rival};
+use crate::store::Store;
+use crate::tls::cluster_ca::Fingerprint;
+use crate::tls::enrollment::host::Proof;
+use crate::world::{Instant, ProblemKind};
+
+/// What a declared successor tells its original.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Claim {
+    cluster: Uuid,
+    /// How many milliseconds ago it was declared. A time would depend on two clocks.
+    age: u64,
+    /// Some of its live client agents.
+    hosts: Vec<Uuid>,
+    /// Whether it already withholds its locks.
+    yields: bool,
+}
+
+/// The answer of a server that has a leader.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(super) struct Stance {
+    cluster: Uuid,
+    /// Tells the original from a recovery of it, whose servers can have the same keys.
+    recovered_at: u64,
+    yields: bool,
+}
+
+/// Answers a fork. Without a claim, the fork only asks whether this cluster serves.
+pub(super) async fn answer(store: &Store, proof: &Proof, claim: Option<Claim>) -> Result<Response, EnrollError> {
+    let roll = store.here(|state| EnrollmentView::of(state).roll().map(|row| row.roll.clone()));
+    let Some((roll, cluster)) = roll.zip(store.cluster_id()).filter(|_| store.knows_leader()) else {
+        return Err(EnrollError::Unavailable("it has no leader".into()));
+    };
+    // A revoked server, or a backup from before its revocation, makes no cluster yield.
+    let is_fork = server_in(&roll, proof).is_some() || is_rebuilt_from(&roll, proof);
+    let yields = match claim.filter(|claim| is_fork && claim.cluster != cluster) {
+        Some(claim) => consider(store, &claim).await?,
+        None => store.here(|state| state.rival().is_some()),
+    };
+    Ok(Response::Met(Stance { cluster, recovered_at: roll.recovered_at, yields }))
+}
+
+/// Whether this original yields, after it has heard its successor.
+async fn consider(store: &Store, claim: &Claim) -> Result<bool> {
+    // This server may lag behind an operator's acceptance, or behind the end of the outage.
+    let state = store.confirmed_state().await?;
+    if state.rival().is_some() {
+        return Ok(true);
+    }
+    let declared = store.raft().time().0.saturating_sub(claim.age);
+    if claim.yields || state.cluster_version() < rivalry::FIRST_VERSION || !state.yields_to_declaration(declared) {
+        report_other_cluster(store, claim.cluster, "was declared the successor of this one");
+        return Ok(false);
+    }
+    probe!("an original yields to its successor");
+    let is_own = |id: &Uuid| EnrollmentView::of(&state).host_key(*id).is_some();
+    let taken_hosts = claim.hosts.iter().copied().take(limits::CLAIMED_HOSTS).filter(is_own).collect();
+    store.submit(None, ForkChange::Yield(rival(&state, claim.cluster, taken_hosts)).into()).await?.reply?;
+    Ok(true)
+}
+
+fn rival(state: &State, cluster: Uuid, taken_hosts: Vec<Uuid>) -> Rival {
+    Rival { cluster, taken_hosts, epoch: state.epoch(), accepted: state.accepted_at() }
+}
+
+/// The problem of the cluster that goes on granting locks.
+fn report_other_cluster(store: &Store, other: Uuid, relation: &str) {
+    let cause = format!("the cluster {other} {relation}, and runs beside it. Only this one grants locks");
+    store.world().problems().report(ProblemKind::TwoClusters, other, cause);
+}
+
+/// A server's calls to the original of its cluster.
+#[derive(Clone)]
+pub(crate) struct Rivals {
+    pub(super) store: Store,
+    pub(super) guards: Arc<Guards>,
+}
+
+impl Rivals {
+    /// The address of a server of the original, if that has a leader and grants locks.
+    pub async fn serving_original(&self) -> Option<SocketAddr> {
+        let original = self.store.here(|state| state.original().cloned())?;
+        let answers = self.call(&original, None).await;
+        answers.iter().all(|(_, stance)| !stance.yields).then_some(answers.first()?.0)
+    }
+
+    /// Runs until it is dropped.
+    pub(super) async fn run(&self, gossip: &Gossip) {
+        let caller = Caller { rivals: self, gossip, last_miss: None };
+        tokio::join!(while_leading(&self.store, caller), while_leading(&self.store, Yielder(&self.store, gossip)));
+    }
+
+    /// The answers of the original's servers.
+    async fn call(&self, original: &Original, claim: Option<Claim>) -> Vec<(SocketAddr, Stance)> {
+        let members = self.store.raft().servers_here();
+        let is_own = |address: &SocketAddr| members.iter().any(|it| it.member.address == address.to_string());
+        let addresses =
+            original.servers.iter().filter_map(|(host, port)| Some(SocketAddr::new(host.parse().ok()?, *port)));
+        let Ok(request) = serde_json::to_vec(&Request::Meet(claim)) else { return Vec::new() };
+        let calls = addresses.filter(|address| !is_own(address)).map(|at| self.call_server(original, at, &request));
+        join_all(Vec::from_iter(calls)).await.into_iter().flatten().collect()
+    }
+
+    async fn call_server(&self, original: &Original, at: SocketAddr, request: &[u8]) -> Option<(SocketAddr, Stance)> {
+        // The roll decides, because the original may have another CA by now.
+        let check = |proof: &Proof| server_in(&original.roll, proof).map(drop).ok_or_else(|| "it is a stranger".into());
+        let (own, any_ca) = (self.guards.presented(), (Fingerprint::default(), "quorate"));
+        match decode(enroll_host(self.store.world(), (&own.certificate, any_ca), (at, &check), request).await) {
+            Ok(Response::Met(stance)) if stance.recovered_at == original.roll.recovered_at => Some((at, stance)),
+            _ => None,
+        }
+    }
+}
+
+/// The duty of a declared successor.
+struct Caller<'a> {
+    rivals: &'a Rivals,
+    gossip: &'a Gossip,
+    /// When the last call has found no original.
+    last_miss: Option<Instant>,
+}
+
+#[async_trait]
+impl Duty for Caller<'_> {
+    const NAME: &'static str = "calls to the servers of the original cluster";
+    const PERIOD: std::time::Duration = limits::SUCCESSOR_POLL;
+
+    async fn step(&mut self, term: u64) -> Result<()> {
+        let store = &self.rivals.store;
+        let state = store.here(State::clone);
+        let declared = ForkView::of(&state).row().and_then(|row| row.declared);
+        let (Some(original), Some(declared), Some(cluster)) = (state.original(), declared, store.cluster_id()) else {
+            return Ok(());
+        };
+        // An original seldom returns after days, so the calls become rare then.
+        let (age, now) = (store.raft().time().0.saturating_sub(declared), store.world().clock.now());
+        let is_old = u128::from(age) > limits::SUCCESSOR_SEARCH.as_millis();
+        if is_old && self.last_miss.is_some_and(|miss| now.since(miss) < limits::LATE_SUCCESSOR_POLL) {
+            return Ok(());
+        }
+
+        let members = self.gossip.members();
+        let hosts = live_agents(&members).take(limits::CLAIMED_HOSTS).collect();
+        let yields = state.rival().is_some();
+        let answers = self.rivals.call(original, Some(Claim { cluster, age, hosts, yields })).await;
+        self.last_miss = answers.is_empty().then_some(now);
+
+        // One server may have answered before another one has decided.
+        match answers.iter().map(|(_, stance)| stance).max_by_key(|stance| stance.yields) {
+            Some(stance) if !yields && stance.yields => report_other_cluster(store, stance.cluster, "is the original"),
+            Some(stance) if !yields => {
+                probe!("a declared successor yields to an original that has served");
+                let change = ForkChange::Yield(rival(&state, stance.cluster, Vec::new()));
+                store.raft().propose_in(term, change.into()).await?;
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+fn live_agents(members: &[Member]) -> impl Iterator<Item = Uuid> {
+    members.iter().filter(|member| member.life == Life::Alive && member.server_port.is_none()).map(|member| member.id)
+}
+
+/// The duty of a cluster that yields.
+struct Yielder<'a>(&'a Store, &'a Gossip);
+
+#[async_trait]
+impl Duty for Yielder<'_> {
+    const NAME: &'static str = "withholding locks beside another cluster";
+    const PERIOD: std::time::Duration = limits::SUCCESSOR_POLL;
+
+    async fn step(&mut self, term: u64) -> Result<()> {
+        let Yielder(store, gossip) = *self;
+        let state = store.here(State::clone);
+        let Some(rival) = state.rival() else { return Ok(()) };
+        let cause = format!("this cluster has met the cluster {}, and withholds all locks", rival.cluster);
+        store.world().problems().report(ProblemKind::TwoClusters, rival.cluster, cause);
+
+        // The other cluster grants the locks that are held here, so their sessions end.
+        if state.epoch() == rival.epoch {
+            return store.start_again().await;
+        }
+        // A host leaves a successor only at an operator's command, so operators have chosen this cluster.
+        let members = gossip.members();
+        let is_back = |host: &Uuid| live_agents(&members).any(|id| id == *host);
+        if !rival.taken_hosts.is_empty() && rival.taken_hosts.iter().all(is_back) {
+            probe!("the hosts of a cluster that yields have returned");
+            return store.accept_history().await;
+        }
+        if store.log_now().is_some_and(|now| state.needs_longer_yield(now)) {
+            store.raft().propose_in(term, ForkChange::Yield(rival.clone()).into()).await?;
+        }
+        Ok(())
+    }
+}

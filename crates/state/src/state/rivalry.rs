@@ -1,0 +1,219 @@
+//! What an original and its declared successor store, so that only one of them grants locks after they have met (N9).
+//!
+//! The successor knows where its [`Original`] was, and calls it. One of the two then yields to its [`Rival`]: it withholds all
+//! locks, until an operator accepts its history. Start with [`State::yields_to_declaration`].
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::declared::Rows;
+use super::enrollment::roll::Roll;
+use super::fork::{ForkView, is_same_cluster};
+use super::lifecycle::{Lifecycle, Restore, Restoring};
+use super::table::{self, Row, Table};
+use super::{Key, LogTime, State, Step};
+use crate::codec::stored;
+use crate::limits::{MAX_ORIGINAL_SERVERS, YIELD_DELAY};
+
+/// The cluster version from which on clusters meet.
+pub const FIRST_VERSION: u8 = 13;
+
+/// The cluster whose data a fork continues.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Original {
+    pub roll: Arc<Roll>,
+    /// The host and the port of each server.
+    pub servers: Vec<(String, u16)>,
+}
+
+/// The cluster to which this one yields.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rival {
+    pub cluster: Uuid,
+    /// Some client agents of this cluster that have followed it.
+    pub taken_hosts: Vec<Uuid>,
+    /// This cluster's [`State::epoch`] when it has decided. While that lasts, its old sessions still hold their locks.
+    pub epoch: u64,
+    /// This cluster's [`State::accepted_at`] when it has decided. A later acceptance overrules the decision.
+    pub accepted: u64,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct RivalryRow {
+    original: Option<Original>,
+    rival: Option<Rival>,
+}
+
+stored!(RivalryRow, "rivalry row", version 13);
+
+impl Row for RivalryRow {
+    const TABLE: u8 = table::id::RIVALRY;
+}
+
+pub(super) static RIVALRY: Rows<RivalryRow> = Rows {
+    name: "original of a fork, and cluster to which this one yields",
+    kind: "Rivalry",
+    of: |state| &state.rivalry,
+    load: |state, key, row| drop(Arc::make_mut(&mut state.rivalry).insert(key, row)),
+    lifecycle: Lifecycle::unsaved(|state| state.rivalry = Table::default().into(), Restore::Keep(State::keep_rivalry)),
+};
+
+impl State {
+    fn rivalry(&self) -> Option<&RivalryRow> {
+        self.rivalry.get(b"").map(|row| &**row)
+    }
+
+    fn set_rivalry(&mut self, row: RivalryRow) {
+        Arc::make_mut(&mut self.rivalry).insert(Key::from(""), row);
+    }
+
+    /// `None` unless this cluster is a fork with join tokens.
+    pub fn original(&self) -> Option<&Original> {
+        self.rivalry()?.original.as_ref()
+    }
+
+    /// The cluster to which this one yields.
+    pub fn rival(&self) -> Option<&Rival> {
+        self.rivalry()?.rival.as_ref().filter(|rival| rival.accepted == self.accepted_at())
+    }
+
+    /// Whether this cluster yields to a successor that was declared at this time, in milliseconds since 1970. Otherwise the
+    /// successor yields.
+    ///
+    /// A cluster that served at that time was not lost, so the declaration was a mistake or a theft. And of two decisions
+    /// of operators, the later one counts.
+    pub fn yields_to_declaration(&self, declared: u64) -> bool {
+        let own_declaration = ForkView::of(self).row().and_then(|row| row.declared).unwrap_or(0);
+        self.was_down_at(declared) && self.accepted_at().max(own_declaration) < declared
+    }
+
+    /// Whether the leader of a cluster that yields should extend the delay of all locks.
+    pub fn needs_longer_yield(&self, now: LogTime) -> bool {
+        self.delays.all().is_none_or(|until| until < now + YIELD_DELAY / 4 * 3)
+    }
+
+    /// Records the original in the state of a stopped server, before that becomes a fork. It is safe to do this again.
+    pub fn note_original(&mut self, servers: impl Iterator<Item = (String, u16)>) {
+        let Some(roll) = self.enrollment().roll().map(|row| row.roll.clone()) else { return };
+        // A recovery that is repeated finds the roll of its first attempt.
+        if roll.version != roll.recovered_at || self.original().is_none() {
+            self.set_original(roll, servers);
+        }
+    }
+
+    fn set_original(&mut self, roll: Arc<Roll>, servers: impl Iterator<Item = (String, u16)>) {
+        if self.cluster_version() >= FIRST_VERSION {
+            let original = Original { roll, servers: servers.take(MAX_ORIGINAL_SERVERS).collect() };
+            self.set_rivalry(RivalryRow { original: Some(original), rival: None });
+        }
+    }
+
+    /// The first restore of a rebuilt cluster shows its original.
+    fn keep_rivalry(&mut self, at: &Restoring<'_>) {
+        self.rivalry = at.own.rivalry.clone();
+        let is_rebuilt = ForkView::of(at.own).row().is_some_and(|row| row.rebuilt_from.is_some());
+        if is_rebuilt
+            && at.own.epoch() == 0
+            && let Some((own, saved)) = at.own.enrollment().roll().zip(at.backup.enrollment().roll())
+            && !is_same_cluster(&own.roll, &saved.roll)
+        {
+            let catalog = at.backup.catalog();
+            let servers = saved.roll.servers.keys().filter_map(|id| {
+                let node = &catalog.node_by_id(*id)?.node;
+                Some((node.address.clone(), catalog.service(&node.name, "consul")?.service.port))
+            });
+            self.set_original(saved.roll.clone(), servers);
+        }
+    }
+
+    /// Withholds all locks for a while, so the leader repeats it. An endless delay would pass into every backup.
+    ///
+    /// Returns `false` if an operator has accepted this history since the decision.
+    pub(super) fn yield_to(&mut self, rival: &Rival, step: &mut Step<'_>) -> bool {
+        if rival.accepted != self.accepted_at() {
+            return false;
+        }
+        if self.rival().is_none() {
+            self.set_rivalry(RivalryRow { original: self.original().cloned(), rival: Some(rival.clone()) });
+        }
+        let running = self.delays.all().filter(|until| *until > step.time + YIELD_DELAY);
+        if running.is_none() {
+            self.delay_all_locks(YIELD_DELAY, step);
+        }
+        true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec;
+    use crate::state::fork::ForkChange;
+    use crate::state::refusal::{Refusal, Result};
+    use crate::state::timeline::TimelineCause::{self, Acceptance, Election, Outage};
+    use crate::state::{ClusterChange, Command, Entry, Reply};
+
+    fn apply(state: &mut State, log_time: u64, command: Command) -> Result<Reply> {
+        state.apply(1, &Entry::new(LogTime(log_time), command), &mut Vec::new()).reply
+    }
+
+    fn begin(state: &mut State, time: u64, cause: TimelineCause) {
+        let change = ClusterChange::BeginTimeline { id: time, time, cause };
+        apply(state, state.log_time.0, Command::Cluster(change)).unwrap();
+    }
+
+    /// A cluster that has started at the time 1,000, and has last written at 1,500.
+    fn original() -> State {
+        let mut state = State::default();
+        apply(&mut state, 0, Command::Cluster(ClusterChange::Upgrade { version: FIRST_VERSION, new: true })).unwrap();
+        begin(&mut state, 1_000, Outage);
+        apply(&mut state, 500, Command::KvSet { key: Key::from("k"), value: "v".into(), flags: 0, cas: None }).unwrap();
+        state
+    }
+
+    fn rival() -> Rival {
+        Rival { cluster: Uuid::from_u128(1), taken_hosts: Vec::new(), epoch: 0, accepted: 0 }
+    }
+
+    #[test]
+    fn an_original_yields_only_to_a_declaration_in_its_outage() {
+        let verdicts = |state: &State| [900, 1_400, 1_600, 2_100].map(|time| state.yields_to_declaration(time));
+        let (mut served, mut returned) = (original(), original());
+        begin(&mut served, 2_000, Election);
+        assert_eq!(verdicts(&served), [false; 4]);
+        begin(&mut returned, 2_000, Outage);
+        begin(&mut returned, 3_000, Election);
+        assert_eq!(verdicts(&returned), [false, false, true, false]);
+        begin(&mut returned, 4_000, Acceptance);
+        assert_eq!(verdicts(&returned), [false; 4]);
+    }
+
+    #[test]
+    fn only_an_acceptance_ends_a_yield() {
+        let mut state = original();
+        let end_delay = ClusterChange::Configure {
+            enforce_agent_tokens: None,
+            lock_delay: Some(std::time::Duration::ZERO),
+            quota: None,
+        };
+        assert_eq!(apply(&mut state, 600, ForkChange::Yield(rival()).into()), Ok(Reply::Done(true)));
+        assert_eq!(apply(&mut state, 600, Command::Cluster(end_delay)), Err(Refusal::ClusterYields));
+        begin(&mut state, 2_000, Outage);
+        assert_eq!((state.rival(), state.lock_delay()), (Some(&rival()), YIELD_DELAY));
+
+        begin(&mut state, 3_000, Acceptance);
+        assert_eq!(apply(&mut state, 600, ForkChange::Yield(rival()).into()), Ok(Reply::Done(false)), "it is late");
+        assert_eq!(apply(&mut state, 600, Command::Cluster(end_delay)), Ok(Reply::Done(true)));
+        assert_eq!((state.rival(), state.lock_delay().as_secs()), (None, 0));
+    }
+
+    #[test]
+    fn the_row_and_the_command_have_pinned_bytes() {
+        let original = Original { roll: Roll::default().into(), servers: vec![("a".into(), 2)] };
+        let row = codec::seal(&RivalryRow { original: Some(original), rival: Some(rival()) }).unwrap();
+        let entry = codec::seal(&Entry::new(LogTime(0), ForkChange::Yield(rival()).into())).unwrap();
+        assert_eq!([&row, &entry].map(|bytes| codec::hex(bytes)), ["ROW", "ENTRY"]);
+    }
+}

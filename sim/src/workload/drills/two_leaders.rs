@@ -1,0 +1,85 @@
+//! A hypervisor rolls back one of three servers, which then votes twice in one term. The side without a majority must stop.
+//!
+//! The cluster is of no use afterwards, so all its servers are then rolled back.
+
+use std::time::Duration;
+
+use quorate_base::probe;
+use serde_json::Value;
+
+use super::{AGAIN, SOON, servers};
+use crate::node::Node;
+use crate::workload::{Calm, Switch};
+
+const KEY: &str = "/v1/kv/drills/two-leaders";
+/// How soon a server has heard a leader, once the network lets it.
+const HEARD: Duration = Duration::from_secs(10);
+
+pub async fn play(calm: &Calm) -> Result<(), String> {
+    let machines = &calm.shared.machines;
+    let first = membership(calm, &calm.shared.hosts[0]).await?;
+    let (leaders, others): (Vec<_>, Vec<_>) = servers(&calm.shared).partition(|server| first.is_led_by(server));
+    let (&[leader], &[forgetful, loser], 3) = (&leaders[..], &others[..], first.voters.len()) else { return Ok(()) };
+
+    // The first side elects a leader. A write makes the log of the old leader the longer one of the second side.
+    machines.switch(leader.ip, Switch::Isolate);
+    let mut behind_cut = calm.client_of(leader.http_addr());
+    calm.world.sleep(AGAIN / 10).await;
+    let image = forgetful.machine.image();
+    let (_, lost_term) = tokio::join!(behind_cut.put(KEY, Value::Null), term_of_write(calm, loser));
+    let lost_term = lost_term?;
+
+    // The second side does the same, after one server has forgotten its vote.
+    machines.switch(loser.ip, Switch::Isolate);
+    machines.switch(forgetful.ip, Switch::Off);
+    calm.world.sleep(AGAIN).await;
+    forgetful.insert_disk(image, false);
+    [leader, forgetful, loser].into_iter().for_each(Node::allow_refusal);
+    machines.switch(forgetful.ip, Switch::On);
+    machines.switch(leader.ip, Switch::Reconnect);
+    let term = term_of_write(calm, leader).await?;
+    let second = membership(calm, leader).await?;
+
+    // In any other outcome, the sides differ in more than their majorities, and nothing is promised.
+    if term == lost_term && second.is_led_by(leader) && second.voters.len() == 3 {
+        probe!("one term has two leaders, and each was elected by a majority");
+        let boots = loser.machine.boots();
+        machines.switch(loser.ip, Switch::Reconnect);
+        calm.world.sleep(HEARD).await;
+        if loser.machine.boots() == boots && membership(calm, loser).await.is_ok() {
+            return Err(format!("N8: {} goes on beside a second leader of the term {term}", loser.machine.name));
+        }
+    }
+    machines.switch(loser.ip, Switch::Off);
+    machines.switch(loser.ip, Switch::Reconnect);
+    Ok(())
+}
+
+/// The names of the servers, as one of them sees them.
+struct Membership {
+    voters: Vec<String>,
+    leader: Option<String>,
+}
+
+impl Membership {
+    fn is_led_by(&self, server: &Node) -> bool {
+        self.leader.as_ref() == Some(&server.machine.name)
+    }
+}
+
+async fn membership(calm: &Calm, server: &Node) -> Result<Membership, String> {
+    let body: Value = calm.client_of(server.http_addr()).get("/v1/operator/raft/configuration?stale").await?;
+    let with = |flag: &'static str| {
+        let servers = body["Servers"].as_array().into_iter().flatten().filter(move |server| server[flag] == true);
+        servers.filter_map(|server| server["Node"].as_str().map(String::from))
+    };
+    Ok(Membership { voters: with("Voter").collect(), leader: with("Leader").next() })
+}
+
+/// Waits until this server can write, and returns its term.
+async fn term_of_write(calm: &Calm, server: &Node) -> Result<String, String> {
+    let (mut client, retry) = (calm.client_of(server.http_addr()), calm.retry(SOON));
+    while retry.again(client.put(KEY, Value::Null).await).await? {}
+    let own: Value = client.get("/v1/agent/self").await?;
+    own["Stats"]["raft"]["term"].as_str().map(String::from).ok_or("a server shows no term".into())
+}
