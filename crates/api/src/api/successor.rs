@@ -23,7 +23,7 @@ pub struct SuccessorStatus {
     pub missing_hosts: usize,
     /// The other datacenters that have joined with a token.
     pub datacenters: Vec<String>,
-    /// The client agents that have seen writes which this cluster lacks.
+    /// The client agents, and the servers of other datacenters, that have seen writes which this cluster lacks.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dissenters: Vec<String>,
     /// The id of the successor or the original beside which this cluster withholds its locks.

@@ -174,7 +174,7 @@ cases! {
     rivals: old_servers_yield_until_an_operator_chooses_them old_servers_yield_until_their_hosts_return
         production_that_has_served_does_not_yield_to_a_drill;
     rotation: intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation gossip_key_after_a_rebuild
-        token_of_a_host_keeps_its_grants rebuild_continues_the_overlap_of_cas;
+        new_join_token_after_a_missed_rotation token_of_a_host_keeps_its_grants rebuild_continues_the_overlap_of_cas;
     outages: queries_at_a_cut_off_server queries_in_a_cut_off_zone queries_survive_elections
         queries_of_another_datacenter;
     problems: wrong_clocks_are_named a_lost_majority_is_named_until_it_returns
@@ -211,7 +211,7 @@ cases! {
     views: views_have_the_bytes_of_servers watchers_share_a_delta delayed_deltas permissions_in_a_view
         views_change_their_server watchers_of_unchanged_rows queries_without_a_view;
     witnesses: agent_refuses_servers_that_were_rolled_back rollback_without_a_witness clone_of_the_only_server_takes_no_agent
-        agent_that_has_used_a_clone_goes_back first_server_founds_no_second_cluster
+        datacenter_refuses_servers_that_were_rolled_back agent_that_has_used_a_clone_goes_back first_server_founds_no_second_cluster
         server_beside_old_backups_waits_for_a_restore lagging_follower_is_no_rollback stopped_agent_remembers_its_last_response;
     writes: transactions_of_one_verb writes_without_a_change canary_fails_while_a_publish_waits;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore

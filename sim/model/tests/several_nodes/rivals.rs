@@ -89,6 +89,8 @@ pub async fn production_that_has_served_does_not_yield_to_a_drill(t: &Testbed) -
     }
     t.heal();
     t.sleep(60.0).await;
-    t.start_all(&servers).await?;
+    for server in servers {
+        t.start(server, &[]).await?;
+    }
     only_one_grants(&cluster, "s2", "s7").await
 }

@@ -225,6 +225,21 @@ pub async fn hosts_that_are_off_throughout(t: &Testbed) -> Checked {
     cluster.gossip_key(4).await.map(drop)
 }
 
+/// It knows neither a server nor the CA, so it asks for a new join token.
+pub async fn new_join_token_after_a_missed_rotation(t: &Testbed) -> Checked {
+    let cluster = cluster(t, &["s1", "a1"]).await?;
+    t.kill("a1").await;
+    cluster.rotate(json!({"Secrets": ["ca"]})).await?;
+    let token = cluster.token(json!({})).await?;
+
+    t.forget_addresses("s7");
+    t.start("s7", &[INIT]).await?;
+    let of_stranger = Cluster::of(t, "s7").await?.token(json!({})).await?;
+    fails(t, "a1", &[&setting(&of_stranger)], "belongs to another cluster").await?;
+    t.start("a1", &[&setting(&token)]).await?;
+    cluster.works("a1").await
+}
+
 pub async fn stolen_backup(t: &Testbed) -> Checked {
     let mut cluster = cluster(t, &HOSTS).await?;
     let (join_token, stolen_ca) = (setting(&cluster.token(json!({})).await?), t.read_file("s1", "tls/ca.pem").await);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use crate::client::Client;
 use crate::managed::{Cluster, INIT};
-use crate::testbed::{THREE, Testbed};
+use crate::testbed::{THREE, Testbed, ip};
 use crate::{Checked, ensure};
 
 /// A checkpoint in memory is on no disk, so it would not go back with one.
@@ -93,6 +93,21 @@ pub async fn agent_refuses_servers_that_were_rolled_back(t: &Testbed) -> Checked
     let waited = t.now().since(declared);
     ensure!(fence > held && waited.as_secs() >= 59, "the fence {fence} follows {held} after {waited:?}")?;
     reports_a1(t, "s1", false).await
+}
+
+pub async fn datacenter_refuses_servers_that_were_rolled_back(t: &Testbed) -> Checked {
+    const REMOTE_READ: &str = "GET /v1/kv/k?dc=dc1";
+    let disks = t.mount_disks(&["s1"]);
+    t.found(&["s1"], &[NO_CHECKPOINTS, &format!("retry_join_wan = [\"{}\"]", ip("t1"))]).await?;
+    t.found(&["t1"], &[]).await?;
+    t.at("t1").soon(60.0, "PUT /v1/kv/k?dc=dc1", status(200)).await?;
+    let saved = snapshots(&disks);
+    t.at("t1").put("/v1/kv/k?dc=dc1", json!("lost")).await?;
+    roll_back(t, &saved).await?;
+    t.sleep(30.0).await;
+    t.at("t1").refuses(REMOTE_READ, Value::Null, CAUSE).await?;
+    t.at("s1").expect(&format!("PUT {DECLARE}"), Value::Null, ok(json!({"Dissenters": ["t1"]}))).await?;
+    t.at("t1").soon(30.0, REMOTE_READ, status(200)).await.map(drop)
 }
 
 pub async fn stopped_agent_remembers_its_last_response(t: &Testbed) -> Checked {

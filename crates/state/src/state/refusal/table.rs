@@ -42,7 +42,7 @@ refusals! {
     6 SettingsNeedUpgrade => "these settings need cluster version 8";
     7 ClusterLockDelayTooLong => "locks can be delayed by at most {MAX_RECOVERY_DELAY:?}";
     8 FactsNeedUpgrade => "this needs cluster version 9";
-    9 ClusterYields =>
+    253 ClusterYields =>
         "this cluster withholds its locks, because it has met its successor or its original. To keep this cluster, stop \
          the other one, and run quorate operator declare-successor here";
 

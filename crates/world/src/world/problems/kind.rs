@@ -523,13 +523,13 @@ kinds! {
         "now follows a recovered or rebuilt cluster",
         "nothing after a recovery of yours; otherwise stop that cluster, and go back with quorate operator unfollow";
 
-    /// A client agent remembers a write that the servers do not have, and refuses its clients. If most agents say so, the
+    /// A client agent or another datacenter remembers a write that the servers do not have, and refuses its clients. If most agents say so, the
     /// servers [were rolled back](docs/operate/recovery.md#the-servers-were-rolled-back). A single one may have used a clone of a
     /// server. The servers go on serving all other hosts, and their own clients.
     HistoryLost, "history_lost", Error, CONDITION,
         "the servers lack writes that a host has seen",
         "if the servers were rolled back, run quorate operator declare-successor on one of them; if the host has used a clone, \
-         stop the host, and run quorate operator unfollow -data-dir=DIR there";
+         stop the host, and run quorate operator unfollow -data-dir=DIR there, or just restart it if it is a server";
 
     /// A declared successor and its original both run, so their data drifts apart. One of them
     /// [withholds all locks](docs/reference/backups.md#when-the-original-returns), and the message says which.
