@@ -22,10 +22,10 @@ use crate::gossip::{Gossip, Life, Member};
 use crate::limits;
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
 use crate::rpc::enrollment::exchange::enroll_host;
-use crate::state::State;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::{ForkChange, ForkView};
 use crate::state::rivalry::{self, Original, Rival};
+use crate::state::{Command, State};
 use crate::store::Store;
 use crate::tls::cluster_ca::Fingerprint;
 use crate::tls::enrollment::host::Proof;
@@ -82,7 +82,7 @@ async fn consider(store: &Store, claim: &Claim) -> Result<bool> {
     probe!("an original yields to its successor");
     let is_own = |id: &Uuid| EnrollmentView::of(&state).host_key(*id).is_some();
     let taken_hosts = claim.hosts.iter().copied().take(limits::CLAIMED_HOSTS).filter(is_own).collect();
-    store.submit(None, ForkChange::Yield(rival(&state, claim.cluster, taken_hosts)).into()).await?.reply?;
+    store.submit(None, Command::from(ForkChange::Yield(rival(&state, claim.cluster, taken_hosts)))).await?.reply?;
     Ok(true)
 }
 
@@ -119,7 +119,7 @@ impl Rivals {
 
     /// The answers of the original's servers.
     async fn call(&self, original: &Original, claim: Option<Claim>) -> Vec<(SocketAddr, Stance)> {
-        let members = self.store.raft().servers_here();
+        let members = self.store.raft().servers(true).await.unwrap_or_default();
         let is_own = |address: &SocketAddr| members.iter().any(|it| it.member.address == address.to_string());
         let addresses =
             original.servers.iter().filter_map(|(host, port)| Some(SocketAddr::new(host.parse().ok()?, *port)));

@@ -58,7 +58,7 @@ impl Host {
                     error => error,
                 })
             }
-            Response::Stored | Response::Outdated(_) | Response::Identity(_) => {
+            Response::Stored | Response::Outdated(_) | Response::Identity(_) | Response::Met(_) => {
                 Err(Error::Bug("an application is no report".into()).into())
             }
         }
