@@ -106,10 +106,11 @@ impl Reader<'_> {
             return Ok(None);
         }
         // The last segment is empty: it was not used yet, or its first batch was interrupted. Both are possible only if
-        // the segment before it has a frame, and all frames there were synced.
+        // the segment before it has a frame, and all frames there were synced. That batch has a lower number than the
+        // next one if an earlier start has dropped it, and the power has failed before its file was gone.
         let before = self.read(last.saturating_sub(1)).await?;
         let next = before.next_batch();
-        if next.is_none() || contents.torn.is_some_and(|torn| Some(torn) != next) {
+        if next.is_none() || contents.torn.is_some_and(|torn| Some(torn) > next) {
             return Err(damaged(&before.segment.path, before.end, "a synced batch cannot be read"));
         }
         Ok(Some(before))

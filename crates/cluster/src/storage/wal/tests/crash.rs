@@ -249,6 +249,50 @@ proptest! {
     }
 }
 
+/// The next batch is small, so it goes into the segment before the torn one, and has the same number.
+#[test]
+fn a_torn_batch_in_a_new_segment_is_no_damage_after_the_log_has_gone_on() {
+    block_on(async {
+        let mut run = Run::new(1251774174805501720).await;
+        for step in [
+            Step::Append(4, 0),
+            Step::Append(5, 260),
+            Step::Append(1, 341),
+            Step::Turns(6),
+            Step::Append(2, 0),
+            Step::PowerLoss,
+            Step::Append(1, 0),
+            Step::Kill,
+            Step::Append(2, 23),
+            Step::Close,
+            Step::Vote(1),
+            Step::Vote(1),
+            Step::Append(5, 663),
+            Step::Purge(0),
+            Step::Append(5, 331),
+            Step::Append(1, 17),
+            Step::Append(2, 25),
+            Step::Turns(4),
+            Step::Append(0, 0),
+            Step::Append(5, 23),
+            Step::Append(2, 1069),
+            Step::Append(0, 0),
+            Step::Vote(1),
+            Step::Exhaust(Overwrite::FailsAtWrite),
+            Step::Append(2, 828),
+            Step::Turns(8),
+            Step::Kill,
+            Step::Exhaust(Overwrite::FailsAtSync),
+            Step::Append(0, 0),
+            Step::Turns(29),
+            Step::Turns(19),
+            Step::PowerLoss,
+        ] {
+            run.step(step).await;
+        }
+    });
+}
+
 /// Some entries need a larger segment.
 fn content(index: u64) -> Vec<u8> {
     vec![index as u8; if index % 5 == 2 { SEGMENT } else { 9000 }]
