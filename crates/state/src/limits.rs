@@ -79,7 +79,8 @@ pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
 pub const FOREIGN_JUMP: u64 = 1 << 40;
 /// How many timelines a cluster remembers. Each leader begins one, and a host that has missed more can witness nothing.
 pub(crate) const MAX_TIMELINES: usize = 1024;
-/// How many servers of its original a fork remembers.
+/// How many originals the fork of a fork remembers, and how many servers of each.
+pub(crate) const MAX_ORIGINALS: usize = 4;
 pub(crate) const MAX_ORIGINAL_SERVERS: usize = 32;
 /// For how long one entry withholds the locks of a cluster that yields to another.
 pub(crate) const YIELD_DELAY: Duration = Duration::from_secs(120);

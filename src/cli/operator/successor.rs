@@ -79,6 +79,9 @@ pub async fn declare(cx: &mut Context, command: DeclareSuccessor) -> anyhow::Res
     let status: SuccessorStatus = send(cx, &http, method, path).await?;
     let is_rolled_back = rolled_back || !status.dissenters.is_empty();
     anyhow::ensure!(status.fork || is_rolled_back || status.yields_to.is_some(), NO_ORIGINAL);
+    if let Some(why) = status.objection() {
+        anyhow::bail!(why);
+    }
     let parts = [
         status.fork.then(|| of_fork(&status, dry_run)),
         is_rolled_back.then(|| of_rollback(&status, dry_run)),
@@ -123,10 +126,12 @@ Every write that the rollback has undone is lost, also new tokens, revocations a
 }
 
 fn of_yield(rival: Uuid, dry_run: bool) -> String {
-    let first = if dry_run { "This is a dry run. This cluster would grant" } else { "This cluster grants" };
+    let first = if dry_run { "This is a dry run. This cluster would take" } else { "This cluster takes" };
     format!(
-        "{first} locks again within minutes, in place of the cluster {rival}.\n\
-         Stop that cluster: its writes are lost. Take its hosts back with quorate operator unfollow."
+        "{first} the place of the cluster {rival}, whose writes are lost.
+Stop that cluster, and take its hosts back with quorate operator unfollow.
+Locks stay blocked for at least a minute, and quorate status shows for how long. If a session of that cluster had a longer
+TTL, extend the block to twice that TTL with quorate operator cluster set -lock-delay."
     )
 }
 

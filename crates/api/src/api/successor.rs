@@ -29,4 +29,17 @@ pub struct SuccessorStatus {
     /// The id of the successor or the original beside which this cluster withholds its locks.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub yields_to: Option<Uuid>,
+    /// The address of a server of the original, if that has a leader and grants locks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub serving_original: Option<String>,
+}
+
+impl SuccessorStatus {
+    /// Why a declaration is refused, if the original serves.
+    pub fn objection(&self) -> Option<String> {
+        let server = self.serving_original.as_ref()?;
+        Some(format!(
+            "The original of this cluster still serves at {server}. To replace it, stop all its servers first"
+        ))
+    }
 }

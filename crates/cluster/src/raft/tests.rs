@@ -102,6 +102,12 @@ fn set(key: &str, value: &str) -> Command {
     Command::KvSet { key: key.into(), value: value.to_string().into(), flags: 0, cas: None }
 }
 
+/// The revision and the keys. The digest changes with each start, because the new leader begins a timeline.
+fn content(raft: &Raft) -> (u64, String) {
+    let state = &raft.view().state;
+    (state.revision(), format!("{:?}", Vec::from_iter(state.kv().prefix(b""))))
+}
+
 async fn get(raft: &Raft, key: &str) -> Option<String> {
     let view = raft.linearizable().await.unwrap();
     view.state.kv().get(key.as_bytes()).map(|row| String::from_utf8_lossy(&row.value).into_owned())
@@ -220,13 +226,13 @@ fn a_checkpoint_lets_go_of_the_log_and_is_where_a_restart_begins() {
             machine.world.sleep(Duration::from_millis(1)).await;
         }
         raft.submit(None, set("after", "v")).await.unwrap();
-        let digest = raft.view().state.digest();
+        let before = content(&raft);
         raft.shutdown().await;
         machine.seen.0.lock().unwrap().clear();
 
         let raft = machine.start().await.unwrap();
         assert_eq!(get(&raft, "after").await.as_deref(), Some("v"));
-        assert_eq!(raft.view().state.digest(), digest);
+        assert_eq!(content(&raft), before);
         let replayed: Vec<Key> = machine.seen.0.lock().unwrap().iter().map(|touched| touched.key.clone()).collect();
         assert_eq!(replayed, ["after".into()], "only what the checkpoint does not hold is replayed");
     });

@@ -26,4 +26,3 @@ pub(crate) use guards::Inviter;
 pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, Host};
 pub(crate) use leader::{Duty, while_leading};
 pub(crate) use names::server_name;
-pub(crate) use rivals::Rivals;

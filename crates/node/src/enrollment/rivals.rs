@@ -19,6 +19,7 @@ use super::leader::{Duty, while_leading};
 use super::messages::EnrollError;
 use crate::error::Result;
 use crate::gossip::{Gossip, Life, Member};
+use crate::http::OriginalCheck;
 use crate::limits;
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
 use crate::rpc::enrollment::exchange::enroll_host;
@@ -49,6 +50,8 @@ pub(super) struct Stance {
     cluster: Uuid,
     /// Tells the original from a recovery of it, whose servers can have the same keys.
     recovered_at: u64,
+    /// Whether it is a fork that nobody has declared.
+    is_drill: bool,
     yields: bool,
 }
 
@@ -64,7 +67,8 @@ pub(super) async fn answer(store: &Store, proof: &Proof, claim: Option<Claim>) -
         Some(claim) => consider(store, &claim).await?,
         None => store.here(|state| state.rival().is_some()),
     };
-    Ok(Response::Met(Stance { cluster, recovered_at: roll.recovered_at, yields }))
+    let is_drill = store.here(|state| ForkView::of(state).is_drill());
+    Ok(Response::Met(Stance { cluster, recovered_at: roll.recovered_at, is_drill, yields }))
 }
 
 /// Whether this original yields, after it has heard its successor.
@@ -92,40 +96,44 @@ fn rival(state: &State, cluster: Uuid, taken_hosts: Vec<Uuid>) -> Rival {
 
 /// The problem of the cluster that goes on granting locks.
 fn report_other_cluster(store: &Store, other: Uuid, relation: &str) {
-    let cause = format!("the cluster {other} {relation}, and runs beside it. Only this one grants locks");
+    let cause = format!("the cluster {other} {relation}, and runs beside it. This one grants locks");
     store.world().problems().report(ProblemKind::TwoClusters, other, cause);
 }
 
 /// A server's calls to the original of its cluster.
-#[derive(Clone)]
-pub(crate) struct Rivals {
+pub(super) struct Rivals {
     pub(super) store: Store,
     pub(super) guards: Arc<Guards>,
 }
 
-impl Rivals {
-    /// The address of a server of the original, if that has a leader and grants locks.
-    pub async fn serving_original(&self) -> Option<SocketAddr> {
-        let original = self.store.here(|state| state.original().cloned())?;
-        let answers = self.call(&original, None).await;
-        answers.iter().all(|(_, stance)| !stance.yields).then_some(answers.first()?.0)
+#[async_trait]
+impl OriginalCheck for Rivals {
+    async fn serving_original(&self) -> Option<SocketAddr> {
+        Some(serving(&self.call(None).await)?.0)
     }
+}
 
+impl Rivals {
     /// Runs until it is dropped.
     pub(super) async fn run(&self, gossip: &Gossip) {
         let caller = Caller { rivals: self, gossip, last_miss: None };
         tokio::join!(while_leading(&self.store, caller), while_leading(&self.store, Yielder(&self.store, gossip)));
     }
 
-    /// The answers of the original's servers.
-    async fn call(&self, original: &Original, claim: Option<Claim>) -> Vec<(SocketAddr, Stance)> {
+    /// The answers of the originals' servers.
+    async fn call(&self, claim: Option<Claim>) -> Vec<(SocketAddr, Stance)> {
+        let originals = self.store.here(|state| state.originals().to_vec());
         let members = self.store.raft().servers(true).await.unwrap_or_default();
         let is_own = |address: &SocketAddr| members.iter().any(|it| it.member.address == address.to_string());
-        let addresses =
-            original.servers.iter().filter_map(|(host, port)| Some(SocketAddr::new(host.parse().ok()?, *port)));
         let Ok(request) = serde_json::to_vec(&Request::Meet(claim)) else { return Vec::new() };
-        let calls = addresses.filter(|address| !is_own(address)).map(|at| self.call_server(original, at, &request));
-        join_all(Vec::from_iter(calls)).await.into_iter().flatten().collect()
+        let mut calls = Vec::new();
+        for original in &originals {
+            let addresses =
+                original.servers.iter().filter_map(|(host, port)| Some(SocketAddr::new(host.parse().ok()?, *port)));
+            calls.extend(addresses.filter(|at| !is_own(at)).map(|at| self.call_server(original, at, &request)));
+        }
+        let answers = join_all(calls).await.into_iter().flatten();
+        answers.filter(|(_, stance)| Some(stance.cluster) != self.store.cluster_id()).collect()
     }
 
     async fn call_server(&self, original: &Original, at: SocketAddr, request: &[u8]) -> Option<(SocketAddr, Stance)> {
@@ -133,10 +141,19 @@ impl Rivals {
         let check = |proof: &Proof| server_in(&original.roll, proof).map(drop).ok_or_else(|| "it is a stranger".into());
         let (own, any_ca) = (self.guards.presented(), (Fingerprint::default(), "quorate"));
         match decode(enroll_host(self.store.world(), (&own.certificate, any_ca), (at, &check), request).await) {
-            Ok(Response::Met(stance)) if stance.recovered_at == original.roll.recovered_at => Some((at, stance)),
+            // A recovery of the original counts as the original once it is declared.
+            Ok(Response::Met(stance)) if stance.recovered_at == original.roll.recovered_at || !stance.is_drill => {
+                Some((at, stance))
+            }
             _ => None,
         }
     }
+}
+
+/// The answer of a cluster that grants locks. One of its servers may have answered before another one has decided.
+fn serving(answers: &[(SocketAddr, Stance)]) -> Option<(SocketAddr, Stance)> {
+    let yields = |cluster: Uuid| answers.iter().any(|(_, stance)| stance.cluster == cluster && stance.yields);
+    answers.iter().copied().find(|(_, stance)| !yields(stance.cluster))
 }
 
 /// The duty of a declared successor.
@@ -156,7 +173,8 @@ impl Duty for Caller<'_> {
         let store = &self.rivals.store;
         let state = store.here(State::clone);
         let declared = ForkView::of(&state).row().and_then(|row| row.declared);
-        let (Some(original), Some(declared), Some(cluster)) = (state.original(), declared, store.cluster_id()) else {
+        let Some((declared, cluster)) = declared.zip(store.cluster_id()).filter(|_| !state.originals().is_empty())
+        else {
             return Ok(());
         };
         // An original seldom returns after days, so the calls become rare then.
@@ -169,18 +187,18 @@ impl Duty for Caller<'_> {
         let members = self.gossip.members();
         let hosts = live_agents(&members).take(limits::CLAIMED_HOSTS).collect();
         let yields = state.rival().is_some();
-        let answers = self.rivals.call(original, Some(Claim { cluster, age, hosts, yields })).await;
+        let answers = self.rivals.call(Some(Claim { cluster, age, hosts, yields })).await;
         self.last_miss = answers.is_empty().then_some(now);
 
-        // One server may have answered before another one has decided.
-        match answers.iter().map(|(_, stance)| stance).max_by_key(|stance| stance.yields) {
-            Some(stance) if !yields && stance.yields => report_other_cluster(store, stance.cluster, "is the original"),
-            Some(stance) if !yields => {
-                probe!("a declared successor yields to an original that has served");
-                let change = ForkChange::Yield(rival(&state, stance.cluster, Vec::new()));
-                store.raft().propose_in(term, change.into()).await?;
-            }
-            _ => {}
+        if yields {
+            return Ok(());
+        }
+        if let Some((_, original)) = serving(&answers) {
+            probe!("a declared successor yields to an original that has served");
+            let change = ForkChange::Yield(rival(&state, original.cluster, Vec::new()));
+            store.raft().propose_in(term, change.into()).await?;
+        } else if let Some((_, original)) = answers.first() {
+            report_other_cluster(store, original.cluster, "is the original");
         }
         Ok(())
     }
@@ -201,9 +219,12 @@ impl Duty for Yielder<'_> {
     async fn step(&mut self, term: u64) -> Result<()> {
         let Yielder(store, gossip) = *self;
         let state = store.here(State::clone);
-        let Some(rival) = state.rival() else { return Ok(()) };
+        let Some(rival) = state.rival() else {
+            self.resign();
+            return Ok(());
+        };
         let cause = format!("this cluster has met the cluster {}, and withholds all locks", rival.cluster);
-        store.world().problems().report(ProblemKind::TwoClusters, rival.cluster, cause);
+        store.world().problems().report(ProblemKind::TwoClusters, &store.identity().datacenter, cause);
 
         // The other cluster grants the locks that are held here, so their sessions end.
         if state.epoch() == rival.epoch {
@@ -220,5 +241,9 @@ impl Duty for Yielder<'_> {
             store.raft().propose_in(term, ForkChange::Yield(rival.clone()).into()).await?;
         }
         Ok(())
+    }
+
+    fn resign(&mut self) {
+        self.0.world().problems().resolve(ProblemKind::TwoClusters, &self.0.identity().datacenter);
     }
 }

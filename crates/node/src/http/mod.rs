@@ -48,7 +48,6 @@ use crate::agent::Agent;
 use crate::api::json::Style;
 use crate::budget::{Account, Client, Host, Permit, Resource};
 use crate::context::Context;
-use crate::enrollment::Rivals;
 use crate::error::Error;
 use crate::forward::{AnswerCache, SharedQueries};
 use crate::gossip::Gossip;
@@ -88,6 +87,13 @@ pub enum Ask {
     Logs(oneshot::Sender<Logs>),
 }
 
+/// Lets the server of a fork ask its original.
+#[async_trait::async_trait]
+pub(crate) trait OriginalCheck: Send + Sync {
+    /// The address of a server of the original, if that has a leader and grants locks.
+    async fn serving_original(&self) -> Option<std::net::SocketAddr>;
+}
+
 /// What the API needs of its node, besides the [`Context`].
 pub(crate) struct NodeParts {
     /// The node's services and checks.
@@ -98,7 +104,7 @@ pub(crate) struct NodeParts {
     pub wan: Option<Wan>,
     pub replication: Option<Replication>,
     /// `None` except on a server with join tokens.
-    pub rivals: Option<Rivals>,
+    pub original: Option<Box<dyn OriginalCheck>>,
     /// Requests for the program around the node.
     pub asks: mpsc::Sender<Ask>,
     /// Counts the answers to DNS questions.

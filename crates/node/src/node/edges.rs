@@ -124,7 +124,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         gossip: gossip.clone(),
         wan: wan.clone(),
         replication,
-        rivals: host.as_deref().zip(store).map(|(host, store)| host.rivals(store)),
+        original: host.as_deref().zip(store).map(|(host, store)| host.original_check(store)),
         asks: ask,
         dns: answered,
         details: Some(details),

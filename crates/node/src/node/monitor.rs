@@ -210,8 +210,7 @@ impl Monitor {
 
     /// Without join tokens, a recovery needs no declaration.
     fn drill(&self, state: &State) -> Option<(String, String)> {
-        let is_drill = ForkView::of(state).row().is_some_and(|row| row.declared.is_none())
-            && EnrollmentView::of(state).roll().is_some();
+        let is_drill = ForkView::of(state).is_drill() && EnrollmentView::of(state).roll().is_some();
         let cause = "it continues the data of another cluster, and was not declared its successor";
         is_drill.then(|| (self.context.identity.datacenter.clone(), cause.into()))
     }

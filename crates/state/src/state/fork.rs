@@ -111,7 +111,12 @@ impl<'a> ForkView<'a> {
         self.0.fork.own.get(b"").map(|row| &**row)
     }
 
-    /// A successor that yields to its original takes no more hosts, so it counts as a drill.
+    /// Whether this cluster is a fork that nobody has declared.
+    pub fn is_drill(self) -> bool {
+        self.row().is_some_and(|row| row.declared.is_none())
+    }
+
+    /// A successor that yields to its original takes no more hosts, so its declaration does not count.
     pub fn is_declared(self) -> bool {
         self.row().is_some_and(|row| row.declared.is_some()) && self.0.rival().is_none()
     }

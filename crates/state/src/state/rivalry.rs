@@ -10,12 +10,13 @@ use uuid::Uuid;
 
 use super::declared::Rows;
 use super::enrollment::roll::Roll;
+use super::enrollment::saved;
 use super::fork::{ForkView, is_same_cluster};
-use super::lifecycle::{Lifecycle, Restore, Restoring};
-use super::table::{self, Row, Table};
+use super::lifecycle::{Restore, Restoring};
+use super::table::{self, Row};
 use super::{Key, LogTime, State, Step};
 use crate::codec::stored;
-use crate::limits::{MAX_ORIGINAL_SERVERS, YIELD_DELAY};
+use crate::limits::{MAX_ORIGINAL_SERVERS, MAX_ORIGINALS, YIELD_DELAY};
 
 /// The cluster version from which on clusters meet.
 pub const FIRST_VERSION: u8 = 13;
@@ -42,7 +43,8 @@ pub struct Rival {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RivalryRow {
-    original: Option<Original>,
+    /// The newest first. A lost cluster can return after its successor was lost too.
+    originals: Vec<Original>,
     rival: Option<Rival>,
 }
 
@@ -53,11 +55,11 @@ impl Row for RivalryRow {
 }
 
 pub(super) static RIVALRY: Rows<RivalryRow> = Rows {
-    name: "original of a fork, and cluster to which this one yields",
+    name: "originals of a fork, and cluster to which this one yields",
     kind: "Rivalry",
     of: |state| &state.rivalry,
     load: |state, key, row| drop(Arc::make_mut(&mut state.rivalry).insert(key, row)),
-    lifecycle: Lifecycle::unsaved(|state| state.rivalry = Table::default().into(), Restore::Keep(State::keep_rivalry)),
+    lifecycle: saved(Restore::Merge(State::merge_rivalry)),
 };
 
 impl State {
@@ -69,9 +71,9 @@ impl State {
         Arc::make_mut(&mut self.rivalry).insert(Key::from(""), row);
     }
 
-    /// `None` unless this cluster is a fork with join tokens.
-    pub fn original(&self) -> Option<&Original> {
-        self.rivalry()?.original.as_ref()
+    /// Empty unless this cluster is a fork with join tokens.
+    pub fn originals(&self) -> &[Original] {
+        self.rivalry().map_or(&[], |row| &row.originals)
     }
 
     /// The cluster to which this one yields.
@@ -83,10 +85,10 @@ impl State {
     /// successor yields.
     ///
     /// A cluster that served at that time was not lost, so the declaration was a mistake or a theft. And of two decisions
-    /// of operators, the later one counts.
+    /// of operators, the later one counts. Fences jump when an operator recovers this cluster, or takes a host back to it.
     pub fn yields_to_declaration(&self, declared: u64) -> bool {
         let own_declaration = ForkView::of(self).row().and_then(|row| row.declared).unwrap_or(0);
-        self.was_down_at(declared) && self.accepted_at().max(own_declaration) < declared
+        self.was_down_at(declared) && self.accepted_at().max(own_declaration).max(self.facts().jumped_at) < declared
     }
 
     /// Whether the leader of a cluster that yields should extend the delay of all locks.
@@ -98,20 +100,22 @@ impl State {
     pub fn note_original(&mut self, servers: impl Iterator<Item = (String, u16)>) {
         let Some(roll) = self.enrollment().roll().map(|row| row.roll.clone()) else { return };
         // A recovery that is repeated finds the roll of its first attempt.
-        if roll.version != roll.recovered_at || self.original().is_none() {
-            self.set_original(roll, servers);
+        if roll.version != roll.recovered_at || self.originals().is_empty() {
+            let earlier = self.originals().to_vec();
+            self.set_originals(roll, servers, earlier);
         }
     }
 
-    fn set_original(&mut self, roll: Arc<Roll>, servers: impl Iterator<Item = (String, u16)>) {
+    fn set_originals(&mut self, roll: Arc<Roll>, servers: impl Iterator<Item = (String, u16)>, earlier: Vec<Original>) {
         if self.cluster_version() >= FIRST_VERSION {
-            let original = Original { roll, servers: servers.take(MAX_ORIGINAL_SERVERS).collect() };
-            self.set_rivalry(RivalryRow { original: Some(original), rival: None });
+            let newest = Original { roll, servers: servers.take(MAX_ORIGINAL_SERVERS).collect() };
+            let originals = [newest].into_iter().chain(earlier).take(MAX_ORIGINALS).collect();
+            self.set_rivalry(RivalryRow { originals, rival: None });
         }
     }
 
-    /// The first restore of a rebuilt cluster shows its original.
-    fn keep_rivalry(&mut self, at: &Restoring<'_>) {
+    /// The first restore of a rebuilt cluster shows its original, and those of the original. Any other changes nothing.
+    fn merge_rivalry(&mut self, at: &Restoring<'_>) {
         self.rivalry = at.own.rivalry.clone();
         let is_rebuilt = ForkView::of(at.own).row().is_some_and(|row| row.rebuilt_from.is_some());
         if is_rebuilt
@@ -124,7 +128,7 @@ impl State {
                 let node = &catalog.node_by_id(*id)?.node;
                 Some((node.address.clone(), catalog.service(&node.name, "consul")?.service.port))
             });
-            self.set_original(saved.roll.clone(), servers);
+            self.set_originals(saved.roll.clone(), servers, at.backup.originals().to_vec());
         }
     }
 
@@ -136,7 +140,7 @@ impl State {
             return false;
         }
         if self.rival().is_none() {
-            self.set_rivalry(RivalryRow { original: self.original().cloned(), rival: Some(rival.clone()) });
+            self.set_rivalry(RivalryRow { originals: self.originals().to_vec(), rival: Some(rival.clone()) });
         }
         let running = self.delays.all().filter(|until| *until > step.time + YIELD_DELAY);
         if running.is_none() {
@@ -186,6 +190,10 @@ mod tests {
         begin(&mut returned, 2_000, Outage);
         begin(&mut returned, 3_000, Election);
         assert_eq!(verdicts(&returned), [false, false, true, false]);
+        let mut with_host_back = returned.clone();
+        let lift = ClusterChange::LiftFences { seen: 1_000, time: 1_800_000_000_000 };
+        assert_eq!(apply(&mut with_host_back, 500, Command::Cluster(lift)), Ok(Reply::Done(true)));
+        assert_eq!(verdicts(&with_host_back), [false; 4]);
         begin(&mut returned, 4_000, Acceptance);
         assert_eq!(verdicts(&returned), [false; 4]);
     }
@@ -212,8 +220,14 @@ mod tests {
     #[test]
     fn the_row_and_the_command_have_pinned_bytes() {
         let original = Original { roll: Roll::default().into(), servers: vec![("a".into(), 2)] };
-        let row = codec::seal(&RivalryRow { original: Some(original), rival: Some(rival()) }).unwrap();
+        let row = codec::seal(&RivalryRow { originals: vec![original], rival: Some(rival()) }).unwrap();
         let entry = codec::seal(&Entry::new(LogTime(0), ForkChange::Yield(rival()).into())).unwrap();
-        assert_eq!([&row, &entry].map(|bytes| codec::hex(bytes)), ["ROW", "ENTRY"]);
+        assert_eq!(
+            [&row, &entry].map(|bytes| codec::hex(bytes)),
+            [
+                "0dbfdb67bc01000000000001016102011000000000000000000000000000000001000000",
+                "045865d1fd000022080005100000000000000000000000000000000100000000"
+            ]
+        );
     }
 }

@@ -269,7 +269,7 @@ mod tests {
         let row = codec::seal(&Timeline { id: 1, accepted: 2, cause, began: 3, log_time: LogTime(4) }).unwrap();
         assert_eq!(
             [&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)),
-            ["04bd8527880000190901010200", "04c1d4e6320000190a030400", "0d5b4333910102"]
+            ["04ce4509620000190901020200", "04c1d4e6320000190a030400", "0d5d198d510102020304"]
         );
     }
 }

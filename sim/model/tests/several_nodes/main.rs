@@ -172,7 +172,8 @@ cases! {
         primary_datacenter_is_rebuilt_and_then_replaced administrator_in_a_secondary_datacenter
         server_of_a_secondary_datacenter_returns;
     rivals: old_servers_yield_until_an_operator_chooses_them old_servers_yield_until_their_hosts_return
-        production_that_has_served_does_not_yield_to_a_drill;
+        production_that_has_served_does_not_yield_to_a_drill production_does_not_yield_to_an_abandoned_successor
+        successor_of_a_successor_meets_the_first_cluster recovered_original_counts_once_it_is_declared;
     rotation: intermediate_ca_of_a_company cluster_without_init revocation_during_a_rotation gossip_key_after_a_rebuild
         new_join_token_after_a_missed_rotation token_of_a_host_keeps_its_grants rebuild_continues_the_overlap_of_cas;
     outages: queries_at_a_cut_off_server queries_in_a_cut_off_zone queries_survive_elections

@@ -30,8 +30,8 @@ async fn only_one_grants(cluster: &Cluster<'_>, winner: &'static str, loser: &'s
     Ok(())
 }
 
-/// s1 holds a lock and is lost. s7 is rebuilt and declared, a1 follows it, and s1 returns.
-async fn return_beside_successor(t: &Testbed) -> Checked<Cluster<'_>> {
+/// s1 holds a lock and is lost. s7 is rebuilt and declared, and a1 follows it.
+async fn with_successor(t: &Testbed) -> Checked<Cluster<'_>> {
     let cluster = Cluster::init(t, "init = true").await?;
     cluster.add("a1").await?;
     let backup = cluster.at("s1").backup().await?;
@@ -42,6 +42,11 @@ async fn return_beside_successor(t: &Testbed) -> Checked<Cluster<'_>> {
     successor.at("s7").put("/v1/kv/copy", Value::Null).await?;
     successor.declare("s7").await?;
     cluster.has_followed("a1", "s7").await?;
+    Ok(cluster)
+}
+
+async fn return_beside_successor(t: &Testbed) -> Checked<Cluster<'_>> {
+    let cluster = with_successor(t).await?;
     t.start("s1", &[]).await?;
     only_one_grants(&cluster, "s7", "s1").await?;
     let held = cluster.at("s1").get("/v1/kv/held").await?;
@@ -69,6 +74,44 @@ pub async fn old_servers_yield_until_their_hosts_return(t: &Testbed) -> Checked 
     ensure!(grants(&cluster, "a1", "late").await?, "the original still yields")?;
     let problems = cluster.at("s1").get("/v1/operator/problems").await?.to_string();
     ensure!(!problems.contains("two_clusters"), "s1 reports {problems}")
+}
+
+/// The first original does not recognize the second successor, so that one yields.
+pub async fn successor_of_a_successor_meets_the_first_cluster(t: &Testbed) -> Checked {
+    let cluster = Cluster::init(t, "init = true").await?;
+    for (lost, spare) in [("s1", "s6"), ("s6", "s7")] {
+        t.sleep(10.0).await;
+        let backup = cluster.at(lost).backup().await?;
+        t.kill(lost).await;
+        let successor = rebuild(t, spare, &backup).await?;
+        successor.at(spare).restore(&backup).await?;
+        successor.declare(spare).await?;
+    }
+    t.start("s1", &[]).await?;
+    t.sleep(200.0).await;
+    let granted = [grants(&cluster, "s1", "job").await?, grants(&cluster, "s7", "job").await?];
+    ensure!(granted == [true, false], "whether s1 and s7 grant a lock: {granted:?}")
+}
+
+pub async fn recovered_original_counts_once_it_is_declared(t: &Testbed) -> Checked {
+    let cluster = return_beside_successor(t).await?;
+    t.kill("s1").await;
+    t.copy_disk("s1", "s6").await;
+    t.destroy("s1").await;
+    t.move_disk("s6", "s1").await;
+    t.start("s1", &[]).await?;
+    cluster.at("s1").soon(30.0, &format!("PUT {SUCCESSOR}"), status(200)).await?;
+    only_one_grants(&cluster, "s1", "s7").await
+}
+
+pub async fn production_does_not_yield_to_an_abandoned_successor(t: &Testbed) -> Checked {
+    let cluster = with_successor(t).await?;
+    t.kill("s7").await;
+    t.start("s1", &[]).await?;
+    t.unfollow("a1").await?;
+    cluster.is_with_original("a1").await?;
+    t.start("s7", &[]).await?;
+    only_one_grants(&cluster, "s1", "s7").await
 }
 
 /// Neither an election nor a later outage counts against it.

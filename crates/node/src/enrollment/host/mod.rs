@@ -31,7 +31,8 @@ use self::credentials::Credentials;
 use super::datacenters::OtherDatacenters;
 use super::guards::{Guards, Inviter};
 use super::issuer::Issuer;
-use super::{Rivals, leader, messages};
+use super::rivals::Rivals;
+use super::{leader, messages};
 use crate::config::enrollment::in_place::is_in_place;
 use crate::config::enrollment::init_file::InitFile;
 use crate::config::secrets::has_met_others;
@@ -39,6 +40,7 @@ use crate::config::{Config, HostIdentity, Managed};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::gossip::{Gossip, Keyring};
+use crate::http::OriginalCheck;
 use crate::raft::membership::cluster::NODE_ID_FILE;
 use crate::raft::{self, Observer};
 use crate::rpc::Guard;
@@ -158,8 +160,8 @@ impl Host {
         Inviter(self.guards.clone())
     }
 
-    pub fn rivals(&self, store: &Store) -> Rivals {
-        Rivals { store: store.clone(), guards: self.guards.clone() }
+    pub fn original_check(&self, store: &Store) -> Box<dyn OriginalCheck> {
+        Box::new(Rivals { store: store.clone(), guards: self.guards.clone() })
     }
 
     /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.

@@ -56,6 +56,10 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
     let state = snapshot.value.ok_or_else(no_state)?;
     let members = call.edge.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
     let dissenters = call.store.unchecked().dissenters();
+    let serving_original = match &call.edge.node.original {
+        Some(original) => original.serving_original().await.map(|server| server.to_string()),
+        None => None,
+    };
     let status = move || {
         let datacenters = EnrollmentView::of(&state).datacenters();
         SuccessorStatus {
@@ -64,6 +68,7 @@ async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
             missing_hosts: missing_agents(&state, &members).count(),
             datacenters: datacenters.admitted().map(|row| row.datacenter.name.clone()).collect(),
             dissenters,
+            serving_original,
             yields_to: state.rival().map(|rival| rival.cluster),
         }
     };
@@ -94,11 +99,7 @@ async fn declare(call: ServerCall) -> Outcome {
     if !status.fork && !needs_acceptance {
         return Err(Failure::new(StatusCode::CONFLICT, NO_ORIGINAL));
     }
-    if let Some(rivals) = &call.edge.node.rivals
-        && let Some(server) = Box::pin(rivals.serving_original()).await
-    {
-        let why =
-            format!("The original of this cluster still serves at {server}. To replace it, stop all its servers first");
+    if let Some(why) = status.objection() {
         return Err(Failure::new(StatusCode::CONFLICT, why));
     }
     // This write checks the token, and changes nothing in a cluster that is no fork.

@@ -366,7 +366,7 @@ impl Row for HostRow {
     const TABLE: u8 = table::id::HOSTS;
 }
 
-const fn saved<R>(restore: Restore<R>) -> Lifecycle<R> {
+pub(super) const fn saved<R>(restore: Restore<R>) -> Lifecycle<R> {
     Lifecycle {
         backup: Backup::Saved,
         restore,

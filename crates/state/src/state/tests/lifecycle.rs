@@ -323,6 +323,8 @@ fn restores_rebuilds_and_recoveries_do_what_each_table_declares() {
                 assert!(results.iter().all(|state| rows_of(state, table).is_empty()), "{name}");
                 continue;
             }
+            // Only a cluster of `-init-from` takes anything from the backup.
+            RestoreKind::Merge if table.id() == id::RIVALRY => [&[SAVED], &[OWN], &[], &[OWN]],
             RestoreKind::Merge => {
                 assert!(results.iter().all(|state| !rows_of(state, table).is_empty()), "{name}");
                 continue;
