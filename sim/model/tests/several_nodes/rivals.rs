@@ -99,7 +99,7 @@ pub async fn recovered_original_counts_once_it_is_declared(t: &Testbed) -> Check
     t.copy_disk("s1", "s6").await;
     t.destroy("s1").await;
     t.move_disk("s6", "s1").await;
-    t.start("s1", &[]).await?;
+    t.start("s1", &["node_name = \"s1\""]).await?;
     cluster.at("s1").soon(30.0, &format!("PUT {SUCCESSOR}"), status(200)).await?;
     only_one_grants(&cluster, "s1", "s7").await
 }

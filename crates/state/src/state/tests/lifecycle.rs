@@ -428,7 +428,6 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::SIZING, "one row"),
     (id::FORK, "one row"),
     (id::TIMELINES, "MAX_TIMELINES rows"),
-    (id::RIVALRY, "one row"),
     (id::FOLLOWED, "a row for each other datacenter"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::JOIN_TOKEN_LABELS, "MAX_JOIN_TOKENS rows"),
