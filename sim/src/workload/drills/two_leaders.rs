@@ -12,8 +12,8 @@ use crate::node::Node;
 use crate::workload::{Calm, Switch};
 
 const KEY: &str = "/v1/kv/drills/two-leaders";
-/// How soon a server has heard a leader, once the network lets it.
-const HEARD: Duration = Duration::from_secs(10);
+/// How soon a server has noticed that it has lost its leader, or has heard a new one.
+const NOTICED: Duration = Duration::from_secs(10);
 
 pub async fn play(calm: &Calm) -> Result<(), String> {
     let machines = &calm.shared.machines;
@@ -29,13 +29,14 @@ pub async fn play(calm: &Calm) -> Result<(), String> {
     let (_, lost_term) = tokio::join!(behind_cut.put(KEY, Value::Null), term_of_write(calm, loser));
     let lost_term = lost_term?;
 
-    // The second side does the same, after one server has forgotten its vote.
+    // The second side does the same, after one server has forgotten its vote. The old leader restarts, or it would keep
+    // its term.
     machines.switch(loser.ip, Switch::Isolate);
-    machines.switch(forgetful.ip, Switch::Off);
-    calm.world.sleep(AGAIN).await;
+    [leader, forgetful].iter().for_each(|server| machines.switch(server.ip, Switch::Off));
+    calm.world.sleep(NOTICED).await;
     forgetful.insert_disk(image, false);
     [leader, forgetful, loser].into_iter().for_each(Node::allow_refusal);
-    machines.switch(forgetful.ip, Switch::On);
+    [leader, forgetful].iter().for_each(|server| machines.switch(server.ip, Switch::On));
     machines.switch(leader.ip, Switch::Reconnect);
     let term = term_of_write(calm, leader).await?;
     let second = membership(calm, leader).await?;
@@ -45,7 +46,7 @@ pub async fn play(calm: &Calm) -> Result<(), String> {
         probe!("one term has two leaders, and each was elected by a majority");
         let boots = loser.machine.boots();
         machines.switch(loser.ip, Switch::Reconnect);
-        calm.world.sleep(HEARD).await;
+        calm.world.sleep(NOTICED).await;
         if loser.machine.boots() == boots && membership(calm, loser).await.is_ok() {
             return Err(format!("N8: {} goes on beside a second leader of the term {term}", loser.machine.name));
         }
