@@ -1,6 +1,6 @@
 //! A client agent remembers how far its cluster had come, and uses no cluster that lacks that point (N8).
 //!
-//! Each request and each probe carries the agent's [`Testimony`], and the response has the server's own. So the agent has
+//! Each request and each probe carries the agent's testimony, and the response has the server's own. So the agent has
 //! witnessed a fence when it passes it on, or with its next probe if a lagging server has relayed the request.
 //! `testimony.rs` has the server's side. After a refusal, the agent sends only
 //! probes, until a server confirms the point or an operator has accepted the history.
