@@ -130,8 +130,8 @@ fn of_yield(rival: Uuid, dry_run: bool) -> String {
     format!(
         "{first} the place of the cluster {rival}, whose writes are lost.
 Stop that cluster, and take its hosts back with quorate operator unfollow.
-Locks stay blocked for at least a minute, and quorate status shows for how long. If a session of that cluster had a longer
-TTL, extend the block to twice that TTL with quorate operator cluster set -lock-delay."
+Locks stay blocked for at least a minute. If a session of that cluster had a longer TTL, extend the block to twice
+that TTL with quorate operator cluster set -lock-delay."
     )
 }
 
