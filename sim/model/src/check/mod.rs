@@ -299,6 +299,13 @@ impl<'a> Checker<'a> {
         same.flat_map(|(_, all)| all).any(|other| own.position < other.position && other.position <= received.entries)
     }
 
+    /// Whether a compaction or a restore has come between a transaction of etcd and its read of an earlier revision, which
+    /// the server does afterwards.
+    fn has_lost_past(&self, request: &Request, own: &Execution, received: Instant) -> bool {
+        let reads_past = request.route == "/v3/kv/txn" && request.body.to_string().contains("\"revision\":");
+        reads_past && self.moments[own.position].entry.compacted < self.moments[received.entries].entry.compacted
+    }
+
     /// The last moment that began before this time.
     fn position_at(&self, time: Duration) -> usize {
         self.moments.partition_point(|moment| moment.entry.at <= time).saturating_sub(1)
@@ -329,7 +336,9 @@ impl<'a> Checker<'a> {
         if expected.iter().any(|expected| expected.explains(answer)) {
             return Ok(());
         }
-        if answer.is_unknown(request) && executions.iter().any(|own| self.is_asked_again(request, own, received)) {
+        let lacks_result =
+            |own| self.is_asked_again(request, own, received) || self.has_lost_past(request, own, received);
+        if answer.is_unknown(request) && executions.iter().any(lacks_result) {
             return Ok(());
         }
         // A wait for a lock keeps its place when its server stops.
