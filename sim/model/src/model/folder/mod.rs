@@ -161,7 +161,10 @@ impl Model {
             !self.rule(write.key).is_null() || write.is_tree && under(&self.tables.folders.rules, write.key).count() > 0
         };
         if key_writes(request).iter().any(has_rule) {
-            self.edited.iter().try_for_each(|key| self.refuse_reviewed(key))
+            // A session that a lone write revokes ends after the review, and takes its keys along as if it were destroyed.
+            let is_named = |key: &str| key == request.name || request.has("recurse") && key.starts_with(&request.name);
+            let mut reviewed = self.edited.iter().filter(|key| !request.route.starts_with("/v1/kv/") || is_named(key));
+            reviewed.try_for_each(|key| self.refuse_reviewed(key))
         } else {
             Ok(())
         }
