@@ -96,14 +96,11 @@ impl State {
         self.delays.all().is_none_or(|until| until < now + YIELD_DELAY / 4 * 3)
     }
 
-    /// Records the original in the state of a stopped server, before that becomes a fork. It is safe to do this again.
+    /// Records the original in the state of a stopped server, before that becomes a fork. If a crash repeats this, the
+    /// further entry only names the server itself.
     pub fn note_original(&mut self, servers: impl Iterator<Item = (String, u16)>) {
         let Some(roll) = self.enrollment().roll().map(|row| row.roll.clone()) else { return };
-        // A recovery that is repeated finds the roll of its first attempt.
-        if roll.version != roll.recovered_at || self.originals().is_empty() {
-            let earlier = self.originals().to_vec();
-            self.set_originals(roll, servers, earlier);
-        }
+        self.set_originals(roll, servers, self.originals().to_vec());
     }
 
     fn set_originals(&mut self, roll: Arc<Roll>, servers: impl Iterator<Item = (String, u16)>, earlier: Vec<Original>) {
@@ -154,6 +151,9 @@ impl State {
 mod tests {
     use super::*;
     use crate::codec;
+    use crate::secret::Secret;
+    use crate::state::enrollment::recovery::recover_roll;
+    use crate::state::enrollment::roll::{RebuildKey, RollChange};
     use crate::state::fork::ForkChange;
     use crate::state::refusal::{Refusal, Result};
     use crate::state::timeline::TimelineCause::{self, Acceptance, Election, Outage};
@@ -196,6 +196,19 @@ mod tests {
         assert_eq!(verdicts(&with_host_back), [false; 4]);
         begin(&mut returned, 4_000, Acceptance);
         assert_eq!(verdicts(&returned), [false; 4]);
+    }
+
+    /// No server joins or leaves between the two, so the second one finds the roll that the first has left.
+    #[test]
+    fn the_copy_of_a_copy_knows_both_originals() {
+        let mut state = original();
+        let key = RebuildKey { public: vec![1], private: Secret::default() };
+        apply(&mut state, 500, RollChange::Start(key).into()).unwrap();
+        for (time, host) in [(2_000, "first"), (3_000, "second")] {
+            state.note_original([(host.into(), 8300)].into_iter());
+            recover_roll(&mut state, &[], time).unwrap();
+        }
+        assert_eq!(Vec::from_iter(state.originals().iter().map(|it| &*it.servers[0].0)), ["second", "first"]);
     }
 
     #[test]

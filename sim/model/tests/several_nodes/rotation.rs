@@ -235,7 +235,8 @@ pub async fn new_join_token_after_a_missed_rotation(t: &Testbed) -> Checked {
     t.forget_addresses("s7");
     t.start("s7", &[INIT]).await?;
     let of_stranger = Cluster::of(t, "s7").await?.at("s7").put("/v1/operator/join-token", json!({})).await?;
-    fails(t, "a1", &[&setting(&text(&of_stranger["Token"]).parse()?)], "belongs to another cluster").await?;
+    let refused = t.start("a1", &[&setting(&text(&of_stranger["Token"]).parse()?)]).await;
+    ensure!(refused.as_ref().is_err_and(|why| why.contains("belongs to another cluster")), "{refused:?}")?;
     t.start("a1", &[&setting(&token)]).await?;
     cluster.works("a1").await
 }
