@@ -15,6 +15,11 @@ pub use crate::api::weak::parse_bool as go_bool;
 /// The commands whose flags can also follow the argument: Consul lacks them, and the argument never begins with a dash.
 pub const LATE_FLAGS: &[&str] = &["context add", "context remove", "context use", "services health"];
 
+/// Parses the value of a switch for which `false` differs from no flag.
+pub fn truth(text: &str) -> Result<bool, &'static str> {
+    go_bool(text).ok_or("use true or false")
+}
+
 /// A command line for clap, and what the user has typed for it.
 pub struct Line {
     pub translated: Vec<OsString>,

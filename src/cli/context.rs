@@ -1,6 +1,7 @@
 //! The surroundings of a command: a world, three streams and the environment. Tests use their own.
 
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, BufRead, IsTerminal, Read, Write};
+use std::ops::Range;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
@@ -34,8 +35,12 @@ pub struct Context {
     pub colours: bool,
     /// Whether standard output is a terminal.
     pub(super) is_terminal: bool,
+    /// Whether a person reads standard output and can answer on standard input.
+    pub(super) is_interactive: bool,
     /// The environment variables.
     pub var: Variables,
+    /// Takes these bytes of the command line out of the list of processes.
+    pub(super) hide_arguments: fn(&[Range<usize>]),
     /// Waits until this process has to end.
     pub ended: Ended,
     /// Shared with all clients of the command. `None` once the user has been warned.
@@ -91,9 +96,11 @@ impl Context {
             watched: io::stderr().is_terminal(),
             colours: is_terminal && io::stderr().is_terminal() && !is_plain,
             is_terminal,
+            is_interactive: is_terminal && io::stdin().is_terminal(),
             var: Box::new(|name| {
                 std::env::var(name).ok().filter(|value| !value.is_empty() || [JOIN_TOKEN, FENCE].contains(&name))
             }),
+            hide_arguments: |_| {},
             hidden: Some(Arc::default()),
             json: None,
             target: Target::default(),
@@ -116,6 +123,18 @@ impl Context {
             false => "results may be hidden, because the request has no token: set -token or CONSUL_HTTP_TOKEN",
         };
         self.warn(warning);
+    }
+
+    /// Asks a person, and returns whether the answer is yes. Without a terminal it is no.
+    pub(super) fn confirm(&mut self, question: &str) -> io::Result<bool> {
+        if !self.is_interactive || self.is_json() {
+            return Ok(false);
+        }
+        write!(self.out, "{question} [y/N] ")?;
+        self.out.flush()?;
+        let mut answer = String::new();
+        io::BufReader::new(self.input.by_ref().take(limits::KIB as u64)).read_line(&mut answer)?;
+        Ok(["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes)))
     }
 
     pub(super) fn warn(&self, warning: &str) {

@@ -5,7 +5,7 @@ use std::io::Read as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use serde_json::json;
 
@@ -158,12 +158,7 @@ impl Watch<'_> {
                 let completed = all - running;
                 let totals = json!({ "Completed": completed, "Acknowledged": all });
                 cx.print_line(&totals, |out| writeln!(out, "{completed} / {all} node(s) completed / acknowledged"))?;
-                if all == 0 {
-                    writeln!(
-                        cx.err,
-                        "Warning: no host has answered: check the filters, and the agents' settings and tokens"
-                    )?;
-                }
+                ensure!(all > 0, "no host has answered: check the filters, and the agents' settings and tokens");
                 let well = self.hosts.values().all(|host| host.code == Some(0));
                 return Ok(if well { ExitCode::SUCCESS } else { ExitCode::from(2) });
             }

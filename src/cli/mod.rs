@@ -205,7 +205,11 @@ pub fn main() -> ExitCode {
 
 fn run_arguments() -> ExitCode {
     let args = std::env::args_os().collect();
-    match real::block_on(|world: World| async move { run(&mut Context::real(world), args).await }) {
+    // Where this fails, the secrets stay visible, as the manual says of other platforms.
+    let hide_arguments = |secrets: &[_]| drop(real::process::hide_arguments(secrets));
+    match real::block_on(|world: World| async move {
+        run(&mut Context { hide_arguments, ..Context::real(world) }, args).await
+    }) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("Error! the operating system gives no event queue: {error}");
@@ -280,11 +284,13 @@ fn flag_like(arg: &str) -> bool {
 
 /// The outer error is a slip. The inner one is clap's, which can also be the help.
 fn parse(cx: &mut Context, mut args: Vec<OsString>) -> anyhow::Result<Result<Cli, clap::Error>> {
+    let typed = args.clone();
     if let Some(first) = args.get_mut(1).filter(|first| *first == "-v") {
         *first = "version".into();
     }
     let root = help::grouped(Cli::command());
     let line = argv::normalize(&root, args);
+    (cx.hide_arguments)(&slip::secrets(&line, &typed));
     let warnings = slip::check(&line)?;
     let parsed = root.try_get_matches_from(&line.translated).and_then(|matches| {
         cx.guard_terminals(&line.path);

@@ -3,9 +3,10 @@
 //! An unset variable leaves a flag empty, and a flag in the wrong place becomes a value. This module looks at every
 //! command line before clap does, because clap's errors would print a secret.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
+use std::ops::Range;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use clap::Command;
 
 use super::argv::{Line, find_flag};
@@ -67,7 +68,7 @@ const PROGRAMS: &[&str] = &["command", "child"];
 /// Returns the warnings about a command line.
 ///
 /// # Errors
-/// If a flag is empty that must not be, or if a flag with a secret would become a value.
+/// If a flag is empty that must not be, or if a flag would become a value.
 pub fn check(line: &Line) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for flag in &line.flags {
@@ -77,30 +78,44 @@ pub fn check(line: &Line) -> Result<Vec<String>> {
             ensure!(is_listed(WARNED_IF_EMPTY, &line.path, name), "{slip}");
             warnings.push(slip);
         }
-        if let Some((taken, value)) = as_flag(&line.command, &flag.value).filter(|_| flag.is_separate) {
-            let slip = format!("-{name} takes -{taken} as its value");
-            let cure = format!("give -{name} a value. If you mean this one, join the two with =");
-            ensure!(!SECRET.contains(&taken) || value == Some(""), "{slip}, which would expose a secret: {cure}");
-            warnings.push(format!("{slip}: {cure}"));
+        if let Some(taken) = as_flag(&line.command, &flag.value).filter(|_| flag.is_separate) {
+            bail!(
+                "-{name} takes -{taken} as its value: give -{name} a value. If you mean this one, join the two with ="
+            );
         }
     }
     let program = line.command.get_positionals().position(|arg| PROGRAMS.contains(&arg.get_id().as_str()));
     let own = line.arguments.iter().take(program.map_or(usize::MAX, |position| position + 1));
-    for (position, word) in own.take_while(|word| *word != "--").enumerate() {
-        let Some((name, value)) = as_flag(&line.command, word) else { continue };
-        let has_value = value.map_or(position + 1 < line.arguments.len(), |value| !value.is_empty());
-        let slip = format!("-{name} follows an argument, so it is a value and not a flag");
-        let cure = "put flags first. If you mean this value, put -- before the arguments";
-        ensure!(!(SECRET.contains(&name) && has_value), "{slip}, which would expose a secret: {cure}");
-        warnings.push(format!("{slip}: {cure}"));
+    for word in own.take_while(|word| *word != "--") {
+        if let Some(name) = as_flag(&line.command, word) {
+            bail!(
+                "-{name} follows an argument, so it would be a value and not a flag: put flags first. If you mean this \
+                 value, put -- before the arguments"
+            );
+        }
     }
     Ok(warnings)
 }
 
-/// The name and the value of the command's flag that a word spells.
-fn as_flag<'a>(command: &'a Command, word: &'a OsStr) -> Option<(&'a str, Option<&'a str>)> {
-    let (arg, value) = find_flag(command, word.to_str()?)?;
-    Some((arg.get_long()?, value))
+/// Where the values of secret flags are in the command line of the process, in which a zero byte ends each word.
+pub fn secrets(line: &Line, args: &[OsString]) -> Vec<Range<usize>> {
+    let secrets =
+        Vec::from_iter(line.flags.iter().filter(|flag| SECRET.contains(&&*flag.name)).map(|flag| &flag.value));
+    let (mut found, mut end) = (Vec::new(), 0);
+    for word in args.iter().map(|word| word.as_encoded_bytes()) {
+        end += word.len();
+        let is_value = |secret: &&&OsString| {
+            word.strip_suffix(secret.as_encoded_bytes()).is_some_and(|flag| flag.is_empty() || flag.ends_with(b"="))
+        };
+        found.extend(secrets.iter().find(is_value).map(|secret| end - secret.len()..end));
+        end += 1;
+    }
+    found
+}
+
+/// The name of the command's flag that a word spells.
+fn as_flag<'a>(command: &'a Command, word: &'a OsStr) -> Option<&'a str> {
+    find_flag(command, word.to_str()?)?.0.get_long()
 }
 
 fn is_listed(table: &[(&str, &[&str])], path: &str, flag: &str) -> bool {
@@ -114,8 +129,6 @@ fn begins_with(path: &str, words: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use std::ffi::OsString;
-
     use clap::{Arg, CommandFactory as _};
 
     use super::*;
@@ -171,8 +184,7 @@ mod tests {
                 let outcome = checked(&root, &typed);
                 assert!(!format!("{outcome:?}").contains("hunter2"), "{outcome:?}");
                 let is_no_slip = program == Some(0) || argv::LATE_FLAGS.contains(&&*path);
-                let expected = if is_no_slip { Some(0) } else { (!SECRET.contains(&flag)).then_some(1) };
-                assert_eq!(outcome.ok().map(|warnings| warnings.len()), expected, "{typed}");
+                assert_eq!(outcome.ok(), is_no_slip.then(Vec::new), "{typed}");
             }
             assert_eq!(checked(&root, &format!("{path} -- word -token=hunter2")), Ok(Vec::new()), "{path}");
         }
@@ -181,21 +193,21 @@ mod tests {
     #[test]
     fn only_the_flags_of_the_command_itself_count() {
         let root = Cli::command();
-        for (typed, warnings) in [
-            ("kv put key -Xmx2g", Some(0)),
-            ("kv put key -secret=x", Some(0)),
-            ("kv put key -- -token=x", Some(0)),
-            ("kv put key -token", Some(1)),
-            ("kv put key --token=x", None),
-            ("join host -token x", None),
-            ("kv put -message -token=x key", None),
-            ("kv put -message=-token=x key", Some(0)),
-            ("kv put -message -cas key", Some(1)),
-            ("lock prefix -token=x program", None),
-            ("lock prefix program -token=x", Some(0)),
-            ("kv sync prefix dir program -token=x", Some(0)),
+        for (typed, is_accepted) in [
+            ("kv put key -Xmx2g", true),
+            ("kv put key -secret=x", true),
+            ("kv put key -- -token=x", true),
+            ("kv put key -token", false),
+            ("kv put key --token=x", false),
+            ("join host -token x", false),
+            ("kv put -message -token=x key", false),
+            ("kv put -message=-token=x key", true),
+            ("kv put -message -cas key", false),
+            ("lock prefix -token=x program", false),
+            ("lock prefix program -token=x", true),
+            ("kv sync prefix dir program -token=x", true),
         ] {
-            assert_eq!(checked(&root, typed).ok().map(|warnings| warnings.len()), warnings, "{typed}");
+            assert_eq!(checked(&root, typed).ok(), is_accepted.then(Vec::new), "{typed}");
         }
     }
 

@@ -74,6 +74,8 @@ impl Terminal {
             watched: false,
             colours: false,
             is_terminal: false,
+            is_interactive: false,
+            hide_arguments: |_| {},
             hidden: Some(Default::default()),
             json: None,
             target: Default::default(),

@@ -1,4 +1,7 @@
-//! The certificate of the proxy's service, and the roots that it trusts. New connections use the newest of both.
+//! The certificate of the proxy's service, and the roots that it trusts. New connections use the newest of both,
+//! and open ones end when the roots are revoked.
+
+use std::io;
 
 use quorate_world::tls::mesh::{MeshTls, ServiceId};
 use tokio::sync::watch::{Receiver, Sender};
@@ -14,6 +17,8 @@ use crate::world::World;
 pub(super) struct Identity {
     pub tls: MeshTls,
     pub datacenter: String,
+    /// The ids of the trusted roots.
+    roots: Vec<String>,
 }
 
 impl Identity {
@@ -22,7 +27,24 @@ impl Identity {
         let id = id.ok_or_else(|| Error::Operator(format!("{:?} is not the name of a service", leaf.service_uri)))?;
         let trusted = Vec::from_iter(roots.roots.iter().map(|root| &*root.root_cert));
         let tls = MeshTls::new(world, &roots.trust_domain, &trusted, (&leaf.cert_pem, &leaf.private_key_pem.0))?;
-        Ok(Identity { tls, datacenter: id.datacenter })
+        let roots = roots.roots.iter().map(|root| root.id.clone()).collect();
+        Ok(Identity { tls, datacenter: id.datacenter, roots })
+    }
+}
+
+/// Ends when all roots that are trusted now have gone at once. An ordinary rotation keeps the old root for a while.
+pub(super) fn revocation(identity: &Receiver<Identity>) -> impl Future<Output = io::Result<()>> + use<> {
+    let mut identity = identity.clone();
+    let mut trusted = identity.borrow_and_update().roots.clone();
+    async move {
+        while identity.changed().await.is_ok() {
+            let former = std::mem::replace(&mut trusted, identity.borrow_and_update().roots.clone());
+            if !former.iter().any(|root| trusted.contains(root)) {
+                tracing::warn!("a connection is closed, because its root certificate is revoked");
+                return Ok(());
+            }
+        }
+        std::future::pending().await
     }
 }
 

@@ -79,6 +79,7 @@ async fn serve(
         tracing::warn!("a client is refused: too many others have not finished their handshakes");
         return Ok(());
     };
+    let revocation = super::identity::revocation(&proxy.identity);
     let tls = proxy.identity.borrow().tls.clone();
     // Boxed, because an open connection would keep the room of its handshake.
     let (stream, client) = match Box::pin(proxy.within(public.handshake_timeout, tls.accept(buffered(stream)))).await {
@@ -120,6 +121,7 @@ async fn serve(
     tokio::select! {
         biased;
         () = denied => Ok(()),
+        done = revocation => done,
         done = relayed => done,
     }
 }

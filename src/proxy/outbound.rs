@@ -47,9 +47,14 @@ async fn serve(
     client.control.set_reset_on_close(true);
     let warn = |error: &io::Error| tracing::warn!(upstream = port.upstream.destination_name, %error, "cannot connect");
     let _admitted = proxy.open.admit(port.destination(), port.max_connections).inspect_err(warn)?;
+    let revocation = super::identity::revocation(&proxy.identity);
     // Boxed, because an open connection would keep the room of its handshake.
     let instance = Box::pin(connect(&proxy, &port, discovery)).await.inspect_err(warn)?;
-    relay(&proxy.world, client, instance).await
+    tokio::select! {
+        biased;
+        done = revocation => done,
+        done = relay(&proxy.world, client, instance) => done,
+    }
 }
 
 async fn connect(proxy: &Proxy, port: &Outbound, discovery: Arc<Discovery>) -> io::Result<Connection> {

@@ -84,7 +84,7 @@ class Host(harness.Host):
         return ["unshare", "--uts", "--mount", "bash", "-e", "-o", "pipefail", "-c", f"{enter}\n{self.profile}\n{script}"]
 
     def start(self, command, log="agent"):
-        return super().start(*self.shell(f"exec {command}"), log=log)
+        return super().start(*self.shell(f"exec env {command}"), log=log)
 
     def run(self, script):
         self.require_running()
@@ -129,7 +129,7 @@ def start_cluster() -> tuple[list[Host], list[str], list[str]]:
     admin_env = hosts[0].disk / "quorate/admin.env"
     wait_until("admin.env", admin_env.exists)
     _, for_servers, for_clients = (output.strip() for output in hosts[0].check(create))
-    starts = [init.command, *(join.command.replace("TOKEN", token) for token in (for_servers, for_servers, for_clients))]
+    starts = [init.command, *(join.command.replace("=TOKEN", f"={token}") for token in (for_servers, for_servers, for_clients))]
     for host, command in zip(hosts[1:], starts[1:], strict=True):
         host.start(command)
     for host in hosts:

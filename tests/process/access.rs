@@ -67,7 +67,7 @@ fn token(agent: &Agent, resource: &str) -> String {
 }
 
 /// The path and the body of an example request.
-fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
+fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, String) {
     let id = |name: &str| ids[name].as_str().unwrap_or_default().to_string();
     let name = match path {
         "/v1/session/node/{node}" => MARK.into(),
@@ -97,15 +97,22 @@ fn example(path: &str, ids: &Value, column: usize) -> (String, String) {
         "/v1/session/create" => ("{}", ""),
         path if path.starts_with("/v1/folder/amend/") => (r#"{"Draft": "other", "Base": 1}"#, "?cas=0"),
         path if path.starts_with("/v1/folder/draft/") => ("", "?name=other"),
-        path if path.starts_with("/v1/folder/report/") => (r#"{"Host": "other"}"#, "?host=other"),
+        path if path.starts_with("/v1/folder/report/") => {
+            (r#"{"Host": "other"}"#, if method == "DELETE" { "?host=other" } else { "" })
+        }
         "/v1/config" => (r#"{"Kind": "service-defaults", "Name": "other"}"#, ""),
         "/v1/agent/connect/authorize" => {
             (r#"{"Target": "db", "ClientCertURI": "spiffe://a/ns/default/dc/a/svc/a"}"#, "")
         }
         path if path.starts_with("/v1/connect/intentions") => (
             r#"{"SourceName": "web", "DestinationName": "quokka", "Action": "allow"}"#,
-            "?source=web&destination=quokka&by=destination&name=quokka",
+            match path.rsplit('/').next() {
+                Some("exact" | "check") => "?source=web&destination=quokka",
+                Some("match") => "?by=destination&name=quokka",
+                _ => "",
+            },
         ),
+        path if path.starts_with("/v1/folder/erase/") => ("leak", ""),
         // This stream has no end. An invalid level is refused at once, but only after the rights were checked.
         "/v1/agent/monitor" => ("", "?loglevel=x"),
         "/v1/agent/maintenance" => ("", "?enable=false"),
@@ -192,7 +199,7 @@ fn every_route_asks_for_its_rights() {
             lines.push((path, stream_line(&agent)));
             continue;
         }
-        let (asked, body) = example(&path, &ids, 0);
+        let (asked, body) = example(&method, &path, &ids, 0);
         let nobody = request(agent.http, &method, &asked, &[], body.as_bytes()).unwrap();
         let needs = &document["paths"][&path][method.to_lowercase()]["x-needs"];
         if !needs.as_array().unwrap().is_empty() {
@@ -201,7 +208,7 @@ fn every_route_asks_for_its_rights() {
         }
         let mut line = format!("{:<46} {:<6}", format!("{method} {path}"), cell(&nobody));
         for (column, (resource, token)) in RESOURCES.iter().zip(&tokens).enumerate() {
-            let (asked, body) = example(&path, &ids, column + 1);
+            let (asked, body) = example(&method, &path, &ids, column + 1);
             let cell = cell(&match &*path {
                 "/v1/agent/leave" => ask_new_agent(resource, &method, &asked),
                 _ => ask(&agent, token, &method, &asked, &body),

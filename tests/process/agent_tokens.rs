@@ -217,6 +217,27 @@ fn health_outlives_the_token_of_a_service() {
 }
 
 #[test]
+fn a_service_outlives_its_token_when_its_agent_leaves_and_returns() {
+    let dc = start();
+    let deployer = create_token(&dc, &["service_prefix::write"]);
+    let config = json!({"acl": acl(json!({"agent": create_token(&dc, &["node:c1:write", "service_prefix::read"])}))});
+    let mut client = start_host(&dc, "c1", config.clone());
+    for name in ["web", "removed"] {
+        allowed(&client, &deployer, SERVICE, json!({"Name": name, "Check": {"CheckID": name, "TTL": "1h"}}));
+        wait_until(name, || has(&dc, name));
+    }
+    dc.client().must("DELETE", &format!("/v1/acl/token/{}", accessor_of(&dc, &deployer)), "");
+    dc.client().put("/v1/catalog/deregister", json!({"Node": "c1", "ServiceID": "removed"}));
+    client.stop();
+    wait_until("the node has left", || !has(&dc, "web"));
+
+    let client = start_host(&dc, "c1", config);
+    wait_until("the service and its check", || check_of(&dc, "c1", "web")["ServiceID"] == "web");
+    wait_until("the refusal", || get(&client, ROOT, "/v1/agent/problems").text().contains("sync_refused"));
+    assert!(!has(&dc, "removed"), "what an operator has removed needs a token");
+}
+
+#[test]
 fn a_success_at_a_new_port_does_not_count_for_the_old_one() {
     let dc = start();
     let (web, node) =

@@ -93,7 +93,7 @@ fn a_restore_and_its_dry_run_name_the_delay_of_locks_and_what_it_assumes() {
     let file = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(&file, filled().get("/v1/snapshot").body).unwrap();
     let restore = |agent: &Agent, flags: &[&str]| {
-        agent.run(&[&["snapshot", "restore"], flags, &[file.path().to_str().unwrap()]].concat())
+        agent.run(&[&["snapshot", "restore", "-overwrite"], flags, &[file.path().to_str().unwrap()]].concat())
     };
     let delay = |agent: &Agent, flags: &[&str]| {
         let output = restore(agent, &[flags, &["-format=json"]].concat());

@@ -72,7 +72,7 @@ fn commands_warn_when_permissions_hide_results() {
     put("token/00000000-0000-0000-0000-000000000002", public.clone());
     let limited = format!("-token={}", put("token", public)["SecretID"].as_str().unwrap());
     wait_until("the catalog", || stdout(&agent.run(&["catalog", "services", "-token=root"])).contains("consul"));
-    for command in [&["kv", "export"][..], &["catalog", "services"], &["members"], &["watch", "-type=nodes"]] {
+    for command in [&["kv", "get", "-keys"][..], &["catalog", "services"], &["members"], &["watch", "-type=nodes"]] {
         let warning = |flags: &[&str]| stderr(&agent.run(&[command, flags].concat()));
         assert!(warning(&[]).contains("results may be hidden"), "{command:?}");
         assert!(warning(&[&limited]).contains("some results are hidden"), "{command:?}");

@@ -60,7 +60,7 @@ fn a_token_has_the_bound_rights_until_logout_or_the_end_of_its_method() {
     let backup = agent.get("/v1/snapshot?token=root").body;
     assert_eq!(agent.request("DELETE", "/v1/acl/auth-method/ci?token=root", b"").status, 200);
     assert_eq!(register(&second, "web"), 403);
-    assert_eq!(agent.put("/v1/snapshot?token=root", backup).status, 200);
+    assert_eq!(agent.put("/v1/snapshot?token=root&undo-revocations", backup).status, 200);
     assert_eq!([register(&second, "web"), register(&secret(), "web")], [200, 200]);
     assert_eq!(agent.request("POST", "/v1/acl/logout?token=root", b"").status, 403);
 }
@@ -148,6 +148,10 @@ fn keys_follow_their_issuer() {
     assert_eq!([works(0, &url), works(1, &url), works(0, "other")], [true, false, false]);
     *published.lock().unwrap() = PUBLIC[1];
     assert_eq!([works(1, &url), works(0, &url)], [true, false]);
+
+    let unbound = json!({"Name": "any", "Type": "jwt", "Config": {"OIDCDiscoveryURL": url}});
+    let refusal = agent.put("/v1/acl/auth-method?token=root", unbound.to_string());
+    assert!(refusal.status == 500 && refusal.text().contains("set BoundAudiences"), "{}", refusal.text());
 }
 
 #[test]
@@ -235,10 +239,12 @@ fn neither_a_second_login_nor_a_clone_passes_its_own_review() {
     for (number, (tokens, name)) in cases.iter().enumerate() {
         let [author, same, other] = tokens.each_ref().map(|token| token["SecretID"].as_str().unwrap());
         let draft = json!({"Draft": "d", "Set": [{"Key": format!("app/{number}"), "Value": "dg=="}]});
-        assert_eq!(agent.put(&format!("/v1/folder/content/app/?token={author}"), draft.to_string()).status, 200);
+        let revision =
+            &agent.put(&format!("/v1/folder/content/app/?token={author}"), draft.to_string()).json()["Revision"];
         let accessor = tokens[0]["AccessorID"].as_str().unwrap();
         assert_eq!(agent.request("DELETE", &format!("/v1/acl/token/{accessor}?token=root"), b"").status, 200);
-        let publish = |secret| agent.put(&format!("/v1/folder/draft/app/?name=d&token={secret}"), "").status;
+        let publish =
+            |secret| agent.put(&format!("/v1/folder/draft/app/?name=d&revision={revision}&token={secret}"), "").status;
         assert_eq!([same, other].map(publish), [403, 200], "case {number}");
         assert_eq!(agent.get("/v1/folder/log/app/?token=root").json()[0]["Author"], *name);
     }

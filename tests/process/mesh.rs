@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::support::{Agent, Cluster, Process, free_port, program, stderr, wait_until};
+use crate::support::{Agent, Cluster, Process, free_port, program, retry, stderr, wait_until};
 
 struct Mesh {
     proxies: Vec<Process>,
@@ -104,8 +104,10 @@ fn a_connection_lasts_while_an_intention_allows_it_and_outlives_roots_and_server
     });
     assert!(echoes(&open));
     mesh.run("connect ca rotate", &["-revoke"]);
+    wait_until("the end of a connection with the revoked root", || !echoes(&open));
     wait_until("certificates of the only root", || connect(local).is_some());
 
+    let open = retry("a connection", || connect(local).ok_or_else(String::new));
     mesh.run("intention delete", &["web", "db"]);
     wait_until("the end of the open connection", || !echoes(&open));
     assert!(connect(local).is_none(), "the default denies");

@@ -47,6 +47,7 @@ mod restored_tokens;
 mod rotate_admin;
 mod run;
 mod services;
+mod slips;
 mod snapshot;
 mod status;
 mod stream;

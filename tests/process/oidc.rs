@@ -140,6 +140,8 @@ fn a_server_finishes_a_login_that_it_has_not_begun() {
     let token = callback(&agent_with(&config), &request["state"], &code(&request, json!({})), NONCE).json();
     assert_eq!(token["ServiceIdentities"][0]["ServiceName"], "web");
     assert_eq!(token["Description"], r#"token created via login: {"a":"b"}"#);
+    let hour = |field: &str| token[field].as_str().unwrap()[11..13].parse::<u32>().unwrap();
+    assert_eq!(hour("ExpirationTime"), (hour("CreateTime") + 8) % 24);
 }
 
 #[test]
@@ -264,7 +266,7 @@ fn a_provider_can_demand_the_secret_in_the_form() {
 fn the_go_client_can_send_the_empty_settings_of_the_other_type() {
     let own = provider("store", "s:cret");
     let mut config = json!({
-        "OIDCDiscoveryURL": own["OIDCDiscoveryURL"], "ClaimMappings": null, "BoundAudiences": null, "ClockSkewLeeway": 0,
+        "OIDCDiscoveryURL": own["OIDCDiscoveryURL"], "ClaimMappings": null, "BoundAudiences": ["store"], "ClockSkewLeeway": 0,
         "OIDCClientID": "", "OIDCClientSecret": "", "OIDCScopes": null, "OIDCACRValues": [], "AllowedRedirectURIs": null,
         "VerboseOIDCLogging": false, "JWKSURL": "", "JWKSCACert": "", "JWTValidationPubKeys": null, "BoundIssuer": "",
         "ExpirationLeeway": 0, "NotBeforeLeeway": 0,

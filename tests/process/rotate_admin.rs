@@ -123,3 +123,18 @@ fn the_old_token_stays_unless_the_new_one_is_safe() {
     }
     assert!(accepts(&cluster, &cluster.token));
 }
+
+#[test]
+fn the_old_token_ends_only_when_a_file_has_the_new_one() {
+    let cluster = start();
+    let rotate = |output: Stdio| {
+        let mut command = command(&cluster, &["rotate", "admin", "-token", &cluster.token]);
+        command.env("QUORATE_CONTEXTS", "own/contexts.json").stdout(output).output().unwrap()
+    };
+    assert!(!rotate(Stdio::null()).status.success() && accepts(&cluster, &cluster.token));
+    let output = rotate(Stdio::piped());
+    let file =
+        cluster.dir().join(format!("own/admin-{}.env", token_in(stderr(&output).split_once("also in").unwrap().1)));
+    assert_eq!(fs::metadata(&file).unwrap().mode() & 0o777, 0o600);
+    assert!(accepts(&cluster, &token_in(&fs::read_to_string(file).unwrap())) && !accepts(&cluster, &cluster.token));
+}

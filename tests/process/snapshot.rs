@@ -22,7 +22,7 @@ fn saved(agent: &Agent, file: &Path) {
 }
 
 fn restored(agent: &Agent, file: &Path) {
-    let restore = agent.run(&["snapshot", "restore", text(file)]);
+    let restore = agent.run(&["snapshot", "restore", "-overwrite", text(file)]);
     assert_eq!(stdout(&restore), "Restored snapshot\n", "{}", stderr(&restore));
 }
 

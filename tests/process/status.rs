@@ -91,7 +91,7 @@ fn a_dry_run_says_what_a_restore_would_do_and_does_nothing() {
     }
     let newer = token_with(&agent, r#"acl = "write""#);
 
-    let output = agent.run(&["snapshot", "restore", "-dry-run", &newer, "-format=json", &file]);
+    let output = agent.run(&["snapshot", "restore", "-dry-run", "-undo-revocations", &newer, "-format=json", &file]);
     let plan: Value = serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"));
     assert_eq!(plan["Data"][0], json!({"Name": "keys", "Now": 3, "Backup": 2, "Deleted": 2, "Changed": 1, "Added": 1}));
     let found = [&plan["Backup"]["Origin"], &plan["Cluster"]["Datacenter"], &plan["CallerDeleted"]];

@@ -71,6 +71,7 @@ const ROWS: &[(&str, &str, &str)] = &[
     ("operator cluster status", "operator cluster status", "QuotaBytes = 4000000000"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
+    ("snapshot restore -overwrite", "snapshot restore -overwrite backup.snap", "Restored"),
     (
         "snapshot restore -identity",
         "snapshot restore -identity identity $(quorate snapshot save -recipient $RECIPIENT b.age >log && echo b.age)",
@@ -112,6 +113,7 @@ const INIT_ROWS: &[(&str, &str, &str)] = &[
     ("operator unfollow -data-dir", "operator unfollow -data-dir=missing 2>&1 | cat", "check -data-dir"),
     ("snapshot save", "snapshot save backup.snap", "Saved"),
     ("snapshot restore", "snapshot restore backup.snap", "Restored"),
+    ("kv rule set", "kv rule set app/", "Set the rule"),
     ("context add", "context add prod", "prod"),
     ("context add -ca-file", "context add -ca-file=tls/ca.pem prod", "prod"),
     ("context add -token-file", "context add -token-file=/dev/stdin prod <<END\n$CONSUL_HTTP_TOKEN\nEND", "prod"),

@@ -454,6 +454,8 @@ pub(crate) const OIDC_NONCE_MIN: usize = 16;
 pub(crate) const SUBJECT_NAME: usize = 255;
 /// Auth methods whose verification keys are cached. A further auth method evicts another.
 pub(crate) const LOGIN_VERIFIERS: usize = 1024;
+/// User-facing: How long the token of a login with OIDC lives, unless its auth method has a `MaxTokenTTL`.
+pub const OIDC_TOKEN_LIFE: Duration = Duration::from_hours(8);
 /// The most keys that are tried for one JWT. `JWTValidationPubKeys` has no room for more.
 pub(crate) const JWKS_KEYS: usize = 1200;
 /// User-facing: Shortest RSA key for verifying a JWT, in bits. The library refuses shorter keys, as Go does.

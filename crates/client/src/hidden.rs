@@ -27,6 +27,19 @@ impl HiddenResults {
         self.anonymous.load(Relaxed)
     }
 
+    /// The error for a caller that needs all keys, if some are hidden or may be. It forgets the responses so far.
+    pub fn take(&self) -> Option<&'static str> {
+        match (self.filtered.swap(false, Relaxed), self.anonymous.swap(false, Relaxed)) {
+            (true, _) => {
+                Some("the token may not read all of these keys: use one that may, or accept a part with -partial")
+            }
+            (_, true) => {
+                Some("without a token, some of these keys may be hidden: use a token, or accept a part with -partial")
+            }
+            _ => None,
+        }
+    }
+
     /// Notes hidden results that a body has announced, as that of a transaction does.
     pub fn note(&self) {
         self.filtered.store(true, Relaxed);

@@ -16,6 +16,7 @@ use tokio::sync::mpsc;
 use super::address::Address;
 use super::http::{Http, Opened, Reply, Request};
 use super::path::Path;
+use crate::api::restore::ENCRYPTS_BACKUPS;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::World;
@@ -65,7 +66,8 @@ impl Http {
             Opened::Stream(headers, body) => {
                 let index = headers.get("x-consul-index").and_then(|index| index.to_str().ok()?.parse().ok());
                 let (world, address, size) = (self.world().clone(), self.address().clone(), body.size_hint().exact());
-                Ok(Download { world, address, body, index: index.unwrap_or_default(), size, failure: None })
+                let (index, needs_encryption) = (index.unwrap_or_default(), headers.contains_key(ENCRYPTS_BACKUPS));
+                Ok(Download { world, address, body, index, size, needs_encryption, failure: None })
             }
         }
     }
@@ -94,6 +96,7 @@ pub struct Download {
     body: Incoming,
     index: u64,
     size: Option<u64>,
+    needs_encryption: bool,
     /// Why the transfer broke off. The body would end after that as if it were complete.
     failure: Option<String>,
 }
@@ -107,6 +110,11 @@ impl Download {
     /// The size of the file. Consul does not name it.
     pub fn size(&self) -> Option<u64> {
         self.size
+    }
+
+    /// Whether the server encrypts its own backups. This one arrives plain.
+    pub fn needs_encryption(&self) -> bool {
+        self.needs_encryption
     }
 
     /// The next bytes of the file, or `None` after the last ones.

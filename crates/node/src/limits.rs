@@ -268,8 +268,9 @@ pub(crate) const LINEAR_SEARCH: usize = 128;
 pub(crate) const ERASED_AT_ONCE: usize = 512;
 /// User-facing: Most lines of a value that a draft can merge. The memory of a merge grows with the number of lines.
 pub(crate) const MERGE_LINES: usize = 100_000;
-/// Most lines that one request merges. The base and both sides of each value count.
-pub(crate) const MERGE_REQUEST_LINES: usize = 10_000_000;
+/// Most lines that one request merges. The base and both sides of each value count. The merge cannot be interrupted, and
+/// lines that all differ take far longer than ordinary ones.
+pub(crate) const MERGE_REQUEST_LINES: usize = 3 * MERGE_LINES;
 
 // --- Forwarding ------------------------------------------------------------------------------------------------------
 

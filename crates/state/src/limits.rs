@@ -77,6 +77,8 @@ pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
 /// Restoring another cluster's backup raises the revision by this much. New fencing tokens are then larger than any
 /// that the other cluster can have issued since the backup, at one fencing token per revision.
 pub const FOREIGN_JUMP: u64 = 1 << 40;
+/// User-facing: How many services the servers remember after their nodes have left. An older one needs a valid token to return.
+pub const MAX_DEPARTED_SERVICES: usize = 50_000;
 /// How many timelines a cluster remembers. Each leader begins one, and a host that has missed more can witness nothing.
 pub(crate) const MAX_TIMELINES: usize = 1024;
 /// How many originals the fork of a fork remembers, and how many servers of each.

@@ -96,17 +96,23 @@ pub enum Event {
     },
     /// Waits, lock-delays, keys and reports can end.
     TimePassed,
-    /// A backup of the state after so many entries, and at this log time, replaces the content.
-    Restored {
-        entries: usize,
-        time: u64,
-        has_tokens: bool,
-        is_foreign: bool,
-        /// The delay of all locks, in milliseconds. It follows from sessions that the model does not know.
-        lock_delay: Option<u64>,
-    },
+    /// A backup replaces the content.
+    Restored(Restore),
     /// An operator replaces the delay of all locks with so many milliseconds.
     LocksDelayed(u64),
+}
+
+#[derive(Debug, Clone, Default)]
+pub struct Restore {
+    /// The backup has the state after so many entries, and at this log time.
+    pub entries: usize,
+    pub time: u64,
+    pub has_tokens: bool,
+    pub is_foreign: bool,
+    /// Whether it undoes no revocation.
+    pub keeps_access: bool,
+    /// The delay of all locks, in milliseconds. It follows from sessions that the model does not know.
+    pub lock_delay: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default)]
@@ -128,8 +134,6 @@ pub struct Write {
     pub is_conflict: bool,
     /// Whether it publishes a draft key by key.
     pub is_merge: bool,
-    /// Whether it is a transaction without the reads of what its token may not see.
-    pub is_restricted: bool,
     /// See [`Entry::history_floor`].
     pub history_floor: u64,
 }
@@ -140,8 +144,8 @@ pub struct Reader {
     /// The parts of the backup that is being restored, with the id of their restore.
     parts: Vec<(String, bytes::Bytes)>,
     epoch: u64,
-    /// Whether the last restore that has begun is from another cluster.
-    is_foreign: bool,
+    /// What is known of the last restore that has begun.
+    restore: Restore,
     /// The request ids of ZooKeeper's batches.
     batches: BTreeSet<String>,
 }
@@ -161,8 +165,12 @@ impl Reader {
                 self.parts.push((id.to_string(), rows.clone()));
                 Event::Other
             }
-            (Command::Restore { stage: Stage::Begin { foreign }, .. }, _) => {
-                self.is_foreign = *foreign;
+            (Command::Restore { stage: Stage::Begin { foreign }, .. }, Ok(Reply::Done(true))) => {
+                self.restore = Restore { is_foreign: *foreign, ..Restore::default() };
+                Event::Other
+            }
+            (Command::Cluster(state::ClusterChange::KeepAccess { .. }), Ok(Reply::Done(true))) => {
+                self.restore.keeps_access = true;
                 Event::Other
             }
             (Command::Restore { id, .. }, _) if is_restored => self.restored(&id.to_string(), state),
@@ -239,13 +247,13 @@ impl Reader {
         let backup = parts.into_iter().try_for_each(|(_, part)| unpack(&part, &mut loader));
         let backup = backup.and_then(|()| loader.finish()).expect("a restored backup can be read");
         let has_tokens = backup.acl().all_tokens().next().is_some();
-        Event::Restored {
+        Event::Restored(Restore {
             entries: backup.entries() as usize,
             time: backup.log_time().0,
             has_tokens,
-            is_foreign: self.is_foreign,
             lock_delay: state.last_restore_delay().map(|delay| delay.duration.as_millis() as u64),
-        }
+            ..self.restore
+        })
     }
 }
 
@@ -316,9 +324,6 @@ fn write(tag: String, entry: &state::Entry) -> Write {
             write.is_staged = commit.upload.is_some()
         }
         Command::Folder(change) => write.is_merge = matches!(**change, FolderChange::Merge { .. }),
-        Command::Txn(operations) => {
-            write.is_restricted = operations.iter().any(|it| matches!(it, state::txn::Operation::GetRanges(_)));
-        }
         Command::Register(registration) => write.resolved = registration.skip_node.into(),
         Command::Acl(change) => match &**change {
             Change::SetPolicy { id, .. } => write.id = id.to_string(),

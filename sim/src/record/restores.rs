@@ -31,6 +31,8 @@ pub struct Attempt {
     pub revision: Option<u64>,
     /// The backup. A recovery has none: it keeps all rows, and only ends what a restore ends.
     pub backup: Option<State>,
+    /// Whether it must undo no revocation.
+    pub keeps_access: bool,
     /// What it makes of the registers.
     pub content: Content,
     /// The writes that stand for it in the history.
@@ -77,6 +79,12 @@ impl Restores {
     /// Whether a backup that `has` what a client was shown may have been restored since a moment.
     pub fn explains(&self, moment: Duration, has: impl Fn(&State) -> bool) -> bool {
         self.after(moment).filter_map(|attempt| attempt.backup.as_ref()).any(has)
+    }
+
+    /// Whether a restore may have given a revoked token its rights back.
+    pub fn may_revive(&self, secret: &str) -> bool {
+        let undoing = self.after(Duration::ZERO).filter(|attempt| !attempt.keeps_access);
+        undoing.filter_map(|attempt| attempt.backup.as_ref()).any(|backup| backup.acl().borne(secret).is_some())
     }
 
     fn after(&self, moment: Duration) -> impl Iterator<Item = &Attempt> {
@@ -129,7 +137,15 @@ mod tests {
     fn attempt(ended: Option<u64>, revision: Option<u64>) -> Attempt {
         let content = BTreeMap::from([("k0".to_owned(), Some(found(7, 5)))]);
         let (sent, ended) = (Duration::from_secs(1), ended.map(Duration::from_secs));
-        Attempt { sent, ended, revision, backup: Some(State::default()), content, writes: Vec::new() }
+        Attempt {
+            sent,
+            ended,
+            revision,
+            backup: Some(State::default()),
+            keeps_access: false,
+            content,
+            writes: Vec::new(),
+        }
     }
 
     #[test]

@@ -160,7 +160,7 @@ pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, Stat
 
 /// Restores a backup after all other clients have ended.
 pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(), String> {
-    match client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await {
+    match client.send(Method::PUT, "/v1/snapshot?overwrite", backup, PATIENCE).await {
         Reply::Answer { status: 200, .. } => Ok(()),
         reply => Err(format!("a restore at {} is answered {reply}", client.http.server())),
     }
@@ -191,7 +191,7 @@ async fn restore(
     }
     client.pause(50, 500).await;
     let attempt = calm.shared.begin_restore(client.player, Some(state));
-    let reply = client.send(Method::PUT, "/v1/snapshot", backup, PATIENCE).await;
+    let reply = client.send(Method::PUT, "/v1/snapshot?undo-revocations", backup, PATIENCE).await;
     let Reply::Answer { status: 200, index, .. } = reply else {
         return Err(format!("a restore is answered {reply}"));
     };

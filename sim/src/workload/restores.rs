@@ -25,7 +25,15 @@ impl Shared {
     /// A restore is about to be sent, or without a backup a recovery begins. Returns the number of the attempt.
     pub(super) fn begin_restore(&self, player: Player, backup: Option<State>) -> usize {
         let content = backup.as_ref().map(|backup| self.registers_in(backup)).unwrap_or_default();
-        let attempt = Attempt { sent: trace::now(), ended: None, revision: None, backup, content, writes: Vec::new() };
+        let attempt = Attempt {
+            sent: trace::now(),
+            ended: None,
+            revision: None,
+            backup,
+            keeps_access: false,
+            content,
+            writes: Vec::new(),
+        };
         let mut restores = hold(&self.restores);
         let number = restores.begin(attempt);
         let attempt = restores.attempt(number);

@@ -26,6 +26,7 @@ use super::{About, Calm, Client, Workload};
 use crate::node::Setup;
 use crate::rng::Rng;
 use crate::trace;
+use crate::world::hold;
 
 /// How long one request may take.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -107,14 +108,13 @@ async fn follow(keeper: &mut Client, grant: &Grant) -> Option<()> {
     let mut options = WatchOptions { prefix: ROOT.into(), ..WatchOptions::default() };
     for is_revoked in [false, true] {
         let node = *keeper.rng.pick(&keeper.nodes);
-        let explained = |has_token| {
-            shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(&grant.secret).is_some() == has_token)
-        };
+        let is_undone =
+            || shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(&grant.secret).is_none());
         let (http, opened) = (node.to_string().parse::<Address>().ok()?, trace::now());
         let http = Http::new(world.clone(), http, Some(&grant.secret)).ok()?;
         let mut stream = match world.timeout(PATIENCE, http.watch(&options)).await? {
             Ok(stream) => stream,
-            Err(Error::Request(why)) if !is_revoked && !explained(false) => {
+            Err(Error::Request(why)) if !is_revoked && !is_undone() => {
                 shared.contradict("A1", format!("{node} refuses a stream with a good token at {opened:?}: {why}"));
                 return None;
             }
@@ -133,7 +133,7 @@ async fn follow(keeper: &mut Client, grant: &Grant) -> Option<()> {
             options.since.get_or_insert(index - 1);
             for key in changes.into_iter().map(|change| change.key) {
                 let is_own = key.starts_with(&grant.prefix);
-                if !is_own || ((is_revoked || key == late) && !explained(true)) {
+                if !is_own || ((is_revoked || key == late) && !hold(&shared.restores).may_revive(&grant.secret)) {
                     shared.contradict("A2", format!("a stream at {node} shows {key} to a token without this right"));
                 }
             }

@@ -80,7 +80,7 @@ pub struct Content {
     /// A human-readable description
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// The lifetime of the tokens that the method issues, at least 1m [default: unlimited]
+    /// The lifetime of the tokens that the method issues, at least 1m [default: 8h for oidc, otherwise unlimited]
     #[arg(long, value_name = "DURATION")]
     max_token_ttl: Option<GoDuration>,
     /// Whether issued tokens are valid in this datacenter or in all datacenters [default: local]

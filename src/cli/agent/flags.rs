@@ -6,7 +6,7 @@ use clap::error::ErrorKind;
 use clap::{Arg, ArgAction, ArgMatches, Command, FromArgMatches};
 use serde_json::{Map, Value};
 
-use crate::cli::argv::go_bool;
+use crate::cli::argv::truth;
 use quorate_agent::config::keys::{self, Kind};
 use quorate_agent::config::raw::Format;
 use quorate_agent::config::{FlagValue, Flags};
@@ -148,7 +148,6 @@ impl Flag {
 
 /// `-server`, `-server=true`, `-server=false`: a flag can also turn off what a file turns on.
 fn switch(arg: Arg) -> Arg {
-    let truth = |text: &str| go_bool(text).ok_or("use true or false");
     arg.value_name("true|false")
         .num_args(0..=1)
         .require_equals(true)

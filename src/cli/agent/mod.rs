@@ -49,7 +49,7 @@ pub(super) const JOIN_TOKEN: &str = "QUORATE_JOIN_TOKEN";
 #[command(after_help = "Examples:\n  \
     quorate agent -dev                                     a server in memory, to try quorate\n  \
     quorate agent -init -data-dir /var/lib/quorate         the first server of a secure cluster\n  \
-    quorate agent -join-token TOKEN -data-dir /var/lib/quorate        any other host\n  \
+    QUORATE_JOIN_TOKEN=TOKEN quorate agent -data-dir /var/lib/quorate        any other host\n  \
     quorate agent -config-dir /etc/quorate.d\n\n\
     Signals: HUP reloads the configuration. INT and TERM stop the agent gracefully, or immediately if sent twice.")]
 pub struct Agent {

@@ -166,16 +166,26 @@ async fn behind_links(cx: &Context, path: &Path) -> PathBuf {
     path
 }
 
-/// Keeps other commands from changing the file. Returns its real path, so that a link to it survives.
-async fn lock(cx: &Context) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
-    let disk = &cx.world.disk;
-    let path = path(cx).with_context(|| format!("there is no home directory: set {PATH_VARIABLE} to a file"))?;
+fn required_path(cx: &Context) -> anyhow::Result<PathBuf> {
+    path(cx).with_context(|| format!("there is no home directory: set {PATH_VARIABLE} to a file"))
+}
+
+/// The directory of the file, which is created if it is missing.
+pub async fn directory(cx: &Context) -> anyhow::Result<PathBuf> {
+    let (disk, path) = (&cx.world.disk, required_path(cx)?);
     let dir = path.parent().unwrap_or(Path::new(""));
     disk.create_dir_all(dir).await.with_context(|| format!("cannot create {}", dir.display()))?;
     // Any other directory is the user's, and can have files for others.
     if (cx.var)(PATH_VARIABLE).is_none() {
         disk.make_private(dir).await.with_context(|| format!("cannot make {} private", dir.display()))?;
     }
+    Ok(dir.into())
+}
+
+/// Keeps other commands from changing the file. Returns its real path, so that a link to it survives.
+async fn lock(cx: &Context) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
+    let (disk, path) = (&cx.world.disk, required_path(cx)?);
+    directory(cx).await?;
     let path = behind_links(cx, &path).await;
     let is_special = disk.file_type(&path).await.is_ok_and(|found| found != FileType::File);
     ensure!(!is_special, "{} is no regular file: set {PATH_VARIABLE} to one", path.display());

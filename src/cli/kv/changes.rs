@@ -11,7 +11,7 @@ use similar::{ChangeTag, TextDiff};
 
 use super::locks::Skipped;
 use super::{Base64, printable};
-use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying};
+use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying, protecting};
 use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
@@ -234,6 +234,10 @@ impl Secrets {
     }
 
     pub fn covers(&self, key: &str) -> bool {
-        applying(&self.0, key).iter().any(|rule| rule.secret)
+        protecting(&self.0, key).iter().any(|rule| rule.secret)
+    }
+
+    pub fn needs_review(&self, key: &str) -> bool {
+        protecting(&self.0, key).iter().any(|rule| rule.review)
     }
 }

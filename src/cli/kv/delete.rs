@@ -6,6 +6,7 @@ use anyhow::bail;
 use clap::Args;
 use serde_json::json;
 
+use super::extent::AllKeys;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::kv;
@@ -28,6 +29,8 @@ pub struct Delete {
     /// Delete every key that begins with KEY
     #[arg(long)]
     recurse: bool,
+    #[command(flatten)]
+    all_keys: AllKeys,
     /// The key, or the prefix for -recurse
     #[arg(default_value = "", hide_default_value = true)]
     key: String,
@@ -40,6 +43,7 @@ pub async fn run(cx: &mut Context, delete: Delete) -> anyhow::Result<ExitCode> {
     if key.is_empty() && !delete.recurse {
         bail!("Missing KEY argument");
     }
+    delete.all_keys.check(key)?;
     let what = match delete.modify_index {
         Some(index) => kv::Delete::Unchanged(index),
         None if delete.recurse => kv::Delete::Prefix,

@@ -54,6 +54,9 @@ pub struct Diff {
     /// Exit with 2 if there are differences
     #[arg(long)]
     exit_code: bool,
+    /// Let -exit-code judge only the keys that the token may read
+    #[arg(long, requires = "exit_code")]
+    partial: bool,
     #[command(flatten)]
     detail: Detail,
     /// The folder: a key prefix, such as app/
@@ -109,6 +112,9 @@ pub async fn run(cx: &mut Context, diff: Diff) -> anyhow::Result<ExitCode> {
             values(&other, &content)
         }
     };
+    if diff.exit_code {
+        super::extent::check_whole(cx, diff.partial)?;
+    }
     if old.is_empty() && new.is_empty() {
         bail!(
             "neither side has a key under {prefix:?}: name a folder, or see the changes of one key with kv log -patch"

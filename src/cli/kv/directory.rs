@@ -1,10 +1,10 @@
 //! Reads the files of a directory, for `kv push` and `kv diff`.
 
 use std::collections::BTreeSet;
-use std::io::{self, ErrorKind, Write};
+use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::changes::{Secrets, Value, Values};
@@ -29,6 +29,8 @@ pub struct Source {
     private: Vec<String>,
     /// The files and directories that git ignores.
     ignored: BTreeSet<String>,
+    /// Whether git could not tell. All files count as ignored then.
+    is_unknown: bool,
 }
 
 struct Found {
@@ -63,41 +65,47 @@ pub async fn read(cx: &mut Context, root: &Path, folder: &mut Values, gitignore:
     let world = &cx.world;
     let inside = world.disk.canonicalize(root).await.with_context(|| unreadable(root))?;
     let checkout = Checkout::read(world, &inside).await;
-    let is_known = checkout.is_ok();
-    let checkout = match checkout {
+    let (checkout, failure) = match checkout {
         Ok(None) if gitignore => bail!("-gitignore: {} is not in a checkout of git", root.display()),
-        Err(error) if !gitignore => {
-            writeln!(cx.err, "Warning: cannot tell which files git ignores, so none is printed: {error:#}")?;
-            Some(Checkout::unknown())
-        }
-        checkout => checkout.context("-gitignore: cannot tell which files git ignores")?,
+        Err(error) if !gitignore => (Some(Checkout::unknown()), Some(format!("{error:#}"))),
+        checkout => (checkout.context("-gitignore: cannot tell which files git ignores")?, None),
     };
     let source = Box::pin(Reader { world, root, inside, checkout, gitignore }.walk(folder, &mut cx.err)).await?;
     // An earlier push may have published such a file, and its deletion would print it.
     for (name, value) in folder {
         value.secret |= parents(name).chain([&**name]).any(|name| source.ignored.contains(name));
     }
-    if is_known && !source.ignored.is_empty() {
-        let names = printable(&Vec::from_iter(source.ignored.iter().cloned()).join(", "));
-        match gitignore {
-            true => writeln!(cx.err, "Left out, because git ignores them: {names}")?,
-            false => writeln!(cx.err, "Warning: git ignores these, and only -gitignore leaves them out: {names}")?,
-        }
+    if let Some(why) = &failure {
+        writeln!(cx.err, "Warning: cannot tell which files git ignores, so none is printed: {why}")?;
     }
-    Ok(source)
+    if gitignore && !source.ignored.is_empty() {
+        let names = printable(&Vec::from_iter(source.ignored.iter().cloned()).join(", "));
+        writeln!(cx.err, "Left out, because git ignores them: {names}")?;
+    }
+    Ok(Source { is_unknown: failure.is_some(), ..source })
 }
 
 impl Source {
-    /// Hosts would give these files to all their users.
-    pub fn warn_of_private_files(&self, cx: &mut Context, prefix: &str, secrets: &Secrets) -> io::Result<()> {
-        let exposed = self.private.iter().filter(|name| !secrets.covers(&format!("{prefix}{name}")));
-        match &*some(exposed.cloned(), ", ") {
-            "" => Ok(()),
-            names => writeln!(
-                cx.err,
-                "Warning: these files are private here, but not on hosts without kv rule set -secret: {names}"
-            ),
-        }
+    /// Refuses the files that may be private. Everybody who reads the folder, and every user of its hosts, would get them.
+    pub fn check_public(&self, prefix: &str, secrets: &Secrets) -> anyhow::Result<()> {
+        ensure!(
+            !self.is_unknown,
+            "nothing was written, because any file may be ignored: repair git, or pass -include-private"
+        );
+        let ignored = some(self.ignored.iter().filter(|name| self.values.contains_key(*name)).cloned(), ", ");
+        ensure!(
+            ignored.is_empty(),
+            "nothing was written, because git ignores these files: {ignored}. Leave them out with -gitignore, or upload \
+             them with -include-private"
+        );
+        let exposed =
+            some(self.private.iter().filter(|name| !secrets.covers(&format!("{prefix}{name}"))).cloned(), ", ");
+        ensure!(
+            exposed.is_empty(),
+            "nothing was written, because only their owner can read these files: {exposed}. Keep them private on the \
+             hosts with kv rule set -secret, or share them with -include-private"
+        );
+        Ok(())
     }
 }
 

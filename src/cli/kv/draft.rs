@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 
@@ -27,6 +27,9 @@ pub enum Drafts {
     /// Lists drafts
     List(List),
     /// Publishes a draft as one revision, merged with any later changes to the folder
+    ///
+    /// If a rule demands a review, or if a file had to be merged, you must approve the result. Either name it with
+    /// -revision and -merge, or let the command show it on a terminal, and answer its question.
     Publish(Publish),
 }
 
@@ -65,6 +68,9 @@ pub struct Publish {
     /// Publish even if the draft has failed on a canary host
     #[arg(long)]
     force: bool,
+    /// Leave out the files that a lock uses, instead of failing
+    #[arg(long)]
+    partial: bool,
     #[command(flatten)]
     wait: Wait,
     #[command(flatten)]
@@ -125,8 +131,13 @@ async fn publish(cx: &mut Context, publish: Publish) -> anyhow::Result<ExitCode>
         bail!("the draft now merges into another result: review it again with kv diff -draft, which prints its -merge");
     }
     review.print(cx.text_out(), &publish.detail)?;
+    // The servers refuse a conflict, and name it.
+    if publish.revision.is_none() && review.needs_approval() && !review.has_conflict() {
+        let flags = review.approval();
+        ensure!(cx.confirm("Publish this?")?, "nothing was published. If you approve the change above, add: {flags}");
+    }
     let mut changes = review.changes();
-    let request = client.folder_extended_publish(&prefix, &name, &review.preview, publish.force);
+    let request = client.folder_extended_publish(&prefix, &name, &review.preview, publish.force, publish.partial);
     let written = super::busy(cx, "publishing", request).await?;
     let revision = written.revision;
     let mut skipped = Skipped::default();

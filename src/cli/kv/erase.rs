@@ -6,6 +6,7 @@ use anyhow::bail;
 use bytes::Bytes;
 use clap::Args;
 
+use super::extent::AllKeys;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 
@@ -25,6 +26,8 @@ pub struct Erase {
     /// Erase from every key that begins with KEY
     #[arg(long)]
     recurse: bool,
+    #[command(flatten)]
+    all_keys: AllKeys,
     /// The key, or the prefix for -recurse
     key: String,
     /// The leaked string, @FILE, or - for standard input; a trailing newline is ignored
@@ -38,6 +41,9 @@ pub async fn run(cx: &mut Context, erase: Erase) -> anyhow::Result<ExitCode> {
     let key = super::key(&erase.key);
     if key.is_empty() && !erase.recurse {
         bail!("Missing KEY argument");
+    }
+    if erase.all {
+        erase.all_keys.check(key)?;
     }
     let data = cx.data(erase.text.as_deref().unwrap_or("")).await?;
     // A byte order mark is no part of the leak. The leak can also be binary, such as a key.

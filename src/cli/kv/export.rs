@@ -12,12 +12,15 @@ use crate::cli::http_flags::HttpFlags;
 
 /// Prints all keys with a prefix as JSON, for `import`
 ///
-/// Keys that your ACL token may not read are omitted without an error.
+/// The command fails if your ACL token may not read all of these keys.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv export > all.json\n  \
     quorate kv export web/ > web.json")]
 pub struct Export {
+    /// Leave out the keys that the token may not read
+    #[arg(long)]
+    partial: bool,
     /// The prefix [default: all keys]
     #[arg(default_value = "", hide_default_value = true)]
     prefix: String,
@@ -40,6 +43,7 @@ pub struct Entry {
 pub async fn run(cx: &mut Context, export: Export) -> anyhow::Result<ExitCode> {
     let client = export.http.client(cx).await?;
     let pairs = client.kv_list(super::key(&export.prefix), &export.http.read_options()).await?.data;
+    super::extent::check_whole(cx, export.partial)?;
     let entries =
         pairs.into_iter().map(|p| Entry { key: p.key, flags: p.flags, value: Some(STANDARD.encode(&p.value)) });
     let entries: Vec<Entry> = entries.collect();

@@ -37,6 +37,9 @@ pub struct Import {
     /// Write all keys as one revision, or else write nothing
     #[arg(long)]
     atomic: bool,
+    /// In an atomic import, leave out the files that a lock uses, instead of failing
+    #[arg(long)]
+    partial: bool,
     /// JSON, @FILE, or - for standard input
     data: String,
     #[command(flatten)]
@@ -76,7 +79,7 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         let mut skipped = Skipped::default();
         if is_atomic && let Some(set) = parts.pop() {
             let push = Push { set, ..Push::default() };
-            match super::busy(cx, "importing", client.folder_extended_push("", &push, None)).await {
+            match super::busy(cx, "importing", client.folder_extended_push("", &push, None, import.partial)).await {
                 // Every cluster version can fence single keys.
                 Err(error) if !import.atomic && fence::needs_upgrade(&error) => {
                     (is_atomic, cause) = (false, "is under a lock, and the cluster's upgrade is not finished");
@@ -89,7 +92,9 @@ pub async fn run(cx: &mut Context, import: Import) -> anyhow::Result<ExitCode> {
         let unfenced = client.another().with_fence(None);
         for set in parts {
             let push = Push { set, dry_run: true, ..Push::default() };
-            super::busy(cx, "importing", unfenced.folder_push("", &push)).await.context("Failed writing data")?;
+            super::busy(cx, "importing", unfenced.folder_extended_push("", &push, None, true))
+                .await
+                .context("Failed writing data")?;
         }
         if is_atomic {
             rows.retain(|row| !skipped.contains(&row.key));

@@ -8,6 +8,7 @@ mod directory;
 mod draft;
 mod erase;
 mod export;
+mod extent;
 mod get;
 mod import;
 mod locks;
@@ -66,7 +67,7 @@ pub enum Kv {
     Push(push::Push),
     /// Writes a key, or acquires or releases a lock
     Put(put::Put),
-    /// Rolls a folder back to an earlier revision, except for keys that your token may not read
+    /// Rolls a folder back to an earlier revision
     Rollback(push::Rollback),
     /// Manages folder rules, which keep versions, validate values, mask secrets or require reviews
     #[command(subcommand)]

@@ -63,6 +63,7 @@ pub async fn run(cx: &mut Context, promote: Promote) -> anyhow::Result<ExitCode>
     submit.draft.get_or_insert_with(|| format!("promote-{}", promoted.revision));
     submit.message.get_or_insert_with(|| format!("Promote revision {} of {source}", promoted.revision));
     let now = submit.base(&client, &target, &http).await?;
+    super::extent::check_whole(cx, submit.partial)?;
 
     let mut old = values(&target, &now.files);
     old.retain(|name, value| !is_marker(name, &value.bytes));

@@ -10,6 +10,7 @@ use clap::builder::NonEmptyStringValueParser;
 use serde_json::{Value, json};
 
 use super::changes::{Changes, Detail, Secrets, Values, is_marker, values};
+use super::extent::{AllKeys, check_whole};
 use super::locks::{Folder, Skipped};
 use super::rollout::{Target, Wait, Waited};
 use super::sync::collides;
@@ -24,7 +25,8 @@ use crate::client::http::Http;
 ///
 /// The command prints the differences and writes only the keys that differ. Nothing is written if somebody changes the
 /// folder concurrently, or if a file violates the folder's rule (see `kv rule`). Version control directories, such as
-/// .git, are skipped. So is each key that a lock uses, and the command names it.
+/// .git, are skipped. So is each key of a lock, and the command names it. A file that git ignores, or that only its owner
+/// can read, stops the command until a flag says what to do with it.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv push -dry-run ./config app/\n  \
@@ -35,9 +37,14 @@ pub struct Push {
     /// Delete the keys that have no matching file in DIR
     #[arg(long)]
     prune: bool,
-    /// Leave out the files that git ignores [default: push them with a warning]
+    /// Leave out the files that git ignores
     #[arg(long)]
     gitignore: bool,
+    /// Also upload the files that git ignores, and those that only their owner can read
+    #[arg(long)]
+    include_private: bool,
+    #[command(flatten)]
+    all_keys: AllKeys,
     #[command(flatten)]
     submit: Submit,
     /// The local directory
@@ -51,7 +58,7 @@ pub struct Push {
 /// Rolls a folder back to an earlier revision, by writing one new revision
 ///
 /// The command prints the differences and writes only the keys that differ. Keys that were created after the target
-/// revision are deleted. Nothing is written if somebody changes the folder concurrently. Each key that a lock uses is
+/// revision are deleted. Nothing is written if somebody changes the folder concurrently. Each key of a lock is
 /// skipped, and the command names it.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
@@ -65,6 +72,8 @@ pub struct Rollback {
     /// Roll back only this key, relative to PREFIX; can be repeated
     #[arg(long, value_name = "NAME")]
     only: Vec<String>,
+    #[command(flatten)]
+    all_keys: AllKeys,
     #[command(flatten)]
     submit: Submit,
     /// The folder: a key prefix, such as app/
@@ -84,6 +93,9 @@ pub struct Submit {
     /// Write only if the folder is still at this revision, as printed by -dry-run
     #[arg(long, value_name = "REVISION")]
     base: Option<u64>,
+    /// Leave out the keys that the token may not read and the files that a lock uses, instead of failing
+    #[arg(long)]
+    pub partial: bool,
     /// Store the change as an unpublished draft with this name
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     pub draft: Option<String>,
@@ -102,10 +114,16 @@ pub struct Submit {
 pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
     let (client, prefix) = (push.http.client(cx).await?, folder(&push.prefix));
     let now = push.submit.base(&client, &prefix, &push.http).await?;
+    if push.prune {
+        push.all_keys.check(&prefix)?;
+    }
+    check_whole(cx, push.submit.partial || !push.prune)?;
     let mut old = values(&prefix, &now.files);
     old.retain(|name, value| !is_marker(name, &value.bytes));
     let source = directory::read(cx, &push.dir, &mut old, push.gitignore).await?;
-    source.warn_of_private_files(cx, &prefix, &Secrets::read(&client, &now.files, &push.http.read_options()).await?)?;
+    if !push.include_private {
+        source.check_public(&prefix, &Secrets::read(&client, &now.files, &push.http.read_options()).await?)?;
+    }
     let mut new = source.values;
     let mut spared = now.spare_locks(&prefix, &mut new);
     if new.is_empty() {
@@ -130,6 +148,9 @@ pub async fn push(cx: &mut Context, push: Push) -> anyhow::Result<ExitCode> {
 
 pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Result<ExitCode> {
     let (client, prefix, to) = (rollback.http.client(cx).await?, folder(&rollback.prefix), rollback.to);
+    if rollback.only.is_empty() {
+        rollback.all_keys.check(&prefix)?;
+    }
     let now = rollback.submit.base(&client, &prefix, &rollback.http).await?;
     let past = Selection { at: Some(to), ..Selection::default() };
     let mut old = values(&prefix, &now.files);
@@ -141,6 +162,7 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
         new.extend(values(&prefix, &then.files));
         locks.extend(then.locks(&prefix).filter(|name| !old.contains_key(*name)).map(String::from));
     }
+    check_whole(cx, rollback.submit.partial || !rollback.only.is_empty())?;
     now.spare_locks(&prefix, &mut new);
     if old.is_empty() && new.is_empty() && locks.is_empty() {
         bail!("there is no key under {prefix:?}, now or at revision {to}: name a folder, and one key of it with -only");
@@ -233,7 +255,8 @@ impl Submit {
         let is_guarded = !change.draft.is_empty() && !self.replace;
         let cas =
             if is_guarded { Some(super::review::replaceable(cx, client, prefix, now, &change).await?) } else { None };
-        let written = super::busy(cx, "writing", client.folder_extended_push(prefix, &change, cas)).await?;
+        let written =
+            super::busy(cx, "writing", client.folder_extended_push(prefix, &change, cas, self.partial)).await?;
         let revision = written.revision;
         skipped.add_written(cx, &written)?;
         skipped.remove_from(&mut change);

@@ -49,6 +49,25 @@ impl<'a> Review<'a> {
         Ok(())
     }
 
+    /// Whether a person must have seen exactly this result: a rule demands a review, or a merge has made it.
+    pub fn needs_approval(&self) -> bool {
+        !self.preview.merge.is_empty() || self.preview.keys.iter().any(|key| self.secrets.needs_review(&key.key))
+    }
+
+    /// The flags with which `kv draft publish` publishes exactly this result.
+    pub fn approval(&self) -> String {
+        let Preview { draft_revision, merge, .. } = &self.preview;
+        if merge.is_empty() {
+            format!("-revision={draft_revision}")
+        } else {
+            format!("-revision={draft_revision} -merge={merge}")
+        }
+    }
+
+    pub fn has_conflict(&self) -> bool {
+        self.preview.keys.iter().any(|key| !key.conflict.is_empty())
+    }
+
     /// The keys that publishing would skip now.
     pub fn skipped(&self) -> Vec<&String> {
         self.preview.keys.iter().filter(|key| key.skipped).map(|key| &key.key).collect()

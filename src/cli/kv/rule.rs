@@ -1,18 +1,21 @@
 //! `quorate kv rule …`.
 
 use std::process::ExitCode;
+use std::sync::Arc;
 
 use anyhow::{bail, ensure};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, ValueEnum};
 use serde_json::json;
 
 use super::printable;
-use crate::api::folder::{ExtendedRule, FORMATS, FileRule, Rule, applying};
+use crate::api::folder::{ExtendedRule, FORMATS, FileRule, applying, protecting};
 use crate::api::glob;
+use crate::cli::argv::truth;
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 use crate::cli::output::INDENT;
 use crate::cli::table;
+use crate::client::kv::{Consistency, ReadOptions};
 
 const DEFAULT_VERSIONS: u32 = 50;
 
@@ -26,11 +29,10 @@ pub enum Rules {
     Delete(Delete),
     /// Lists the rules
     List(List),
-    /// Creates or replaces the rule of a prefix
+    /// Creates or changes the rule of a prefix
     ///
-    /// A key is governed by the rule with the longest matching prefix, and by every rule of a parent folder that has
-    /// -inherit. This command replaces the whole rule, so repeat the flags that you want to keep. Only -versions keeps
-    /// its value when omitted, because a lower number would delete versions.
+    /// The command changes only the settings that it names. A new rule begins with the versions, the format and the
+    /// schema that its keys have had so far. Secrecy, review and publisher also hold in subfolders with their own rules.
     Set(Set),
 }
 
@@ -58,8 +60,9 @@ pub struct List {
     quorate kv rule set -versions=50 -format=auto app/\n  \
     quorate kv rule set -format=json -schema=@limits.schema.json app/limits/\n  \
     quorate kv rule set -format=auto -file='*.csv,encoding=gbk' -file='templates/,format=none' game/\n  \
-    quorate kv rule set -review -publisher=release -inherit prod/\n  \
-    quorate kv rule set -secret -inherit app/passwords/")]
+    quorate kv rule set -review -publisher=release prod/\n  \
+    quorate kv rule set -secret app/passwords/\n  \
+    quorate kv rule set -unset=schema app/limits/")]
 pub struct Set {
     #[arg(long, value_name = "NUMBER", help = format!(
         "How many versions of each key to keep [default: as in the current rule, or else {DEFAULT_VERSIONS}]"
@@ -72,25 +75,39 @@ pub struct Set {
     #[arg(long)]
     schema: Option<String>,
     /// Mask the values in diffs and in the web UI
-    #[arg(long)]
-    secret: bool,
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = truth)]
+    secret: Option<bool>,
     /// Accept changes only as drafts, which a token other than the author's must publish
-    #[arg(long)]
-    review: bool,
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = truth)]
+    review: Option<bool>,
     /// Only a token with this role may publish a draft
-    #[arg(long, value_name = "ROLE", requires = "review", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    #[arg(long, value_name = "ROLE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     publisher: Option<String>,
-    /// Also apply this rule in subfolders that have their own rules; those rules can then only add requirements
-    #[arg(long)]
-    inherit: bool,
+    /// Also apply the versions, formats and schemas of this rule in subfolders that have their own rules
+    #[arg(long, value_name = "true|false", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = truth)]
+    inherit: Option<bool>,
     /// Settings for some files, as PATTERN[,format=NAME][,encoding=NAME][,schema=@FILE]; can be repeated, and the first
     /// match applies
     #[arg(long, value_name = "SETTINGS")]
     file: Vec<String>,
+    /// Remove these settings from the rule; separate them by commas
+    #[arg(long, value_name = "SETTINGS", value_delimiter = ',')]
+    unset: Vec<Setting>,
     /// The prefix of the keys
     prefix: String,
     #[command(flatten)]
     http: HttpFlags,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
+enum Setting {
+    Format,
+    Schema,
+    File,
+    Secret,
+    Review,
+    Publisher,
+    Inherit,
 }
 
 pub async fn run(cx: &mut Context, rules: Rules) -> anyhow::Result<ExitCode> {
@@ -125,7 +142,9 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
         let yes = |set: bool| if set { "yes" } else { "-" };
         let (prefix, versions) = (if rule.prefix.is_empty() { "/" } else { &rule.prefix }, rule.versions.to_string());
         let format = if rule.format.is_empty() { "-" } else { &rule.format };
-        let cells = [prefix, &versions, format, yes(!rule.schema.is_empty()), yes(rule.secret), yes(rule.review)];
+        let held = protecting(&rules, &rule.prefix);
+        let (secret, review) = (held.iter().any(|it| it.secret), held.iter().any(|it| it.review));
+        let cells = [prefix, &versions, format, yes(!rule.schema.is_empty()), yes(secret), yes(review)];
         let files = Vec::from_iter(rule.files.iter().map(|file| file.pattern.as_str())).join(",");
         let more = [yes(rule.inherit), &rule.publisher, &files].map(|cell| if cell.is_empty() { "-" } else { cell });
         rows.push(cells.into_iter().chain(more).map(printable).collect());
@@ -134,34 +153,103 @@ async fn list(cx: &mut Context, list: List) -> anyhow::Result<()> {
 }
 
 async fn set(cx: &mut Context, set: Set) -> anyhow::Result<()> {
-    let schema = match &set.schema {
-        Some(schema) => cx.json_text(schema).await?,
-        None => String::new(),
-    };
-    if set.schema.is_some() && schema.trim().is_empty() {
-        bail!("-schema is empty: give a JSON Schema, or leave the flag out");
-    }
-    let Set { format, secret, review, .. } = set;
-    let prefix = super::key(&set.prefix).to_owned();
-    let client = set.http.client(cx).await?;
-    let rules = client.folder_extended_rules(&set.http.read_options()).await?.data;
-    let before = rules.iter().filter(|old| prefix.starts_with(&old.prefix)).max_by_key(|old| old.prefix.len());
-    let versions = set.versions.or(before.map(|old| old.versions)).unwrap_or(DEFAULT_VERSIONS);
-    let mut rule =
-        ExtendedRule::from(Rule { prefix, versions, format: format.unwrap_or_default(), schema, secret, review });
-    rule.inherit = set.inherit;
-    rule.publisher = set.publisher.unwrap_or_default();
-    for settings in &set.file {
-        rule.files.push(file_rule(cx, settings).await?);
+    let (client, prefix) = (set.http.client(cx).await?, super::key(&set.prefix));
+    // An outdated rule could lack a protection.
+    let options = ReadOptions { consistency: Consistency::Consistent, ..set.http.read_options() };
+    let mut rules = client.another().noting_hidden(Arc::default()).folder_extended_rules(&options).await?.data;
+    let mut rule = starting_point(&rules, prefix, &set)?;
+    set.change(cx, &mut rule).await?;
+    // The servers accept a rule without a protection of an outer one, but that protection would stay.
+    for outer in rules.iter().filter(|outer| outer.prefix != prefix && prefix.starts_with(&outer.prefix)) {
+        let is_ended = (outer.secret && set.ends(Setting::Secret, set.secret))
+            || (outer.review && set.ends(Setting::Review, set.review));
+        ensure!(
+            !is_ended,
+            "the secrecy and the review of {:?} hold in all its subfolders: change that rule",
+            outer.prefix
+        );
     }
     client.folder_set_extended_rule(&rule).await?;
-    if let Some(old) = before.filter(|_| versions == 0 && set.versions.is_none()) {
-        writeln!(cx.err, "Warning: no versions are kept, as in the rule of {:?}: set -versions", old.prefix)?;
+
+    if rule.versions == 0 && set.versions.is_none() {
+        writeln!(cx.err, "Warning: no versions are kept, as before: set -versions")?;
     }
-    for warning in warnings(&rules, before, &rule) {
+    rules.retain(|old| old.prefix != prefix);
+    rules.push(rule.clone());
+    for warning in shadowed(&rule.files).chain(escapes(&rules, &rule)) {
         writeln!(cx.err, "Warning: {warning}")?;
     }
-    Ok(writeln!(cx.out, "Success! Set the rule of: {}", rule.prefix)?)
+    Ok(writeln!(cx.out, "Success! Set the rule of: {prefix}")?)
+}
+
+/// The rule of a prefix, or else a new one that validates its keys as they are validated now.
+fn starting_point(rules: &[ExtendedRule], prefix: &str, set: &Set) -> anyhow::Result<ExtendedRule> {
+    let mut rule = ExtendedRule::default();
+    (rule.prefix, rule.versions) = (prefix.into(), DEFAULT_VERSIONS);
+    let Some(&old) = applying(rules, prefix).first() else { return Ok(rule) };
+    if old.prefix == prefix {
+        return Ok(old.clone());
+    }
+    rule.versions = old.versions;
+    if !old.inherit {
+        (rule.format, rule.schema) = (old.format.clone(), old.schema.clone());
+        // Patterns are relative to their folder, so they cannot be copied.
+        ensure!(
+            old.files.is_empty() || !set.file.is_empty() || set.unset.contains(&Setting::File),
+            "this rule would end the file patterns of {:?} for its keys: repeat them with -file, end them with \
+             -unset=file, or give that rule -inherit",
+            old.prefix
+        );
+    }
+    Ok(rule)
+}
+
+impl Set {
+    /// Whether the command turns a switch off, in either way.
+    fn ends(&self, setting: Setting, switch: Option<bool>) -> bool {
+        switch == Some(false) || (switch.is_none() && self.unset.contains(&setting))
+    }
+
+    /// Applies `-unset`, and then the other flags.
+    async fn change(&self, cx: &mut Context, rule: &mut ExtendedRule) -> anyhow::Result<()> {
+        for setting in &self.unset {
+            match setting {
+                Setting::Format => rule.format.clear(),
+                Setting::Schema => rule.schema.clear(),
+                Setting::File => rule.files.clear(),
+                Setting::Secret => rule.secret = false,
+                Setting::Review => rule.review = false,
+                Setting::Publisher => rule.publisher.clear(),
+                Setting::Inherit => rule.inherit = false,
+            }
+        }
+        rule.versions = self.versions.unwrap_or(rule.versions);
+        rule.secret = self.secret.unwrap_or(rule.secret);
+        rule.review = self.review.unwrap_or(rule.review);
+        rule.inherit = self.inherit.unwrap_or(rule.inherit);
+        if let Some(format) = &self.format {
+            rule.format.clone_from(format);
+        }
+        if let Some(role) = &self.publisher {
+            rule.publisher.clone_from(role);
+        }
+        ensure!(
+            rule.review || rule.publisher.is_empty(),
+            "a publisher needs a review: add -review, or -unset=publisher"
+        );
+        if let Some(schema) = &self.schema {
+            rule.schema = cx.json_text(schema).await?;
+            ensure!(!rule.schema.trim().is_empty(), "-schema is empty: give a JSON Schema, or leave the flag out");
+        }
+        let mut named = Vec::new();
+        for settings in &self.file {
+            named.push(file_rule(cx, settings).await?);
+        }
+        // A named pattern replaces its old settings. The first match applies, so the named ones come first.
+        rule.files.retain(|old| named.iter().all(|new| new.pattern != old.pattern));
+        rule.files.splice(..0, named);
+        Ok(())
+    }
 }
 
 /// Reads the value of `-file`. The schema comes last, because its text can have commas.
@@ -185,16 +273,10 @@ async fn file_rule(cx: &mut Context, text: &str) -> anyhow::Result<FileRule> {
     Ok(file)
 }
 
-/// The flags of a rule that protect its keys.
-fn protections(rule: &ExtendedRule) -> impl Iterator<Item = &'static str> {
-    let flags = [
-        ("-format", !rule.format.is_empty()),
-        ("-schema", !rule.schema.is_empty()),
-        ("-file", !rule.files.is_empty()),
-        ("-secret", rule.secret),
-        ("-review", rule.review),
-        ("-publisher", !rule.publisher.is_empty()),
-    ];
+/// The flags of a rule that validate its keys.
+fn validations(rule: &ExtendedRule) -> impl Iterator<Item = &'static str> {
+    let flags =
+        [("-format", !rule.format.is_empty()), ("-schema", !rule.schema.is_empty()), ("-file", !rule.files.is_empty())];
     flags.into_iter().filter_map(|(flag, is_set)| is_set.then_some(flag))
 }
 
@@ -210,30 +292,12 @@ fn shadowed(files: &[FileRule]) -> impl Iterator<Item = String> {
     })
 }
 
-/// What the keys of a new rule lose of the rule that they had `before`, and which inner rules escape it.
-fn warnings(old_rules: &[ExtendedRule], before: Option<&ExtendedRule>, rule: &ExtendedRule) -> Vec<String> {
-    let rules = Vec::from_iter(old_rules.iter().filter(|old| old.prefix != rule.prefix).chain([rule]).cloned());
-    let missing = |outer: &ExtendedRule, prefix: &str| {
-        let held = Vec::from_iter(applying(&rules, prefix).into_iter().flat_map(protections));
-        // An inner rule with another role lets that one publish alone.
-        let has_role =
-            outer.prefix == prefix || applying(&rules, prefix).iter().any(|inner| inner.publisher == outer.publisher);
-        Vec::from_iter(protections(outer).filter(|flag| !held.contains(flag) || (*flag == "-publisher" && !has_role)))
-    };
-    let mut warnings = Vec::from_iter(shadowed(&rule.files));
-    if let Some(old) = before {
-        let inherit = (old.prefix == rule.prefix && old.inherit && !rule.inherit).then_some("-inherit");
-        for flag in missing(old, &rule.prefix).into_iter().chain(inherit) {
-            warnings
-                .push(format!("these keys had {flag} from the rule of {:?}: repeat the flag to keep it", old.prefix));
-        }
-    }
-    for ExtendedRule { prefix, .. } in rules.iter().filter(|inner| inner.prefix.starts_with(&rule.prefix)) {
-        let flags = missing(rule, prefix).join(", ");
-        if !flags.is_empty() {
-            warnings
-                .push(format!("{prefix:?} has a rule of its own, and so escapes {flags}: add -inherit to cover it"));
-        }
-    }
-    warnings
+/// Names the subfolders whose own rules do not validate as this one does.
+fn escapes<'a>(rules: &'a [ExtendedRule], rule: &'a ExtendedRule) -> impl Iterator<Item = String> {
+    rules.iter().filter(|inner| inner.prefix.starts_with(&rule.prefix)).filter_map(|ExtendedRule { prefix, .. }| {
+        let held = Vec::from_iter(applying(rules, prefix).into_iter().flat_map(validations));
+        let flags = Vec::from_iter(validations(rule).filter(|flag| !held.contains(flag))).join(", ");
+        (!flags.is_empty())
+            .then(|| format!("{prefix:?} has a rule of its own, and so escapes {flags}: add -inherit to cover it"))
+    })
 }

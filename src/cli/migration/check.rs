@@ -56,7 +56,7 @@ impl<S: Source> Job<'_, S> {
     pub(super) async fn plan(&mut self, begun: Option<Scope>) -> anyhow::Result<Plan> {
         let is_new = begun.is_none();
         let mut scope = begun.unwrap_or_else(|| self.endpoint.scope.clone());
-        let mut snapshot = self.read_source().await?;
+        let snapshot = self.read_source().await?;
         let mut copy = self.read_copy(&scope).await?;
         let status = self.target.status().await?;
         let source = &snapshot.records;
@@ -81,9 +81,7 @@ impl<S: Source> Job<'_, S> {
         if is_new && self.would_be_open(status.datacenter, source).await? {
             let open = "the source is secured, but anybody can read the copy. Turn on access control with \
                         default_policy = \"deny\", or accept that with -allow-open";
-            // Scripts rely on the plain import, so that only warns.
-            if self.flags.follow || self.flags.check { &mut problems } else { &mut snapshot.warnings }
-                .push(open.into());
+            problems.push(open.into());
         }
         problems.extend(source.iter().filter_map(|(name, record)| Some(record.check(name).err()?.to_string())));
 

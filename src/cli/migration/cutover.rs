@@ -35,12 +35,6 @@ impl<S: Source> Job<'_, S> {
             progress.writes == before.progress.writes,
             "no cutover: the source still changes. Stop the clients that write, and try again"
         );
-        ensure!(
-            progress.ephemerals == 0,
-            "no cutover: the source has {} ephemeral nodes. Stop their clients, wait until the sessions have ended, and \
-             try again",
-            progress.ephemerals
-        );
         if let Some(name) = outdated {
             bail!("no cutover: the follower has not yet found a change of {name:?}. Let it run, and try again");
         }
@@ -63,11 +57,7 @@ impl<S: Source> Job<'_, S> {
         }
         let (mut data, positions) = self.finish(&migration).await?;
         data["Records"] = records.into();
-        self.cx.print(&data, |out| writeln!(out, "Imported {imported} of {positions}"))?;
-        if let count @ 1.. = migration.progress.ephemerals {
-            writeln!(self.cx.err, "{count} ephemeral nodes are left out. The source still has clients")?;
-        }
-        Ok(())
+        self.cx.print(&data, |out| writeln!(out, "Imported {imported} of {positions}"))
     }
 
     /// Waits until the copy has all that the source has acknowledged before the call.
@@ -110,6 +100,13 @@ impl<S: Source> Job<'_, S> {
 
     /// Returns the positions of both sides, as JSON and in words.
     async fn finish(&self, migration: &Migration) -> anyhow::Result<(Value, String)> {
+        // Each of them may be a lock, which the copy would grant a second time.
+        ensure!(
+            migration.progress.ephemerals == 0,
+            "no cutover: the source has {} ephemeral nodes. Stop their clients, wait until the sessions have ended, and \
+             try again",
+            migration.progress.ephemerals
+        );
         self.target.change(migration.importer, Action::Cutover { writes: migration.progress.writes }).await?;
         let source = migration.progress.position.unwrap_or_default();
         let own = self.target.status().await.context("the cutover is done, but then")?.position;

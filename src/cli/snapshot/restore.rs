@@ -23,7 +23,9 @@ use crate::cli::http_flags::HttpFlags;
 /// After a backup of another cluster, no lock is granted for at least a minute. The command prints that delay, and the
 /// longest TTL that it covers. `quorate operator cluster set -lock-delay` replaces it.
 ///
-/// The backup's ACL tokens replace the current ones. The command names the deleted tokens that are valid again.
+/// The cluster's own backup undoes no revocation: tokens, permissions, passwords, intentions and the protections of
+/// folders stay as they are.
+/// Another cluster's backup brings its own tokens, and needs -overwrite unless this cluster is empty.
 ///
 /// The file can also be a Consul snapshot. The command then lists the data that it does not import.
 #[derive(Args)]
@@ -36,7 +38,13 @@ pub struct Restore {
     /// Change nothing: check the file, and show the cluster and what a restore would replace and end
     #[arg(long)]
     dry_run: bool,
-    /// Keep the token that runs this command, as a cluster created with -init always does
+    /// Let the backup of another cluster replace the data and the tokens of this one
+    #[arg(long)]
+    overwrite: bool,
+    /// Also bring back the deleted tokens, and all permissions and passwords, of this cluster's own backup
+    #[arg(long)]
+    undo_revocations: bool,
+    /// Keep the token that runs this command, also where the backup's tokens replace all others
     #[arg(long)]
     keep_token: bool,
     #[command(flatten)]
@@ -65,8 +73,13 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
         input.rewind().await?;
     }
     let bar = super::progress(cx, "Sending", Some(size))?;
-    let mut upload =
-        ReportedUpload::begin(&client, size, restore.http.datacenter.as_deref(), restore.keep_token).await?;
+    let flags = [
+        ("overwrite", restore.overwrite),
+        ("undo-revocations", restore.undo_revocations),
+        ("keep-token", restore.keep_token),
+    ];
+    let flags = Vec::from_iter(flags.into_iter().filter_map(|(name, is_set)| is_set.then_some(name)));
+    let mut upload = ReportedUpload::begin(&client, size, restore.http.datacenter.as_deref(), &flags).await?;
     let mut piped = piped.into_iter();
     while let Some(piece) = if is_pipe { piped.next() } else { input.next().await? } {
         bar.inc(piece.len() as u64);
@@ -91,6 +104,13 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
 }
 
 fn warn_of_tokens(cx: &mut Context, report: &RestoreReport) -> std::io::Result<()> {
+    if report.access_kept {
+        writeln!(
+            cx.err,
+            "Tokens, permissions, passwords, intentions and the protections of folders are unchanged. To restore them \
+             too, repeat the command with -undo-revocations."
+        )?;
+    }
     if report.other_cluster {
         writeln!(
             cx.err,

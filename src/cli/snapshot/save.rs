@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use anyhow::{Context as _, bail};
+use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use quorate_agent::backup::writing::{Encryption, Receipt};
 use quorate_agent::config::recipients::Recipients;
@@ -35,6 +35,9 @@ pub struct Save {
     /// Encrypt the backup for this public key from age-keygen; can be repeated
     #[arg(long, value_name = "KEY")]
     recipient: Vec<String>,
+    /// Do not encrypt the backup, although the servers encrypt theirs or FILE ends in .age
+    #[arg(long, conflicts_with = "recipient")]
+    plain: bool,
     /// The file for the backup
     file: PathBuf,
     #[command(flatten)]
@@ -52,14 +55,18 @@ enum Fact {
 pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     let recipients = (!save.recipient.is_empty()).then(|| Recipients::parse(&save.recipient));
     let recipients = recipients.transpose().context("-recipient")?;
-    if recipients.is_none() && save.file.extension().is_some_and(|ending| ending == "age") {
-        writeln!(cx.err, "Warning: despite its name, the backup is not encrypted. To encrypt it, add -recipient.")?;
-    }
+    let check_plain = |is_expected: bool, why: &str| {
+        let cure = "Nothing was saved: encrypt the backup with -recipient, or pass -plain";
+        ensure!(!is_expected || recipients.is_some() || save.plain, "{why}. {cure}");
+        Ok(())
+    };
+    check_plain(save.file.extension().is_some_and(|ending| ending == "age"), "the name ends in .age")?;
     let client = save.http.client(cx).await?;
     let path = place(&save, &client).await?;
     check_replaceable(cx, &path).await?;
     let download = client.snapshot_download(save.http.stale, save.http.datacenter.as_deref());
     let download = super::waiting(cx, "The server measures the backup", None, download).await??;
+    check_plain(download.needs_encryption(), "the servers encrypt their backups, and this one has the same secrets")?;
     let meta = Box::pin(keep(cx, &path, download, recipients.as_ref())).await?;
     if meta.size > limits::MAX_ARCHIVE {
         let (size, most) = (meta.size, limits::MAX_ARCHIVE);

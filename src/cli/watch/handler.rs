@@ -30,6 +30,8 @@ pub enum Handler {
 pub struct Script {
     program: String,
     args: Vec<String>,
+    /// Those that lead to the cluster of the watch. `None` removes one.
+    pub variables: Vec<(&'static str, Option<String>)>,
 }
 
 pub struct Post {
@@ -50,12 +52,13 @@ impl Script {
         if words.is_empty() {
             return None;
         }
-        Some(Script { program: words.remove(0), args: words })
+        Some(Script { program: words.remove(0), args: words, variables: Vec::new() })
     }
 
     /// A command line for a shell.
     pub fn line(shell: String, line: String) -> Script {
-        Script { program: shell, args: SHELL_FLAGS.iter().map(ToString::to_string).chain([line]).collect() }
+        let args = SHELL_FLAGS.iter().map(ToString::to_string).chain([line]).collect();
+        Script { program: shell, args, variables: Vec::new() }
     }
 }
 
@@ -91,8 +94,8 @@ impl Handler {
     pub async fn tell(&self, index: u64, json: Bytes) -> anyhow::Result<()> {
         let json = Bytes::from([&json[..], b"\n"].concat());
         match self {
-            Handler::Script(Script { program, args }) => {
-                let variables = [("CONSUL_INDEX", index.to_string())];
+            Handler::Script(Script { program, args, variables }) => {
+                let variables = [&variables[..], &[("CONSUL_INDEX", Some(index.to_string()))]].concat();
                 let run = child::run(OsStr::new(program), args, &variables, &json).await;
                 let status = run.with_context(|| format!("cannot run {program}"))?;
                 if !status.success() {

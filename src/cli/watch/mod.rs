@@ -15,7 +15,7 @@ use std::process::ExitCode;
 use anyhow::{Context as _, bail};
 use clap::{ArgAction, Args};
 
-use super::argv::go_bool;
+use super::argv::truth;
 use super::context::Context;
 use super::http_flags::HttpFlags;
 use crate::world::real::shell::{SHELL, SHELL_VARIABLE};
@@ -61,16 +61,12 @@ pub struct Watch {
     http: HttpFlags,
 }
 
-fn truth(text: &str) -> Result<bool, &'static str> {
-    go_bool(text).ok_or("use true or false")
-}
-
 pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
     let plan = watch.target.plan(watch.kind, watch.http.datacenter.as_deref(), FLAG)?;
     if matches!(plan, Plan::Events(_)) && watch.http.stale {
         bail!("-stale has no effect with -type=events: every server sends the whole stream");
     }
-    let handler = watch.handler(cx)?;
+    let mut handler = watch.handler(cx)?;
     if cx.is_json() && matches!(handler, Some(Handler::Script(_))) {
         bail!("-format=json: standard output belongs to COMMAND, which gets JSON anyway: leave the flag out");
     }
@@ -83,6 +79,9 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
         Kind::Event => watch.http.agent_client(cx).await?,
         _ => watch.http.client(cx).await?,
     };
+    if let Some(Handler::Script(script)) = &mut handler {
+        script.variables.extend(watch.http.variables(cx)?);
+    }
     // Later, a watch waits for an agent that does not answer. At the start it fails, because the address may be wrong.
     http.leader().await?;
     let ended = (cx.ended)();

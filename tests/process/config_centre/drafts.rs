@@ -22,24 +22,24 @@ fn an_approval_covers_one_merged_result_and_a_conflict_is_shown() {
         has(&diff, "Merged with a later change: app/db");
         format!("draft publish -revision={} -merge={} app pool", after(&diff, "has revision "), after(&diff, "-merge="))
     };
-    push("-brief", "pool=5\nhost=a\n");
-    let stored = push("-draft=pool", "pool=6\nhost=a\n");
-    push("-draft=rival", "pool=7\nhost=a\n");
-    push("-brief", "pool=5\nhost=b\n");
+    push("-brief", "pool=5\n#\nhost=a\n");
+    let stored = push("-draft=pool", "pool=6\n#\nhost=a\n");
+    push("-draft=rival", "pool=7\n#\nhost=a\n");
+    push("-brief", "pool=5\n#\nhost=b\n");
     has(
         &desk.exits(1, &format!("draft publish -revision={} app pool", after(&stored, "as revision "))),
         "another result",
     );
     let outdated = approval();
-    push("-brief", "pool=5\nhost=c\n");
+    push("-brief", "pool=5\n#\nhost=c\n");
     has(&desk.exits(1, &outdated), "another result");
     desk.kv(&approval());
-    has(&desk.kv("get app/db"), "pool=6\nhost=c\n");
+    has(&desk.kv("get app/db"), "pool=6\n#\nhost=c\n");
 
     let refused = desk.exits(1, "draft publish app rival");
-    has(&refused, "  +<<<<<<< published\n   pool=6\n   host=c\n  +=======\n  +pool=7\n");
+    has(&refused, "  +<<<<<<< published\n   pool=6\n  +=======\n  +pool=7\n");
     has(&refused, "Conflict in app/db: both sides have changed the same lines");
-    has(&push("-draft=rival", "pool=7\nhost=c\n"), "\"app/db\" has changed since your last draft");
+    has(&push("-draft=rival", "pool=7\n#\nhost=c\n"), "\"app/db\" has changed since your last draft");
     desk.kv("draft publish app rival");
 }
 
@@ -53,7 +53,8 @@ fn a_merged_value_is_validated_and_an_erasure_reaches_the_base() {
     desk.write("in/db.toml", "password='other'\n");
     desk.kv("push -draft=second in app");
     desk.kv("put app/db.toml password='leak'\nz=1\n");
-    has(&desk.exits(1, "draft publish app first"), "Invalid value");
+    let refusal = desk.exits(1, "draft publish app first");
+    has(&desk.exits(1, &format!("draft publish {} app first", after(&refusal, "add: "))), "Invalid value");
     desk.kv("put app/db.toml password='new'\n");
     has(&desk.kv("diff -draft=second app"), "the same lines");
     desk.kv("erase app/db.toml leak");
@@ -64,10 +65,7 @@ fn a_merged_value_is_validated_and_an_erasure_reaches_the_base() {
 fn an_inner_rule_escapes_with_a_warning_and_only_adds_to_an_inherited_one() {
     let desk = Desk::new();
     desk.kv("rule set -versions=0 app/db/");
-    has(
-        &desk.kv("rule set -secret -review app/"),
-        "\"app/db/\" has a rule of its own, and so escapes -secret, -review",
-    );
+    has(&desk.kv("rule set -format=json app/"), "\"app/db/\" has a rule of its own, and so escapes -format");
     desk.kv("put app/db/password 1234");
     assert_eq!(desk.kv("rule set -secret -review -format=json -inherit app/"), "Success! Set the rule of: app/\n");
     has(&desk.exits(1, "put app/db/password 5678"), "Review required");
@@ -76,7 +74,7 @@ fn an_inner_rule_escapes_with_a_warning_and_only_adds_to_an_inherited_one() {
     desk.write("in/db/new", "{");
     has(&desk.exits(1, "push -draft=d in app"), "Invalid value");
     let inherited = "versions=50 format=json secret review inherit\n";
-    has(&desk.kv("log app/db/"), &format!("secret review -> {inherited}wrote app/db/password\n"));
+    has(&desk.kv("log app/db/"), &format!("format=json -> {inherited}wrote app/db/password\n"));
     desk.kv("rule delete app/");
     let log = desk.kv("log app/db/");
     has(&log, &format!("deleted the rule of \"app/\": {inherited}"));
@@ -100,16 +98,17 @@ fn a_colleague_replaces_a_draft_only_on_purpose_and_only_the_role_publishes() {
     create("role", json!({"Name": "release"}));
     create("role", json!({"Name": "team"}));
     desk.kv("rule set -review -publisher=team app/db/");
-    has(&desk.kv("rule set -review -publisher=release app/"), "escapes -publisher");
-    assert!(!desk.kv("rule set -review -publisher=release -inherit app/").contains("Warning"));
-    desk.kv("rule set app/db/");
+    desk.kv("rule set -review -publisher=release app/");
     let [first, second] = ["first", "second"].map(|name| create("token", json!({"Description": name})));
     desk.write("in/db/pool", "5");
     has(&by(&first, "push -draft=fix in app"), "Success");
     has(&by(&second, "push -draft=fix in app"), "somebody else has stored a draft \"fix\" (author: \"first\")");
-    has(&by(&second, "draft publish app fix"), "only a token with the role \"release\"");
-    has(&by(&second, "push -draft=fix -replace in app"), "Success");
-    has(&by(&create("token", json!({"Roles": [{"Name": "release"}]})), "draft publish app fix"), "Success");
+    let stored = by(&second, "push -draft=fix -replace in app");
+    let publish = format!("draft publish -revision={} app fix", after(&stored, "as revision "));
+    let (release, team) = (json!({"Name": "release"}), json!({"Name": "team"}));
+    has(&by(&create("token", json!({"Roles": [team]})), &publish), "only a token with the role \"release\"");
+    has(&by(&create("token", json!({"Roles": [release]})), &publish), "only a token with the role \"team\"");
+    has(&by(&create("token", json!({"Roles": [release, team]})), &publish), "Success");
 }
 
 #[test]

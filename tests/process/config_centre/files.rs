@@ -116,12 +116,11 @@ fn a_push_prints_no_ignored_or_private_file() {
     desk.shell("cd repo; git init -q; git add -f in/tracked.env; git init -q in/nested; chmod 600 in/key");
     let kv = |line| Some(desk.kv(line)).filter(|text| !text.contains("hunter2")).expect(line);
     kv("diff -dir=repo/in app");
-    let text = kv("push repo/in app");
-    has(&text, "leaves them out: build/x, link, local.env, nested/own\n");
-    has(&text, "-secret: key\n");
-    has(&text, "+public");
+    has(&desk.exits(1, "push repo/in app"), "git ignores these files: build/x, link, local.env, nested/own.");
+    has(&desk.exits(1, "push -gitignore repo/in app"), "only their owner can read these files: key.");
+    has(&kv("push -include-private repo/in app"), "+public");
     symlink("/", desk.path("repo/in/build/outside")).unwrap();
-    kv("push -gitignore -prune repo/in app");
+    kv("push -gitignore -include-private -prune repo/in app");
     let keys = ["app/a", "app/key", "app/nested/.gitignore", "app/nested/b", "app/tracked.env"];
     assert_eq!(desk.agent.get("/v1/kv/app/?keys").json(), serde_json::json!(keys));
     desk.kv("rule set -secret app/key");
@@ -129,7 +128,8 @@ fn a_push_prints_no_ignored_or_private_file() {
 
     desk.shell("rm -r repo/in/build; echo damaged >repo/.git/index");
     has(&desk.exits(1, "push -gitignore repo/in app"), "cannot tell which files git ignores");
-    has(&kv("push repo/in app"), "so none is printed");
+    has(&desk.exits(1, "push repo/in app"), "any file may be ignored");
+    has(&kv("push -include-private repo/in app"), "so none is printed");
 }
 
 #[test]

@@ -93,12 +93,13 @@ fn a_locked_file_stays_on_the_hosts_and_an_election_never_gets_there() {
 }
 
 #[test]
-fn a_change_skips_a_locked_file_until_it_is_free() {
+fn a_change_skips_a_locked_file_only_on_request() {
     let desk = Desk::new();
     desk.kv("put app/a 1");
     let session = desk.lock("app/a");
     desk.write("in/a", "2");
-    let pushed = desk.kv("push in app");
+    has(&desk.exits(1, "push in app"), "A lock uses the file");
+    let pushed = desk.kv("push -partial in app");
     has(&pushed, "Skipped app/a,");
     has(&pushed, "Nothing was written.");
 
@@ -107,7 +108,8 @@ fn a_change_skips_a_locked_file_until_it_is_free() {
         desk.kv(&format!("push -draft={draft} in app"));
     }
     has(&desk.kv("diff -draft=early app"), "Publishing skips this key while a lock uses it: app/a");
-    has(&desk.kv("draft publish app early"), "Skipped app/a,");
+    has(&desk.exits(1, "draft publish app early"), "A lock uses the file");
+    has(&desk.kv("draft publish -partial app early"), "Skipped app/a,");
     assert_eq!(desk.kv("get -recurse app"), "app/a:1\napp/b:2\n");
     desk.end(&session);
     desk.kv("draft publish app late");

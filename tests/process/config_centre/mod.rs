@@ -3,6 +3,7 @@
 mod drafts;
 mod files;
 mod locks;
+mod protections;
 mod rights;
 mod rollouts;
 mod sync;
@@ -199,22 +200,13 @@ fn secrets_are_masked_until_asked_for_and_can_be_erased() {
     desk.kv("put app/plain 2");
     has(&desk.exits(1, &format!("rollback -to={} app", first + 1)), "erased");
     has(&desk.kv(&format!("rollback -to={} -only=plain app", first + 1)), "+1");
-    has(&desk.kv("rule set app/keys/more/"), "Warning: these keys had -secret from the rule of \"app/keys/\"");
     has(&desk.exits(1, "rule delete app/keys"), "no rule has the prefix");
     desk.kv("rule delete app/keys/");
 }
 
 #[test]
-fn a_rule_that_replaces_another_warns_of_each_flag_that_it_drops() {
+fn a_rule_that_keeps_no_versions_unasked_says_so() {
     let desk = Desk::new();
-    desk.kv("rule set -format=json -schema={} -secret -review app/");
-    let warned = |command| {
-        let text = desk.kv(command);
-        Vec::from_iter(text.split("these keys had ").skip(1).filter_map(|rest| rest.split(' ').next())).join(" ")
-    };
-    assert_eq!(warned("rule set -versions=2 -secret app/"), "-format -schema -review");
-    assert_eq!(warned("rule set app/"), "-secret");
-    assert_eq!(warned("rule set app/"), "");
     assert!(!desk.kv("rule set -versions=0 app/").contains("Warning"));
     assert!(desk.kv("rule set app/db/").contains("no versions are kept"));
 }

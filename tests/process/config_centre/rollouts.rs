@@ -33,7 +33,7 @@ fn a_wait_counts_the_hosts_above_and_those_below_whose_files_change() {
     desk.kv("put app/web/a 1");
     desk.exits(1, "sync -once -host=web app/web web false");
     desk.kv("sync -once -host=db app/db db");
-    desk.kv("sync -once -host=all / all");
+    desk.kv("sync -once -host=all -all-keys / all");
     desk.write("in/db/a", "2");
     has(&desk.exits(1, "push -wait -timeout=1ms in app"), "missing: all, db\n");
     has(&desk.exits(2, "status app"), "web failed");
@@ -41,7 +41,7 @@ fn a_wait_counts_the_hosts_above_and_those_below_whose_files_change() {
     desk.write("in/db/a", "3");
     desk.kv("push -draft=d -canary=Host_!=_none in app");
     has(&desk.kv("sync -once -host=db app/db db"), "the draft");
-    has(&desk.kv("sync -once -host=all / all"), "the draft");
+    has(&desk.kv("sync -once -host=all -all-keys / all"), "the draft");
     has(&desk.kv("sync -once -host=web app/web web"), "Applied revision");
     assert_eq!([desk.read("db/a").unwrap(), desk.read("all/app/db/a").unwrap()], ["3", "3"]);
     has(&desk.kv("status -wait -draft=d app"), "2 of 2 canaries");
@@ -110,10 +110,13 @@ fn under_review_a_developer_reaches_only_hosts_that_opt_in_and_a_rollback_is_a_d
         has(&desk.kv("sync -once -token-file=token -host=a -canary app a"), "the draft");
         has(&desk.kv("sync -once -token-file=token -host=b app b"), "Applied revision");
     }
-    desk.exits(1, "sync -once -token=root -host=all / all echo_quoted;_false");
+    desk.exits(1, "sync -once -token=root -host=all -all-keys / all echo_quoted;_false");
     has(&desk.exits(2, "status -token-file=token app"), "all failed: (the token may not read");
 
-    has(&desk.exits(1, "draft publish -token=root -wait -timeout=1ms -rollback-on-failure app d"), "it needs a review");
+    let revision = &desk.agent.get("/v1/folder/draft/app/?name=d&token=root").json()["DraftRevision"];
+    let publish =
+        format!("draft publish -token=root -revision={revision} -wait -timeout=1ms -rollback-on-failure app d");
+    has(&desk.exits(1, &publish), "it needs a review");
     has(&desk.kv("draft list -token=root"), "rollback-");
     assert_eq!(desk.kv("get -token=root app/a"), "2\n");
 }

@@ -261,7 +261,7 @@ fn a_sync_takes_a_new_token_from_its_file() {
     let desk = Desk { agent: Agent::start(&["-dev", acl]), dir: tempfile::tempdir().unwrap() };
     desk.kv("put -token=root app/a 1");
     desk.write("token", "expired");
-    let _running = desk.spawn("sync -token-file=token app out");
+    let _running = desk.spawn("sync -token-file=token -partial app out");
     wait_until("the refusal", || desk.read("log").unwrap().contains("403"));
 
     let rules = r#"key_prefix "app/" { policy = "read" } key "app/a" { policy = "deny" }"#;
@@ -308,7 +308,7 @@ fn the_canary_of_a_first_draft_returns_to_an_empty_folder() {
     desk.kv("status -wait app");
     let backup = Desk::new().agent.get("/v1/snapshot").body;
     desk.kv("push -draft=d -canary=Host_==_canary -wait in app");
-    assert_eq!(desk.agent.put("/v1/snapshot", backup).status, 200);
+    assert_eq!(desk.agent.put("/v1/snapshot?overwrite", backup).status, 200);
     wait_until("the refusal", || desk.read("log").unwrap().contains("the folder is empty"));
     assert_eq!(desk.read("out/a").unwrap(), "1");
 }

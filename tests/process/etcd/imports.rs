@@ -122,7 +122,8 @@ fn a_secured_source_is_not_followed_into_an_open_cluster() {
     import.fails("-follow", "anybody can read");
     import.succeeds("-check -allow-open");
     assert!(get(&open, "secret").is_null());
-    assert!(import.succeeds("").contains("Warning: the source is secured"));
+    import.fails("", "anybody can read");
+    import.succeeds("-allow-open");
     let import = importer(&source, &closed, "-etcd-user=root");
     import.fails("-check", "Permission denied");
     import.succeeds("-check -token=root");

@@ -50,6 +50,7 @@ fn auth_enable_closes_the_port_but_not_its_metrics() {
         assert_eq!(etcd.call(path, json!({"key": "aw=="}))["message"], "etcdserver: user name is empty", "{path}");
     }
     assert_eq!(request(etcd.port, "GET", "/metrics", &[], b"").unwrap().status, 200);
+    assert_eq!(["/v1/snapshot", "/v1/etcd/keys"].map(|path| etcd.agent.get(path).status), [403; 2]);
     etcd.log_in("inbox", "secret");
     assert!(etcd.put("inbox/a", &"v".repeat(500_000))["header"].is_string());
     for path in ["kv/put", "kv/range", "kv/deleterange", "maintenance/snapshot", "auth/disable"] {
@@ -58,8 +59,9 @@ fn auth_enable_closes_the_port_but_not_its_metrics() {
     }
     etcd.log_in("root", "secret");
     let backup = etcd.snapshot();
+    assert_eq!(etcd.agent.put("/v1/snapshot?overwrite", &backup).status, 403);
     etcd.auth("disable", json!({}));
-    etcd.restore(&backup);
+    assert_eq!(etcd.agent.put("/v1/snapshot?undo-revocations", &backup).status, 200);
     etcd.log_in("shop", "secret");
     assert_eq!(etcd.put("other", "")["message"], DENIED);
 }
@@ -132,7 +134,7 @@ fn under_default_deny_root_neither_opens_the_cluster_nor_gets_its_tokens() {
     assert!(etcd.call("auth/disable", json!({}))["message"].as_str().unwrap().contains("acl.default_policy"));
     assert_eq!(etcd.call("maintenance/snapshot", json!({}))["message"], DENIED);
     let headers = [("X-Consul-Token", etcd.token.as_str())];
-    assert_eq!(request(etcd.agent.http, "GET", "/v1/etcd/keys", &headers, b"").unwrap().status, 403);
+    assert_eq!(request(etcd.agent.http, "GET", "/v1/snapshot", &headers, b"").unwrap().status, 403);
     let slow = STANDARD.encode(HASH.replace("$04$", "$31$"));
     assert_eq!(etcd.call("auth/user/add", json!({"name": "slow", "hashedPassword": slow}))["code"], 3);
 }

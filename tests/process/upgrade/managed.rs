@@ -32,7 +32,7 @@ fn check_cluster(dir: &Path) {
         for path in ["/v1/kv/checkpoint?raw", "/v1/kv/log?raw"] {
             assert_eq!(get(agent, path).text(), "value");
             assert_eq!(agent.get(path).status, 403);
-            assert_eq!(agent.put(path, "other").status, 403);
+            assert_eq!(agent.put(path.trim_end_matches("?raw"), "other").status, 403);
         }
     }
     wait_until("the client agent to be a member", || {

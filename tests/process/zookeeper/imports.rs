@@ -67,8 +67,11 @@ fn a_node_that_only_some_addresses_may_read_is_not_followed_into_an_open_cluster
 fn no_access_list_stops_the_way_back_or_stays_wider_after_it() {
     let [source, target] = [(); 2].map(|()| Server::start(&[]));
     let [mut old, mut new] = [&source, &target].map(Server::open);
-    let import =
-        Importer { target: &target.agent, protocol: "zookeeper", source: format!("-quiet-period=0s {}", source.port) };
+    let import = Importer {
+        target: &target.agent,
+        protocol: "zookeeper",
+        source: format!("-allow-open -quiet-period=0s {}", source.port),
+    };
     let (open, read_only) = (&Acl::default(), &Acl::from(vec![Grant::everybody(1)]));
     let owner = Grant { permissions: 17, identity: Identity { scheme: "auth".into(), id: String::new() } };
     let locked = &Acl::from(vec![owner]);

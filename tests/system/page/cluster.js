@@ -46,14 +46,14 @@ test('quick: a join token from the page adds a host, and the page revokes both',
     await page.focus('[name=uses]');
     await page.type('2');
     await page.click('Create');
-    const words = (await offer(page, '-join-token')).split(' ');
-    const secret = words[3];
-    assert.deepEqual(words, ['quorate', 'agent', '-join-token', secret, '-data-dir', '/var/lib/quorate']);
+    const words = (await offer(page, 'QUORATE_JOIN_TOKEN')).split(' ');
+    const [, secret] = words[0].split('=');
+    assert.deepEqual(words, [`QUORATE_JOIN_TOKEN=${secret}`, 'quorate', 'agent', '-data-dir', '/var/lib/quorate']);
     const [{ ID, Server, UsesLeft }] = await server.get('/v1/operator/join-tokens');
     assert.deepEqual([Server, UsesLeft], [false, 2]);
     await page.sees(`${ID} client agent`);
 
-    const host = await Agent.enrolled('web7', server, words.slice(2, 4));
+    const host = await Agent.enrolled('web7', server, ['-join-token', secret]);
     try {
       await page.click('Hosts');
       await page.sees(/alive web7 client agent 127\.0\.0\.1 \d+\.\d+\.\d+/, 'alive s1 server, leader');

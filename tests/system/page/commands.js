@@ -80,10 +80,10 @@ test('quick: the page has no command that these tests do not run', () => {
     .filter((name) => name.endsWith('.js'))
     .flatMap((name) => {
       const code = readFileSync(new URL(name, folder), 'utf8').replaceAll(/^\s*(\/\/|\/?\*).*$/gm, '');
-      const commands = code.matchAll(/(?:(?<=[`'"]|: )quorate |commandLine\([`'])([a-z][a-z -]*[a-z])|[`'"](curl|dig) /g);
+      const commands = code.matchAll(/(?:(?<=[`'"]|[:}] )quorate |commandLine\([`'])([a-z][a-z -]*[a-z])|[`'"](curl|dig) /g);
       return [...commands].map(([, own, other]) => own ?? other);
     });
-  assert.deepEqual(found.sort(), ['agent -join-token', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'operator raft remove-peer']);
+  assert.deepEqual(found.sort(), ['agent -data-dir', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'operator raft remove-peer']);
 });
 
 test('quick: "Acquire this lock" waits for the lock that is shown, whatever its name and datacenter', async () => {

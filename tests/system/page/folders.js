@@ -383,8 +383,8 @@ test('a folder is searched by value, exported, and imported into another with it
 
 test('a draft that is older than its folder is published as merged, and one is discarded', async () => {
   const folder = 'shop/old/';
-  const Base = await push(folder, { a: 'm=1\nn=x', b: '1' });
-  await push(folder, { a: 'm=2\nn=x' }, { Base, Draft: 'mine' });
+  const Base = await push(folder, { a: 'm=1\n#\nn=x', b: '1' });
+  await push(folder, { a: 'm=2\n#\nn=x' }, { Base, Draft: 'mine' });
   await push(folder, { a: '3' }, { Base, Draft: 'bad' });
   await at(developer, `keys/${folder}?show=drafts&draft=bad`, async (page) => {
     await page.click('Discard the draft');
@@ -393,29 +393,34 @@ test('a draft that is older than its folder is published as merged, and one is d
     await page.sees('bad is discarded.');
     await page.click('mine');
     await page.sees('1 m=1 1 m=2');
-    await push(folder, { a: 'm=1\nn=y', b: '2' });
-    await page.sees('merged with a later change', '1 m=1 1 m=2 2 n=y 2 n=y');
+    await push(folder, { a: 'm=1\n#\nn=y', b: '2' });
+    await page.sees('merged with a later change', '1 m=1 1 m=2 2 # 2 # 3 n=y 3 n=y');
     await page.click('Publish');
     await page.sees('Publish mine?');
     await page.click('Publish');
     await page.sees('mine is published');
-    assert.deepEqual(await values(folder), { a: 'm=2\nn=y', b: '2' });
+    assert.deepEqual(await values(folder), { a: 'm=2\n#\nn=y', b: '2' });
     assert.deepEqual(await operator.get(`/v1/folder/drafts/${folder}`), []);
   });
 });
 
-test('quick: a second edit joins the first, and a conflict with a colleague is shown and resolved', async () => {
+test('quick: a second edit replaces the first on request, and a conflict with a colleague is shown and resolved', async () => {
   const folder = 'shop/merge/';
   const file = (pool, host, port) => `pool: ${pool}\nhost: ${host}\n\nport: ${port}\n`;
   await push(folder, { 'db.yaml': file(5, 'a', 1) });
   await at(developer, 'keys', async (page) => {
-    for (const text of [file(6, 'a', 1), file(5, 'b', 1)]) {
+    for (const text of [file(6, 'a', 1), file(6, 'b', 1)]) {
       await page.visit(`key/${folder}db.yaml`);
       await enter(page, 'textarea', text);
       await page.click('Save');
       await page.click('Store the change as a draft to publish later');
       await enter(page, '[name=draft]', 'tune');
-      if (text.includes('host: b')) await page.sees('Your change will be merged into that draft.');
+      if (text.includes('host: b')) {
+        await page.sees('Your change will be added to that draft.');
+        await page.click('Store the draft');
+        await page.sees('edit the key in the draft, or overwrite it there');
+        await page.click("Overwrite the draft's changes to these keys");
+      }
       await page.click('Store the draft');
       await page.sees('Edit in the draft', 'pool: 6');
     }
@@ -467,22 +472,22 @@ test('two folders are compared, and the chosen files become a draft', async () =
 test('the form of a rule names what escapes it, until it is inherited, and the log shows that change', async () => {
   const folder = 'shop/heirs/';
   await push(folder, { 'db/password': 'hunter1' });
-  await rule(folder, { Secret: true, Review: true });
+  await rule(folder, { Secret: true, Review: true, Format: 'auto' });
   await rule(`${folder}db/`);
   await operator.put('/v1/acl/role', { Name: 'release' });
   await at(operator, `keys/${folder}?show=rule`, async (page) => {
-    await page.sees(`${folder}db/ is exempt from these settings of the rule of ${folder}, because that rule is not inherited: secrecy, review.`);
+    await page.sees(`${folder}db/ is exempt from these settings of the rule of ${folder}, because that rule is not inherited: format.`);
     await enter(page, '[name=Publisher]', 'release');
     await page.click('Add settings for some files');
     await enter(page, '[name=FilePattern]', '*.conf');
     await enter(page, '[name=FileFormat]', 'json');
     await picture(page, 'escapes');
-    await page.click('Inherit: this rule also applies in subfolders with rules of their own');
+    await page.click('Inherit: its versions, formats and schemas also apply in subfolders with rules of their own');
     await page.seesNo('is exempt');
     await page.click('Set the rule');
     await page.sees('Saved.');
     await page.click('Log');
-    await page.sees(/secret review → versions=10 files=\w+ secret review publisher=release inherit/);
+    await page.sees(/secret review → versions=10 format=auto files=\w+ secret review publisher=release inherit/);
     await page.visit(`keys/${folder}db/?show=rule`);
     await page.sees(`also inherits the rule of ${folder}`);
     await page.visit(`key/${folder}db/password`);

@@ -61,7 +61,10 @@ async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> p
     let token = agent.local().credential(&Item::Check(id.into())).resolve(&agent.tokens);
     let view = match aliased_nodes::read(agent, node, &token).await {
         Ok(view) => view,
-        Err(error) => return probe::Found { status: Status::Critical, output: error.to_string() },
+        Err(error) => {
+            agent.local().postpone_deregistration(id, agent.world.clock.now());
+            return probe::Found { status: Status::Critical, output: error.to_string() };
+        }
     };
     let catalog = &view.seen.catalog;
     let there = match service {

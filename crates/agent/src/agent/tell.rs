@@ -219,10 +219,27 @@ impl Batch {
             Some(token) => agent.servers.sync(self.command.clone(), &token).await,
             None => outcome,
         };
-        if matches!(outcome, Err(SyncError::Denied(_))) {
-            self.report_health(agent).await?;
+        if !matches!(outcome, Err(SyncError::Denied(_))) {
+            return outcome;
         }
+        if self.bring_back(agent).await? {
+            return Ok(());
+        }
+        self.report_health(agent).await?;
         outcome
+    }
+
+    /// Sends a denied service with the agent's own token. The servers accept that if the service has left with this node,
+    /// and has not changed since.
+    async fn bring_back(&self, agent: &Inner) -> Result<bool, SyncError> {
+        let own = Credential::AGENT.resolve(&agent.tokens);
+        if !matches!((&self.command, &self.lead), (Command::Register(_), Item::Service(_))) {
+            return Ok(false);
+        }
+        match agent.servers.sync(self.command.clone(), &own).await {
+            Err(failure @ SyncError::Failed(_)) => Err(failure),
+            outcome => Ok(outcome.is_ok()),
+        }
     }
 
     /// Sends the checks of a denied registration with the agent's own token, which may update those that the catalog has.

@@ -48,7 +48,7 @@ pub(super) fn primary(read: &Read) -> Option<String> {
     named("primary_datacenter").or_else(|| named("acl_datacenter"))
 }
 
-pub(super) fn read(read: &Read) -> Result<Acl> {
+pub(super) fn read(read: &Read, server: bool) -> Result<Acl> {
     let secret = |key| read.text(key).filter(|text| !text.is_empty()).map(|text| Secret(text.into()));
     let allow = |text: &str| match text {
         "allow" => Ok(Access::Write),
@@ -63,6 +63,10 @@ pub(super) fn read(read: &Read) -> Result<Acl> {
     };
     // In old configurations, the datacenter for access control switches it on.
     let old = read.text("acl_datacenter").is_some_and(|datacenter| !datacenter.is_empty());
+    if server && !old && read.value("acl.enabled").is_none() && read.text("acl.default_policy") == Some("deny") {
+        let why = "denies nothing while access control is off: set acl.enabled = true, or false if you mean that";
+        return Err(read.wrong("acl.default_policy", why));
+    }
     Ok(Acl {
         enabled: read.flag("acl.enabled", old),
         default_policy: read.parsed("acl.default_policy", allow)?.unwrap_or(Access::Write),

@@ -97,7 +97,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         log_targets: telemetry::log_targets(&read)?,
         tls: certificates::read(&read, ports.https.is_some())?,
         ports,
-        acl: acl::read(&read)?,
+        acl: acl::read(&read, server)?,
         dns: dns::read(&read)?,
         dns_cache: dns::cache(&read)?,
         limits: client_limits(&read, server, &mut warnings)?,

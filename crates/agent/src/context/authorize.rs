@@ -19,7 +19,7 @@ impl Context {
         caller: &Caller,
         may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
     ) -> Result<Authorizer, AccessError> {
-        if !self.checks_tokens().await {
+        if !self.checks_tokens().await && !self.requires_login(caller) {
             return Ok(Authorizer::open());
         }
         let rights = match &self.backend {
@@ -30,6 +30,11 @@ impl Context {
         let authorizer = Authorizer::new(rights, caller.filtered().clone());
         may(&authorizer)?;
         Ok(authorizer)
+    }
+
+    /// Whether etcd's `auth enable` applies to a caller. Only servers answer such requests.
+    pub fn requires_login(&self, caller: &Caller) -> bool {
+        matches!(&self.backend, Backend::Server(store) if store.requires_login(caller))
     }
 
     pub fn is_recovery_token(&self, secret: &str) -> bool {

@@ -59,6 +59,11 @@ enum Keys {
 }
 
 impl Config {
+    /// With other sources of keys and no `BoundAudiences`, only a JWT without an audience is valid.
+    pub fn accepts_any_audience(&self) -> bool {
+        self.bound_audiences.is_empty() && !self.discovery_url.is_empty()
+    }
+
     /// Refuses authorities that no connection would be checked with, or that cannot be read.
     pub fn check_authorities(&self) -> Result<(), String> {
         let pairs = [

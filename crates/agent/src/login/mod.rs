@@ -21,6 +21,7 @@ pub mod unbound;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
@@ -78,6 +79,17 @@ pub fn check(method: &AuthMethod) -> Result<(), String> {
         Verifier::Oidc(verifier) => verifier.id_tokens.config.check_authorities(),
         Verifier::Kubernetes(verifier) => check_certificates("CACert", &verifier.authorities),
     }
+}
+
+/// Whether a method takes the JWTs that its issuer has made for any other service. Only old and imported ones may.
+pub fn accepts_any_audience(method: &AuthMethod) -> bool {
+    matches!(Verifier::new(method, Unknown::Ignored), Ok(Verifier::Jwt(jwt)) if jwt.config.accepts_any_audience())
+}
+
+/// How long the token of a login lives. That of a program may have no end, because Nomad cannot renew its tokens.
+pub fn token_life(method: &AuthMethod) -> Option<Duration> {
+    let default = (method.kind == "oidc").then_some(limits::OIDC_TOKEN_LIFE);
+    Some(method.max_token_ttl).filter(|life| !life.is_zero()).or(default)
 }
 
 /// Refuses a setting in PEM of which a login would not use every certificate.

@@ -49,7 +49,7 @@ pub struct ExtendedRule {
     pub secret: bool,
     /// Whether the keys change only by a draft that somebody else publishes.
     pub review: bool,
-    /// Whether the rule also holds below rules with longer prefixes.
+    /// Whether its formats, schemas and versions also hold below rules with longer prefixes. Its protections always do.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub inherit: bool,
     /// The name of the role that a token needs to publish a draft, or empty.
@@ -58,6 +58,9 @@ pub struct ExtendedRule {
     /// The first one that matches applies.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<FileRule>,
+    /// The prefixes of the outer rules whose secrecy and review hold here without `Inherit`. A write ignores it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub protected_by: Vec<String>,
 }
 
 impl From<Rule> for ExtendedRule {
@@ -81,6 +84,15 @@ pub fn applying<'a>(rules: &'a [ExtendedRule], key: &str) -> Vec<&'a ExtendedRul
     let longest = enclosing.first().map(|rule| rule.prefix.len());
     enclosing.retain(|rule| rule.inherit || Some(rule.prefix.len()) == longest);
     enclosing
+}
+
+/// The rules whose secrecy, review and publisher hold for a key.
+pub fn protecting<'a>(rules: &'a [ExtendedRule], key: &str) -> Vec<&'a ExtendedRule> {
+    let mut held = applying(rules, key);
+    if let Some(&inner) = held.first() {
+        held.extend(rules.iter().filter(|outer| inner.protected_by.contains(&outer.prefix)));
+    }
+    held
 }
 
 /// The settings of a rule for the files that match a [pattern](super::glob::matches). An empty one is as in the rule.

@@ -8,6 +8,9 @@ use uuid::Uuid;
 
 use super::duration::GoDuration;
 
+/// The header of a backup whose server encrypts the scheduled ones. The response itself is plain.
+pub const ENCRYPTS_BACKUPS: &str = "x-quorate-encrypts-backups";
+
 /// What a restore has done to the ACL tokens and the locks.
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -22,6 +25,9 @@ pub struct RestoreReport {
     pub revived_users: Vec<String>,
     /// Whether the backup is of another cluster, whose tokens are now valid here.
     pub other_cluster: bool,
+    /// Whether the restore has kept the current permissions, and has brought back no deleted token.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub access_kept: bool,
     /// Whether the server could not compare the tokens. The fields about them are empty then.
     pub unknown: bool,
     /// Absent if the backup is of this cluster, which knows the locks that it must delay.

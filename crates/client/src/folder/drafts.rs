@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use hyper::Method;
 
-use super::{Http, Request, json, number, path};
+use super::{Http, Path, Request, json, number, path};
 use crate::api::folder::{ExtendedWritten, Preview, Push};
 use crate::error::Result;
 use crate::limits;
@@ -31,10 +31,11 @@ impl Http {
         approved: &Preview,
         force: bool,
     ) -> Result<u64> {
-        Ok(self.folder_extended_publish(prefix, draft, approved, force).await?.revision)
+        Ok(self.folder_extended_publish(prefix, draft, approved, force, false).await?.revision)
     }
 
-    /// [`Http::folder_publish_merged`], which also returns the keys that were skipped because of their locks.
+    /// [`Http::folder_publish_merged`], which also returns the keys that were skipped because of their locks. With
+    /// `partial`, it skips a locked file too, instead of failing.
     ///
     /// # Errors
     /// The same.
@@ -44,10 +45,11 @@ impl Http {
         draft: &str,
         approved: &Preview,
         force: bool,
+        partial: bool,
     ) -> Result<ExtendedWritten> {
         let path = path("draft", prefix).with("name", Some(draft)).with("merge", Some(&approved.merge));
         let path =
-            number(if force { path.with("force", None) } else { path }, "revision", Some(approved.draft_revision));
+            number(flag(flag(path, "force", force), "partial", partial), "revision", Some(approved.draft_revision));
         self.outcome(&self.change_folder(Method::PUT, path, Bytes::new()).await?)
     }
 
@@ -56,15 +58,26 @@ impl Http {
     /// # Errors
     /// The same.
     pub async fn folder_push_cas(&self, prefix: &str, push: &Push, cas: Option<u64>) -> Result<u64> {
-        Ok(self.folder_extended_push(prefix, push, cas).await?.revision)
+        Ok(self.folder_extended_push(prefix, push, cas, false).await?.revision)
     }
 
-    /// [`Http::folder_push_cas`], which also returns the keys that were skipped because of their locks.
+    /// [`Http::folder_push_cas`], which also returns the keys that were skipped because of their locks. With `partial`,
+    /// it skips a locked file too, instead of failing.
     ///
     /// # Errors
     /// The same.
-    pub async fn folder_extended_push(&self, prefix: &str, push: &Push, cas: Option<u64>) -> Result<ExtendedWritten> {
-        let reply = self.change_folder(Method::PUT, number(path("content", prefix), "cas", cas), json(push)?).await?;
-        self.outcome(&reply)
+    pub async fn folder_extended_push(
+        &self,
+        prefix: &str,
+        push: &Push,
+        cas: Option<u64>,
+        partial: bool,
+    ) -> Result<ExtendedWritten> {
+        let path = flag(number(path("content", prefix), "cas", cas), "partial", partial);
+        self.outcome(&self.change_folder(Method::PUT, path, json(push)?).await?)
     }
+}
+
+fn flag(path: Path, name: &str, is_set: bool) -> Path {
+    if is_set { path.with(name, None) } else { path }
 }

@@ -1,13 +1,15 @@
 //! Keeps a copy of a folder in memory. After the first response, only changed keys travel.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::header::HeaderValue;
 
 use super::Selection;
 use crate::api::folder::{Content, Entry, Host, Report};
-use crate::error::Result;
+use crate::error::{Error, Result};
+use crate::hidden::HiddenResults;
 use crate::http::Http;
 use crate::kv::{Consistency, ReadOptions};
 use crate::limits;
@@ -30,13 +32,17 @@ pub struct Follower {
     failures: u32,
     /// The token with which `keys` were read.
     token: Option<HeaderValue>,
+    /// `None` if a part of the folder is enough.
+    hidden: Option<Arc<HiddenResults>>,
 }
 
 impl Follower {
     /// It has no keys until [`Follower::next`] has succeeded.
     pub fn new(http: &Http, prefix: &str, host: Host, consistency: Consistency) -> Follower {
+        let hidden = Arc::<HiddenResults>::default();
         Follower {
-            http: http.another(),
+            http: http.another().noting_hidden(hidden.clone()),
+            hidden: Some(hidden),
             prefix: prefix.into(),
             host,
             consistency,
@@ -50,10 +56,16 @@ impl Follower {
         }
     }
 
+    /// With `true`, it follows the keys that the token may read. Otherwise a hidden key is an error.
+    #[must_use]
+    pub fn partial(self, is_enough: bool) -> Follower {
+        Follower { hidden: self.hidden.filter(|_| !is_enough), ..self }
+    }
+
     /// Waits for a change, but at most about `wait`. Returns whether there was one. The first call does not wait.
     ///
     /// # Errors
-    /// As [`Http::folder_content`]. The copy stays as it was. Pause before the next call.
+    /// As [`Http::folder_content`], and if the token may not read every key. The copy stays as it was. Pause before the next call.
     pub async fn next(&mut self, wait: Duration) -> Result<bool> {
         let outcome = self.read(wait).await;
         self.failures = if outcome.is_ok() { 0 } else { self.failures.saturating_add(1) };
@@ -94,6 +106,11 @@ impl Follower {
             selection.since = None;
             let options = ReadOptions { consistency: Consistency::Consistent, ..ReadOptions::default() };
             answer = self.http.folder_content(&self.prefix, &selection, &options).await?;
+        }
+        if let Some(why) = self.hidden.as_ref().and_then(|hidden| hidden.take()) {
+            // Only a complete response shows that no hidden key is left.
+            self.incremental = false;
+            return Err(Error::Request(why.into()));
         }
         (self.index, self.token) = (answer.index.max(1), token);
         Ok(self.apply(answer.data))

@@ -110,8 +110,8 @@ impl Http {
     /// of locks, and [`Http::folder_extended_push`] returns their names.
     ///
     /// # Errors
-    /// As [`Http::folder_rules`]. The status is 409 if the folder has changed since the base, and 400 if a value breaks
-    /// its rule.
+    /// As [`Http::folder_rules`]. The status is 409 if the folder has changed since the base or a lock uses one of the
+    /// files, and 400 if a value breaks its rule.
     pub async fn folder_push(&self, prefix: &str, push: &Push) -> Result<u64> {
         self.folder_push_cas(prefix, push, None).await
     }
@@ -164,6 +164,7 @@ impl Http {
     /// As [`Http::folder_rules`]. Also if a current value contains these bytes.
     pub async fn folder_erase(&self, key: &str, recurse: bool, leaked: Bytes) -> Result<Erased> {
         let path = if recurse { path("erase", key).with("recurse", None) } else { path("erase", key) };
+        let path = if leaked.is_empty() { path.with("all", None) } else { path };
         let reply = self.change_folder(Method::PUT, path, leaked).await?;
         self.outcome(&reply)
     }

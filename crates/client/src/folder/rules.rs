@@ -20,7 +20,10 @@ impl Http {
     /// # Errors
     /// As [`Http::folder_rules`].
     pub async fn folder_set_extended_rule(&self, rule: &ExtendedRule) -> Result<()> {
-        self.change_folder(Method::PUT, path("rule", &rule.prefix), json(rule)?).await.map(drop)
+        // The servers end a protection only if the body names it.
+        let mut body = serde_json::json!(rule);
+        body["Publisher"] = rule.publisher.as_str().into();
+        self.change_folder(Method::PUT, path("rule", &rule.prefix), json(&body)?).await.map(drop)
     }
 
     /// [`Http::folder_log`] with the changes of the rules above, at and below the prefix.

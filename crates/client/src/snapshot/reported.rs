@@ -11,10 +11,9 @@ use crate::http::Http;
 pub struct ReportedUpload(Upload);
 
 impl ReportedUpload {
-    /// As [`Http::snapshot_upload`]. With `keep_token`, the token of the client survives the restore.
-    pub async fn begin(http: &Http, size: u64, datacenter: Option<&str>, keep_token: bool) -> Result<ReportedUpload> {
-        let path = path(datacenter).with("report", None);
-        let path = if keep_token { path.with("keep-token", None) } else { path };
+    /// As [`Http::snapshot_upload`], with these flags of the route, such as `keep-token`.
+    pub async fn begin(http: &Http, size: u64, datacenter: Option<&str>, flags: &[&str]) -> Result<ReportedUpload> {
+        let path = flags.iter().fold(path(datacenter).with("report", None), |path, flag| path.with(flag, None));
         http.upload_to(path, size).await.map(ReportedUpload)
     }
 
@@ -23,7 +22,7 @@ impl ReportedUpload {
         self.0.send(piece).await
     }
 
-    /// As [`Upload::finish`]. `None` from Consul, which ignores both parameters.
+    /// As [`Upload::finish`]. `None` from Consul, which ignores these parameters.
     pub async fn finish(self) -> Result<Option<RestoreReport>> {
         let address = self.0.address.clone();
         let reply = self.0.into_reply().await?;

@@ -16,10 +16,11 @@ use super::{Found, Store};
 use crate::api::restore::{RestoreLockDelay, RestoreReport, RevivedToken};
 use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
+use crate::rpc::is_fork_of;
 use crate::state::acl::{ANONYMOUS, Acl};
 use crate::state::fork::{BackupPosition, ForkView};
 use crate::state::refusal::Refusal;
-use crate::state::restore::{RestorePlan, Stage};
+use crate::state::restore::{KEEPS_ACCESS_SINCE, RestorePlan, Stage};
 use crate::state::users::Users;
 use crate::state::{ClusterChange, Command, Reply, Response, State};
 use crate::world::retry::Retry;
@@ -40,6 +41,24 @@ pub struct Restorer {
     /// Whether the token survives also in a cluster without `-init`. Consul's clients expect that none does, and rely on
     /// it to retire the token with which they have set up a new cluster.
     pub keep_token: bool,
+    /// Whether a backup from outside the cluster's history may erase its data.
+    pub overwrite: bool,
+    /// Whether the cluster's own backup brings back its tokens and permissions too.
+    pub undo_revocations: bool,
+}
+
+/// Whether a cluster continues the history of a backup, so that it knows what was revoked since.
+pub fn is_own_backup(cluster: Uuid, state: &State, backup: BackupPosition) -> bool {
+    state.descends_from(backup, cluster == backup.cluster || is_fork_of(cluster, backup.cluster))
+}
+
+/// What a restore keeps of the cluster.
+#[derive(Clone, Copy)]
+struct Kept {
+    /// The accessor id of a token.
+    token: Option<Uuid>,
+    /// See [`State::take_access_of`].
+    access: bool,
 }
 
 /// [`Store::restore`] for a caller. Also returns what has happened to the tokens and the locks.
@@ -99,7 +118,8 @@ impl Store {
 
     async fn bring_in(self, archive: Archive, restorer: Restorer) -> Result<(u64, RestoreReport)> {
         let Archive { meta, chunks, state } = archive;
-        if self.awaits_newer_backup(BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision }).await? {
+        let position = BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision };
+        if self.awaits_newer_backup(position).await? {
             return Err(Error::Request(
                 "nothing was restored: this backup may lack revocations or rotations that the backup of -init-from has. \
                  Restore that backup first, and then this one"
@@ -116,16 +136,13 @@ impl Store {
         // The log makes its own copy, so free this one. That takes too long for a thread that serves requests.
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;
-        let kept_token = match caller {
-            Some(_) if restorer.keep_token || self.keeps_token_by_default().await? => caller,
-            _ => None,
-        };
         let cluster = meta.own.cluster;
+        let kept = self.decide(restorer, caller, position).await?;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
         probe!("a restore has begun, and has no part yet");
-        if let Err(why) = self.stage(id, plan, kept_token, chunks).await {
+        if let Err(why) = self.stage(id, plan, kept, chunks).await {
             probe!("a restore is abandoned");
             // If this fails as well, the state gives the restore up by itself.
             let _ = self.step(id, Stage::Abandon).await;
@@ -133,20 +150,27 @@ impl Store {
         }
         probe!("a restore is sealed, and has not switched yet");
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
-        let is_fork = self.inner.raft.cluster().is_some_and(|own| crate::rpc::is_fork_of(own, cluster));
+        let is_fork = self.inner.raft.cluster().is_some_and(|own| is_fork_of(own, cluster));
         let is_related = !foreign || is_fork || self.here(State::first_cluster) == Some(first_cluster);
         // A cluster that was created for this restore expects the backup of another one.
         let was_in_use = !self.awaits_restore();
         // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
         let has_logins = |state: &State| state.acl().all_tokens().next().is_some() || state.users().is_enabled();
         let before = if self.here(has_logins) { Some(self.newest_credentials().await) } else { None };
+        let has_guards = |state: &State| {
+            state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
+        };
+        let access_kept = kept.access && (before.is_some() || self.here(has_guards));
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
         let other_cluster = was_in_use && !is_related;
         let lock_delay = if foreign { self.log_lock_delay(revision).await } else { None };
         let Some(before) = before else {
-            return Ok((revision, RestoreReport { other_cluster, lock_delay, ..RestoreReport::default() }));
+            return Ok((
+                revision,
+                RestoreReport { other_cluster, lock_delay, access_kept, ..RestoreReport::default() },
+            ));
         };
         let now = world.clock.wall().0;
         let compared = match before.zip(self.newest_credentials().await) {
@@ -156,7 +180,7 @@ impl Store {
             None => None,
         };
         let mut report = compared.unwrap_or(RestoreReport { unknown: true, ..RestoreReport::default() });
-        (report.other_cluster, report.lock_delay) = (other_cluster, lock_delay);
+        (report.other_cluster, report.lock_delay, report.access_kept) = (other_cluster, lock_delay, access_kept);
         if report.revived_count > 0 {
             let accessors = Vec::from_iter(report.revived.iter().map(|token| token.accessor_id));
             tracing::warn!(count = report.revived_count, ?accessors, "the restore has brought back deleted tokens");
@@ -188,10 +212,26 @@ impl Store {
         Ok(ForkView::of(&view.state).would_forget_secrets(backup))
     }
 
-    /// This server may lag, so the leader confirms the state that decides.
-    async fn keeps_token_by_default(&self) -> Result<bool> {
-        let view = Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?;
-        Ok(view.state.cluster_ca().is_some())
+    /// Refuses to erase data with the backup of another cluster, or else says what the restore keeps.
+    async fn decide(&self, restorer: Restorer, caller: Option<Uuid>, backup: BackupPosition) -> Result<Kept> {
+        // This server may lag, so the leader confirms the state that decides.
+        let state = &Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?.state;
+        let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());
+        let is_own = cluster.is_some_and(|cluster| is_own_backup(cluster, state, backup));
+        if !is_own && cluster.is_some() && !restorer.overwrite && state.has_data_to_lose() {
+            let why = if cluster == Some(backup.cluster) {
+                "from before the restore of another cluster's backup"
+            } else {
+                "of another cluster"
+            };
+            return Err(Error::Request(format!(
+                "nothing was restored: the backup is {why}, and would replace the data and the tokens of this cluster. \
+                 If you mean that, run quorate snapshot restore -overwrite, or add ?overwrite"
+            )));
+        }
+        let access = is_own && !restorer.undo_revocations && state.cluster_version() >= KEEPS_ACCESS_SINCE;
+        let keeps_token = !access && (restorer.keep_token || state.cluster_ca().is_some());
+        Ok(Kept { token: caller.filter(|_| keeps_token), access })
     }
 
     /// `None` if no leader answers.
@@ -200,11 +240,14 @@ impl Store {
         Some((view.state.acl().clone(), view.state.users().clone()))
     }
 
-    async fn stage(&self, id: Uuid, plan: RestorePlan, kept_token: Option<Uuid>, mut chunks: Vec<Bytes>) -> Result<()> {
+    async fn stage(&self, id: Uuid, plan: RestorePlan, kept: Kept, mut chunks: Vec<Bytes>) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
         settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
         chunks.reverse();
-        if let Some(accessor) = kept_token {
+        if kept.access {
+            settled(self.submit(None, Command::Cluster(ClusterChange::KeepAccess { restore: id })).await?)?;
+        }
+        if let Some(accessor) = kept.token {
             settled(self.submit(None, Command::Cluster(ClusterChange::KeepToken { restore: id, accessor })).await?)?;
             probe!("a restore keeps the token of its caller");
         }

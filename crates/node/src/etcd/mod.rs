@@ -49,6 +49,7 @@ use crate::error::Result;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::backups::Permits;
+use crate::serve::browser::HostCheck;
 use crate::serve::{
     self, Acceptor, Capacity, CertificateTokens, ImplicitToken, Logins, Passwords, Port, Ports, Protocol, Reload, Tls,
     certificates,
@@ -166,11 +167,9 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     on_pressure(&context.budgets, move || weak.upgrade().into_iter().for_each(|service| service.keys.shed_caches()));
     let router = Arc::new(Router::new(service.clone()));
     for (addr, listener) in listeners {
-        let is_loopback = addr.ip().to_canonical().is_loopback();
         let tls = acceptor.clone().map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout });
-        // With TLS, a browser has checked the name of the host.
-        let loopback = is_loopback && tls.is_none();
-        Acceptor { router: router.clone(), loopback, tls }.spawn(&port, listener);
+        let host_check = HostCheck::of(Some(addr), tls.is_some());
+        Acceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
     }
     Ok(Some(Box::new(Server { addrs, service, acceptor, port })))
 }

@@ -271,7 +271,7 @@ impl Answers for Router {
 
     async fn answer(&self, request: Request<Body>, client: Client) -> Response<Body> {
         let (service, (head, body)) = (&self.service, request.into_parts());
-        let refused = browser::refused(&head.method, &head.headers, client.loopback, &service.allowed_hosts);
+        let refused = browser::refused(&head.method, &head.headers, client.host_check, || true, &service.allowed_hosts);
         let call = self.call(&head, client);
         if let Some(why) = refused {
             let response = Response::builder().status(StatusCode::FORBIDDEN).header(X_CONTENT_TYPE_OPTIONS, "nosniff");

@@ -21,7 +21,7 @@ impl Call {
         {
             return Err(if store.awaits_restore() { Failure::unavailable(error) } else { error.into() });
         }
-        if self.edge.enforces_tokens() == Some(false) {
+        if self.edge.enforces_tokens() == Some(false) && !self.edge.requires_login(&self.caller) {
             return Ok(());
         }
         let (needs, agent) = (self.route.needs, &self.edge.identity.name);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use http::{HeaderMap, HeaderName, StatusCode, Uri};
 
 use super::middleware::target;
-use super::parameters::{COMMON, Parameter};
+use super::parameters::{COMMON, Kind, Parameter};
 use super::server::reply::Failure;
 use crate::api::duration::GoDuration;
 use crate::limits;
@@ -141,12 +141,14 @@ pub struct Query {
     places: Vec<(Range<usize>, Range<usize>)>,
     /// The parameters that the route declares.
     declared: &'static [&'static [Parameter]],
+    /// See [`Query::honour_false`].
+    honours_false: bool,
 }
 
 impl Query {
     /// Parses what follows the `?`.
     pub fn parse(raw: &str, declared: &'static [&'static [Parameter]]) -> Result<Self, Failure> {
-        let mut query = Query { decoded: Vec::new(), places: Vec::new(), declared };
+        let mut query = Query { decoded: Vec::new(), places: Vec::new(), declared, honours_false: false };
         for part in raw.split('&').filter(|part| !part.is_empty()) {
             if query.places.len() == limits::MAX_PARAMETERS {
                 let text = format!("Too many query parameters: the limit is {}", limits::MAX_PARAMETERS);
@@ -165,8 +167,14 @@ impl Query {
         Ok(start..self.decoded.len())
     }
 
-    fn declares(&self, name: &str) -> bool {
-        [COMMON].iter().chain(self.declared).copied().flatten().any(|declared| declared.name == name)
+    fn kind(&self, name: &str) -> Option<Kind> {
+        let mut declared = [COMMON].iter().chain(self.declared).copied().flatten();
+        declared.find(|parameter| parameter.name == name).map(|parameter| parameter.kind)
+    }
+
+    /// Makes a flag that is `false` count as missing. That is for writes: Consul's reads take any value for true.
+    pub(super) fn honour_false(&mut self) {
+        self.honours_false = true;
     }
 
     /// The names and values of all parameters.
@@ -182,13 +190,14 @@ impl Query {
 
     /// The values of a parameter.
     fn values(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        debug_assert!(self.declares(name), "{name:?} is read, and the table of routes does not say so");
+        debug_assert!(self.kind(name).is_some(), "{name:?} is read, and the table of routes does not say so");
         self.sent(name)
     }
 
     /// Whether the parameter is there, also without a value.
     pub fn has(&self, name: &str) -> bool {
-        self.bytes(name).is_some()
+        let is_off = || self.kind(name) == Some(Kind::Flag) && matches!(self.switch(name), Ok(false));
+        self.bytes(name).is_some() && !(self.honours_false && is_off())
     }
 
     /// The value. Empty if the parameter has none.

@@ -159,6 +159,11 @@ impl std::ops::Deref for Edge {
 }
 
 impl Edge {
+    /// Whether a request without a token may get more than the anonymous token allows.
+    fn is_open(&self) -> bool {
+        self.default_acl_policy() != "deny" || !self.tokens.get(crate::acl::Purpose::Default).is_empty()
+    }
+
     /// What happens to a request that no policy covers.
     fn default_acl_policy(&self) -> &'static str {
         if self.access.mode() == AclMode::Deny { "deny" } else { self.config.default_acl_policy }
@@ -176,7 +181,11 @@ struct Incoming {
 
 impl Incoming {
     fn parse(route: &'static Route, head: Parts, source: Source) -> Result<Incoming, Failure> {
-        let query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+        let mut query = Query::parse(head.uri.query().unwrap_or_default(), route.parameters)?;
+        if !route.method.is_safe() {
+            middleware::unknown::check(route, &query)?;
+            query.honour_false();
+        }
         Ok(Incoming { route, head, query, source })
     }
 }

@@ -35,6 +35,7 @@ use crate::api::phrase::INVALID_PATH;
 use crate::client::hidden::ANONYMOUS;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 use crate::opaque::Opaque;
+use crate::serve::browser::HostCheck;
 use crate::serve::{Answers, Client, browser};
 use crate::world::ProblemKind;
 
@@ -83,15 +84,21 @@ impl Answers for Router {
         }
         let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
         let now = || self.edge.world.clock.now();
-        let refused = browser::refused(method, request.headers(), client.loopback, &config.allowed_hosts)
-            .map(|why| reply::Failure::new(StatusCode::FORBIDDEN, why))
-            .or_else(|| rules::refused(config, method, path, client.address))
-            .or_else(|| {
-                let refusal = self.edge.clients.refused(&config.rates, method, client.address, now)?;
-                let cause = format!("{} sends more requests than it allows", client.address);
-                self.edge.world.problems().report(ProblemKind::LimitReached, "limits.request_limits", cause);
-                (!config.rates.permissive).then_some(refusal)
-            });
+        let refused = browser::refused(
+            method,
+            request.headers(),
+            client.host_check,
+            || self.edge.is_open(),
+            &config.allowed_hosts,
+        )
+        .map(|why| reply::Failure::new(StatusCode::FORBIDDEN, why))
+        .or_else(|| rules::refused(config, method, path, client.address))
+        .or_else(|| {
+            let refusal = self.edge.clients.refused(&config.rates, method, client.address, now)?;
+            let cause = format!("{} sends more requests than it allows", client.address);
+            self.edge.world.problems().report(ProblemKind::LimitReached, "limits.request_limits", cause);
+            (!config.rates.permissive).then_some(refusal)
+        });
         let answer = match refused {
             Some(refused) => ready(refused.into_response()).left_future(),
             None => self.route(request, Some(client)).right_future(),
@@ -241,16 +248,17 @@ impl Endpoint {
         let (mut head, body) = request.into_parts();
         // axum has added a decoded copy of the path, which a waiting query should not hold.
         let mut extensions = mem::take(&mut head.extensions);
-        let (peer, connection) = match extensions.remove() {
-            Some(Client { address, connection, .. }) => (Some(address), connection),
-            None => (None, extensions.remove().unwrap_or_else(|| self.edge.budgets.forwarded())),
+        let (peer, connection, host_check) = match extensions.remove() {
+            Some(Client { address, connection, host_check }) => (Some(address), connection, host_check),
+            None => (None, extensions.remove().unwrap_or_else(|| self.edge.budgets.forwarded()), HostCheck::Nobody),
         };
         let source = Source { peer, connection, is_charged: false };
         let Some(&(place, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
             return ready(self.other_method(&head.method)).boxed();
         };
         let body = if route.body == Content::Nothing { Body::empty() } else { body };
-        let incoming = match Incoming::parse(route, head, source) {
+        let checked = |incoming| gate::check_page(&self.edge, &incoming, host_check).map(|()| incoming);
+        let incoming = match Incoming::parse(route, head, source).and_then(checked) {
             Ok(incoming) => incoming,
             Err(refused) => return refuse(&self.edge, place, refused),
         };

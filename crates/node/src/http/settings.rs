@@ -62,6 +62,8 @@ pub(crate) struct Settings {
     pub sockets: Sockets,
     /// Further names under which browsers may reach this agent (`http_config.allowed_hosts`).
     pub allowed_hosts: Vec<String>,
+    /// Whether scheduled backups are encrypted (`backup.recipients`).
+    pub encrypts_backups: bool,
     pub telemetry: Telemetry,
     /// `GET /v1/agent/self` shows this and the next four.
     pub dns_addrs: Vec<SocketAddr>,
@@ -123,6 +125,7 @@ impl Settings {
             coordinates: config.coordinates,
             sockets: config.sockets.clone(),
             allowed_hosts: config.allowed_hosts.clone(),
+            encrypts_backups: config.backup.as_ref().is_some_and(crate::backup::details::is_encrypted),
             telemetry: config.telemetry.clone(),
             dns_addrs: Vec::new(),
             enable_debug: config.enable_debug,

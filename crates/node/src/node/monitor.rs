@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::obstacles::{Importers, delayed_locks, lost_secrets};
+use super::obstacles::{Importers, RuleGaps, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
 use crate::context::{Backend, Context};
@@ -91,6 +91,7 @@ impl Monitor {
         let mut usage = None;
         let mut rollouts = FailedRollouts::default();
         let mut importers = Importers::default();
+        let mut rule_gaps = RuleGaps::default();
         let mut measured = world.clock.now();
         loop {
             if self.hosts.as_ref().is_some_and(|hosts| hosts.roll().is_some()) {
@@ -118,6 +119,8 @@ impl Monitor {
                 world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
                 let lost = store.raft().leads_in().and_then(|_| store.here(lost_secrets));
                 world.problems().replace(ProblemKind::SecretsLost, lost);
+                let gaps = store.raft().leads_in().map(|_| store.here(|state| rule_gaps.of(state)));
+                world.problems().replace(ProblemKind::RuleGap, gaps.unwrap_or_default());
                 let drill = store.raft().leads_in().and_then(|_| store.here(|state| self.drill(state)));
                 world.problems().replace(ProblemKind::Drill, drill);
                 let changes =

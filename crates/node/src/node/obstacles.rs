@@ -10,7 +10,7 @@ use crate::limits;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::migration::{Migration, Protocol};
 use crate::state::obstacles::{Blocked, blocked_locks};
-use crate::state::{LogTime, State};
+use crate::state::{Digest, Key, LogTime, STATE_FORMAT, State};
 use crate::world::Instant;
 
 /// The subjects and causes of `locks_delayed`. They name no key, which would need the right to read it.
@@ -28,6 +28,34 @@ pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)
     };
     // The problem `two_clusters` has the cause and the cure of that delay.
     blocked_locks(state, now).into_iter().filter(|_| state.rival().is_none()).map(describe).collect()
+}
+
+/// The subjects and causes of `rule_gap`. Only old rules have gaps, and once they are gone, only a restore brings any back.
+#[derive(Default)]
+pub(super) struct RuleGaps {
+    epoch: Option<u64>,
+    /// That of all rules, while some are old.
+    digest: Option<Digest>,
+    found: Vec<(String, String)>,
+}
+
+impl RuleGaps {
+    pub fn of(&mut self, state: &State) -> Vec<(String, String)> {
+        let rules = state.rules();
+        if self.epoch != Some(state.epoch()) || self.digest.is_some_and(|digest| digest != rules.digest()) {
+            let describe = |(inner, outer): (&Key, &Key)| {
+                (
+                    inner.to_string(),
+                    format!("its own rule ends the secrecy, the review or the publisher of \"{outer}\""),
+                )
+            };
+            let is_old = |(prefix, _): (&Key, _)| rules.at(prefix).is_some_and(|rule| !rule.adds_up);
+            let may_have_old = state.cluster_version() < STATE_FORMAT || rules.under(b"").any(is_old);
+            let (epoch, digest) = (Some(state.epoch()), may_have_old.then(|| rules.digest()));
+            *self = RuleGaps { epoch, digest, found: rules.gaps().map(describe).collect() };
+        }
+        self.found.clone()
+    }
 }
 
 /// The subject and the cause of `secrets_lost`.

@@ -20,6 +20,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::watch;
 
 use super::body::holding;
+use super::browser::HostCheck;
 use super::patience::{Patience, Watched};
 use super::rejections::Limit;
 use super::{Accepted, Port, Response, Tracked, http2};
@@ -72,15 +73,14 @@ pub(crate) trait Answers: Send + Sync + 'static {
 pub(crate) struct Client {
     pub address: IpAddr,
     pub connection: Connection,
-    /// Whether it connected to a loopback address.
-    pub loopback: bool,
+    /// That of its listener.
+    pub host_check: HostCheck,
 }
 
 /// Accepts the connections of one address.
 pub(crate) struct Acceptor<R> {
     pub router: Arc<R>,
-    /// Whether the listener has a loopback address.
-    pub loopback: bool,
+    pub host_check: HostCheck,
     /// Does the TLS handshakes, if the listener is for HTTPS.
     pub tls: Option<Tls>,
 }
@@ -124,7 +124,7 @@ async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiate
 
 impl<R: Answers> Acceptor<R> {
     pub fn spawn(self, port: &Port, listener: BoxListener) {
-        let (Acceptor { router, loopback, tls }, world) = (self, port.world.clone());
+        let (Acceptor { router, host_check, tls }, world) = (self, port.world.clone());
         let protocol = port.protocol;
         // With TLS, an answer would need a handshake.
         let refusal = tls.is_none().then_some(refusal as fn(Limit) -> Bytes);
@@ -132,7 +132,7 @@ impl<R: Answers> Acceptor<R> {
             let Accepted { stream, client, stopping, seat, probes_only, late, connection, .. } = accepted;
             let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
             let stream: BoxStream = Box::new(Tracked::new(stream, connection.clone()));
-            let client = Client { address: client, connection, loopback };
+            let client = Client { address: client, connection, host_check };
             async move {
                 let http1 = |stream| tls::Negotiated { stream, is_http2: false, common_name: None };
                 let negotiated = match tls {

@@ -220,7 +220,11 @@ mod tests {
     struct Large;
 
     fn client(world: &World) -> Client {
-        Client { address: [127, 0, 0, 1].into(), connection: Budgets::new(world).connection(), loopback: true }
+        Client {
+            address: [127, 0, 0, 1].into(),
+            connection: Budgets::new(world).connection(),
+            host_check: crate::serve::browser::HostCheck::AllClients,
+        }
     }
 
     impl Answers for Large {

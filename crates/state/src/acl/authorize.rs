@@ -6,6 +6,7 @@
 use uuid::Uuid;
 
 use super::permission::Demands;
+use super::restrict::permit_read;
 use crate::acl::Access::{Read, Write};
 use crate::acl::{Denied, Resource, Rights};
 use crate::api::catalog::Mesh;
@@ -103,8 +104,8 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
     }
 }
 
-/// The operations of a transaction that are not allowed. Reads are always allowed, but their results leave out what the
-/// client may not see.
+/// The operations of a transaction that are not allowed. A transaction that only reads is allowed, but its results leave out
+/// what the client may not see.
 pub fn refused_parts(state: &State, rights: &Rights, operations: &[Operation]) -> Vec<Failure> {
     let refused = |at: usize| {
         let denied = permit_part(state, &Demands::new(rights), operations, at).err()?;
@@ -119,6 +120,11 @@ fn on_txn(state: &State, rights: &Demands<'_>, operations: &[Operation]) -> Resu
 
 fn permit_part(state: &State, rights: &Demands<'_>, operations: &[Operation], at: usize) -> Result<(), Denied> {
     let catalog = state.catalog();
+    if let Err(denied) = permit_read(rights.rights, &operations[at])
+        && !operations.iter().all(Operation::only_reads)
+    {
+        return Err(denied);
+    }
     match &operations[at] {
         Operation::Kv { key, verb } => on_key(rights, key.as_bytes(), verb),
         Operation::SessionDelete(id) => on_session(state, rights, *id),
@@ -211,7 +217,7 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
             // A filter can select every host, and so would replace the review.
             let is_limited = |filter: &str| filter.is_empty() || filter.starts_with(OPT_IN_FILTER);
             let (rules, folder) = (state.rules(), prefix.as_bytes());
-            let mut rules = rules.applying(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
+            let mut rules = rules.protecting(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
             if draft.as_ref().is_some_and(|new| !is_limited(&new.canary)) && rules.any(|(_, rule)| rule.review) {
                 rights.demand(Resource::Operator, "", Write)?;
             }

@@ -30,6 +30,7 @@ pub use authorizer::{Authorizer, Filtered, Right};
 pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, founded, manager};
 pub use permission::Permission;
 pub use purpose::{Named, Purpose};
+pub use restrict::restricted_reads;
 pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
 pub use secondary::{Primary, Resolution, TokenResolver};

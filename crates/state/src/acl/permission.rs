@@ -1,12 +1,11 @@
-//! The result of authorizing a command: whether it may enter the log, and in which form (A7).
+//! The result of authorizing a command: whether it may enter the log (A7).
 //!
 //! A command that is not denied has not always used a permission. Ending a missing session needs none, for example. So
 //! the checks of `authorize.rs` note each write permission that they find, and a command without one gets no entry.
 
 use std::cell::Cell;
 
-use super::{Access, Denied, Resource, Rights, authorize, restrict};
-use crate::state::txn::Operation;
+use super::{Access, Denied, Resource, Rights, authorize};
 use crate::state::{Command, State};
 
 /// How to execute a command that its caller may send.
@@ -14,8 +13,6 @@ use crate::state::{Command, State};
 pub struct Permission {
     /// Whether the caller has exercised a write permission. If not, a read of the same state answers the command.
     pub may_propose: bool,
-    /// The command to execute instead, if this one reads what the caller may not see.
-    pub restricted: Option<Box<Command>>,
 }
 
 impl Permission {
@@ -26,19 +23,7 @@ impl Permission {
     pub fn of(state: &State, rights: &Rights, command: &Command) -> Result<Permission, Denied> {
         let demands = Demands::new(rights);
         authorize::on_command(state, &demands, command)?;
-        let may_propose = demands.is_exercised.get();
-        let restricted = match command {
-            Command::Txn(operations) => {
-                Permission::restricted_reads(rights, operations).map(|operations| Command::Txn(operations).into())
-            }
-            _ => None,
-        };
-        Ok(Permission { may_propose, restricted })
-    }
-
-    /// The operations to execute instead of these, if they read what the caller may not see.
-    pub fn restricted_reads(rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
-        restrict::reads(rights, operations)
+        Ok(Permission { may_propose: demands.is_exercised.get() })
     }
 }
 

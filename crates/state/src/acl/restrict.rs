@@ -1,43 +1,49 @@
-//! Rewrites the reads of a transaction, so that they visit only the keys that the caller may read (A7).
+//! Rewrites a transaction that only reads, so that it visits only the keys that the caller may read (A7).
 //!
 //! Filtering the results afterwards would not do: the errors, the size and the cost of the transaction would still depend
 //! on hidden keys. The rewritten operations depend on the caller's rules alone, and keep their numbers.
+//!
+//! A transaction that writes is refused instead, because its writes may rely on any of its reads.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::Access::Read;
-use super::{Resource, Rights};
+use super::{Denied, Resource, Rights};
 use crate::state::Key;
 use crate::state::etcd::{End, KeyRange};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 
 /// The operations without the reads of what is hidden. `None` if they have no such read.
-pub(super) fn reads(rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
+pub fn restricted_reads(rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
     let boundaries = LazyCell::new(|| rights.boundaries(Resource::Key).map(|key| Key::from(&key[..])).collect());
     let mut restricted = None;
-    for (number, operation) in operations.iter().enumerate() {
+    for (number, operation) in operations.iter().enumerate().filter(|(_, it)| permit_read(rights, it).is_err()) {
         let ranges = match operation {
-            Operation::Kv { key, verb: KvVerb::GetTree } if !rights.allows_all(Resource::Key, key.as_bytes(), Read) => {
-                readable_ranges(rights, &boundaries, key)
-            }
-            Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty }
-                if !rights.allows(Resource::Key, key.as_bytes(), Read) =>
-            {
-                Vec::new()
-            }
-            // Only a row has the names that rules apply to, but no row is visible without its node.
-            Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. }
-                if *verb == CatalogVerb::Get && !rights.allows_some(Resource::Node, "", Read) =>
-            {
-                Vec::new()
-            }
-            _ => continue,
+            Operation::Kv { key, verb: KvVerb::GetTree } => readable_ranges(rights, &boundaries, key),
+            _ => Vec::new(),
         };
         restricted.get_or_insert_with(|| operations.to_vec())[number] = Operation::GetRanges(ranges);
     }
     restricted
+}
+
+/// Checks the permission that a read needs to run as it is. Other operations pass.
+pub(super) fn permit_read(rights: &Rights, operation: &Operation) -> Result<(), Denied> {
+    match operation {
+        Operation::Kv { key, verb: KvVerb::GetTree } => rights.demand_all(Resource::Key, key.as_bytes(), Read),
+        Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
+            rights.demand(Resource::Key, key.as_bytes(), Read)
+        }
+        // Only a row has the names that rules apply to, but no row is visible without its node.
+        Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. }
+            if *verb == CatalogVerb::Get =>
+        {
+            rights.demand_any(Resource::Node, Read)
+        }
+        _ => Ok(()),
+    }
 }
 
 /// All keys between two neighbouring boundaries have the access of the first.
@@ -80,7 +86,7 @@ mod tests {
             let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
             let mut expected = state.read_transaction(&tree).unwrap();
             expected.retain(|it| matches!(it, Given::Kv(key, _) if rights.allows(Resource::Key, key.as_bytes(), Read)));
-            prop_assert_eq!(state.read_transaction(&reads(&rights, &tree).unwrap_or(tree)), Ok(expected));
+            prop_assert_eq!(state.read_transaction(&restricted_reads(&rights, &tree).unwrap_or(tree)), Ok(expected));
         }
     }
 }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::lifecycle::Restoring;
 use super::table::{self, Row, Table};
 use super::{Key, Step, Subject};
 use crate::codec::stored;
@@ -34,6 +35,16 @@ pub struct AutopilotRow {
     pub create_index: u64,
     /// The revision of the last change.
     pub modify_index: u64,
+}
+
+impl AutopilotRow {
+    /// The backup may be of a smaller cluster, whose minimum would let autopilot remove a voter that this one needs.
+    pub(super) fn restored(&self, at: &Restoring<'_>) -> Option<AutopilotRow> {
+        let own = at.own.autopilot.config().filter(|_| at.own.semantics().restore_keeps_safeguards());
+        let min_quorum = self.config.min_quorum.max(own.map_or(0, |own| own.config.min_quorum));
+        let config = AutopilotConfig { min_quorum, ..self.config };
+        Some(AutopilotRow { config, create_index: at.revision, modify_index: at.revision })
+    }
 }
 
 stored!(AutopilotRow, "settings of autopilot", version 1);

@@ -70,6 +70,8 @@ pub enum ClusterChange {
         /// In milliseconds since 1970.
         time: u64,
     },
+    /// Follows the plan of a restore, which then undoes no revocation.
+    KeepAccess { restore: Uuid },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,7 +127,12 @@ impl State {
             ClusterChange::Upgrade { version, new } => self.upgrade(version, new),
             ClusterChange::ServerMemory(bytes) => self.set_server_memory(bytes),
             ClusterChange::PlanRestore(plan) => return Ok(self.plan_restore(plan, step)),
-            ClusterChange::KeepToken { restore, accessor } => return Ok(self.plan_kept_token(restore, accessor)),
+            ClusterChange::KeepToken { restore, accessor } => {
+                return Ok(self.amend_plan(restore, |plan| plan.kept_token = Some(accessor)));
+            }
+            ClusterChange::KeepAccess { restore } => {
+                return Ok(self.amend_plan(restore, |plan| plan.keeps_access = true));
+            }
             ClusterChange::ChooseLockDelay(delay) => self.choose_lock_delay(delay, step)?,
             ClusterChange::BeginTimeline { id, time, cause } => self.begin_timeline(id, time, cause, step.time),
             ClusterChange::LiftFences { seen, time } => return self.lift_fences(seen, time, step),

@@ -275,6 +275,7 @@ impl Command {
             Command::Cluster(ClusterChange::BeginTimeline { .. } | ClusterChange::LiftFences { .. }) => {
                 super::timeline::FIRST_VERSION
             }
+            Command::Cluster(ClusterChange::KeepAccess { .. }) => super::restore::KEEPS_ACCESS_SINCE,
             Command::Enrollment(change) => change.first_version(),
             _ => OLDEST_RUNNING_FORMAT,
         }

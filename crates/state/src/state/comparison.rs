@@ -46,6 +46,7 @@ impl State {
             jump: Jump::default(),
             origin: None,
             delay: None,
+            is_foreign: true,
         });
         let mut count = 0;
         for table in TABLES.iter().filter(|table| ![id::PLACES, id::LINEAGES].contains(&table.id())) {

@@ -156,6 +156,28 @@ impl ConfigTable {
         self.parsed.is_empty()
     }
 
+    /// Replaces the intentions with those of another table. Their destinations keep a protocol that they need.
+    pub(super) fn take_intentions_of(&mut self, other: &ConfigTable) {
+        let own = self.clone();
+        for Parsed { entry, .. } in own.of_kind(SERVICE_INTENTIONS).chain(other.of_kind(SERVICE_INTENTIONS)) {
+            self.take_entry_of(other, SERVICE_INTENTIONS, &entry.name);
+            let requirements = other.requirements.get(&key(SERVICE_INTENTIONS, &entry.name));
+            for (kind, name) in [(SERVICE_DEFAULTS, &*entry.name), (PROXY_DEFAULTS, GLOBAL)] {
+                if requirements.into_iter().flatten().any(|requirement| self.unmet(requirement).is_some()) {
+                    self.take_entry_of(other, kind, name);
+                }
+            }
+        }
+    }
+
+    fn take_entry_of(&mut self, other: &ConfigTable, kind: &str, name: &str) {
+        self.unload(kind, name);
+        let key = key(kind, name);
+        if let Some(row) = other.rows.get(key.as_bytes()) {
+            self.load(key, ConfigRow::clone(row));
+        }
+    }
+
     pub fn get(&self, kind: &str, name: &str) -> Option<&Parsed> {
         self.parsed.get(&key(kind, name)).map(|parsed| &**parsed)
     }
@@ -282,16 +304,26 @@ impl ConfigTable {
     }
 
     pub(super) fn remove(&mut self, kind: &str, name: &str, step: &mut Step<'_>) {
-        let key = key(kind, name);
-        if self.rows.remove(key.as_bytes()).is_some() {
-            self.set_parsed(&key, None);
-            self.requirements.remove(&key);
+        if self.unload(kind, name) {
             if kind == SERVICE_INTENTIONS {
-                self.spellings.remove(&(name.to_ascii_lowercase(), name.into()));
                 step.touch(Subject::Intention, node_key(name));
             }
-            step.touch(Subject::Config, key);
+            step.touch(Subject::Config, key(kind, name));
         }
+    }
+
+    /// Returns whether the entry existed.
+    fn unload(&mut self, kind: &str, name: &str) -> bool {
+        let key = key(kind, name);
+        if self.rows.remove(key.as_bytes()).is_none() {
+            return false;
+        }
+        self.set_parsed(&key, None);
+        self.requirements.remove(&key);
+        if kind == SERVICE_INTENTIONS {
+            self.spellings.remove(&(name.to_ascii_lowercase(), name.into()));
+        }
+        true
     }
 
     fn replace_intention(

@@ -10,6 +10,7 @@ use uuid::Uuid;
 use super::lifecycle::Restoring;
 use super::recovery::RestoreDelay;
 use super::refusal::{Refusal, Result};
+use super::restore::Adoption;
 use super::table::{self, Row};
 use super::{Key, State, Step, Subject};
 
@@ -62,6 +63,8 @@ pub(super) struct Facts {
     /// That of the last restore, if its backup was of another cluster.
     #[serde(default)]
     pub restore_delay: Option<RestoreDelay>,
+    #[serde(default)]
+    pub adoption: Option<Adoption>,
 }
 
 /// What a restore needs to know besides the rows of its backup.
@@ -118,7 +121,7 @@ impl State {
         let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
         let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);
         let (acl, restore_delay) = (own.acl.max(backup.acl), at.delay);
-        let facts = Facts { acl, first_cluster, jumped_at, restore: None, chosen_delay: None, restore_delay };
+        let facts = Facts { acl, first_cluster, jumped_at, restore: None, chosen_delay: None, restore_delay, ..own };
         // Only a format without facts refuses them.
         let _ = self.set_facts(facts);
     }

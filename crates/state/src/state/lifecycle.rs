@@ -160,4 +160,6 @@ pub(super) struct Restoring<'a> {
     pub origin: Option<super::facts::RestoreOrigin>,
     /// The delay of all locks that this restore begins.
     pub delay: Option<super::RestoreDelay>,
+    /// Whether another cluster has made the backup.
+    pub is_foreign: bool,
 }

@@ -25,6 +25,7 @@ pub mod config;
 pub mod cursor;
 mod declared;
 mod delays;
+mod departed;
 mod digest;
 pub mod enrollment;
 pub mod etcd;
@@ -132,6 +133,7 @@ pub struct State {
     queues: Queues,
     revoked: Arc<revoked::RevokedHolds>,
     catalog: Catalog,
+    departed: Arc<departed::DepartedServices>,
     acl: Acl,
     authority: Authority,
     enrollment: Arc<enrollment::Tables>,

@@ -13,6 +13,7 @@
 //!
 //! Start at [`Stage`], then read `State::replace`. With a plan (`restore/plan.rs`), the parts are decoded as they come.
 
+mod access;
 mod plan;
 mod staged;
 
@@ -27,6 +28,7 @@ use uuid::Uuid;
 
 use super::digest::{Digest, RowHash};
 use super::facts::RestoreOrigin;
+use super::fork::BackupPosition;
 use super::kv::{KvRow, KvTable};
 use super::lifecycle::Restoring;
 use super::refusal::{Diagnostic, Refusal, Result};
@@ -42,6 +44,8 @@ use crate::limits::{
     RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_PATIENCE,
 };
 
+pub(super) use self::access::Adoption;
+pub use self::access::KEEPS_ACCESS_SINCE;
 pub use self::plan::RestorePlan;
 pub(super) use self::plan::{PLAN, Plan};
 pub(super) use self::staged::StagedRows;
@@ -311,10 +315,20 @@ impl State {
         if let Some(plan) = plan {
             backup.rebase_drafts(plan.revision, |position| plan.outdated_drafts.contains(&position));
         }
+        let keeps_access = plan.is_some_and(|plan| plan.keeps_access);
+        if keeps_access {
+            backup.take_access_of(self);
+        }
+        let saved_by = self.origin_of(id).and_then(|origin| origin.cluster);
+        let position = saved_by.map(|cluster| BackupPosition { cluster, revision: backup.revision });
+        let adopted = position.filter(|position| !keeps_access && !self.descends_from(*position, !foreign));
         let acl_before = self.acl.clone();
         self.replace(&backup, foreign, self.origin_of(id), plan.map(|plan| plan.revision), step)?;
         if let Some(accessor) = plan.and_then(|plan| plan.kept_token) {
             self.acl.keep_token(&acl_before, accessor, step.revision);
+        }
+        if let Some(backup) = adopted.filter(|_| self.semantics().restore_keeps_safeguards()) {
+            self.adopt_history(backup);
         }
         Ok(())
     }
@@ -358,7 +372,17 @@ impl State {
             ..State::default()
         };
         let delay = if foreign { self.delay_for_restore(backup) } else { None };
-        let at = Restoring { own: self, backup, revision, is_stamped, now: step.time, jump, origin, delay };
+        let at = Restoring {
+            own: self,
+            backup,
+            revision,
+            is_stamped,
+            now: step.time,
+            jump,
+            origin,
+            delay,
+            is_foreign: foreign,
+        };
         TABLES.iter().for_each(|table| table.restore(&mut restored, &at));
         restored.protect_etcd_holders(&at, foreign);
         restored.delay_unknown_locks(&at);

@@ -136,6 +136,7 @@ pub(super) mod id {
     pub const TIMELINES: u8 = 102;
     /// The original of a fork, and the cluster to which this one yields.
     pub const RIVALRY: u8 = 103;
+    pub const DEPARTED_SERVICES: u8 = 104;
 }
 
 pub(super) trait Row: Stored + Eq {

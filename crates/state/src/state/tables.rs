@@ -318,9 +318,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
         load: |state, key, row| state.autopilot.load(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::ReplaceUnless(keeps_autopilot, |row, at| {
-                Some(AutopilotRow { create_index: at.revision, modify_index: at.revision, ..*row })
-            }),
+            restore: Restore::ReplaceUnless(keeps_autopilot, AutopilotRow::restored),
             rebuild: Rebuild::Servers,
             import: Import::Imported,
             replication: Replication::Local,
@@ -673,6 +671,7 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &super::revoked::REVOKED_HOLDS,
     &super::timeline::TIMELINES,
     &super::rivalry::RIVALRY,
+    &super::departed::DEPARTED_SERVICES,
 ];
 
 /// The tables of the catalog share their indexes.
@@ -686,21 +685,21 @@ const fn shared_with_tokens<R>(renew: Renew<R>, stamp: fn(&mut R, u64)) -> Resto
 }
 
 /// ACL data, such as tokens, policies, roles and auth methods, stays if the backup has no tokens at all. So a backup
-/// with tokens but no roles deletes the current roles.
+/// with tokens but no roles deletes the current roles. The cluster's own backup also
+/// [keeps them, and all else that grants access](docs/reference/backups.md#tokens-after-a-restore).
 ///
 /// A backup from before access control must not shut everybody out.
 pub(super) fn keeps_acl(at: &Restoring<'_>) -> bool {
     at.backup.acl.tokens.len() == 0
 }
 
-/// Autopilot's settings stay if the backup has none.
+/// Autopilot's settings stay if the backup has none. No restore lowers `MinQuorum`.
 fn keeps_autopilot(at: &Restoring<'_>) -> bool {
     at.backup.autopilot.config().is_none()
 }
 
 /// The service mesh's root certificate, with its key and settings, stays if the backup has no root. It also stays if
-/// only the current root has a private key, or if the backup is this cluster's and
-/// [`rotate all`](docs/operate/rotation.md) has run.
+/// only the current root has a private key, or if the backup has an earlier root of the same mesh, which may be revoked.
 ///
 /// Agents may have certificates of a root that can sign, so that one is preferred.
 fn keeps_root(at: &Restoring<'_>) -> bool {
@@ -708,4 +707,13 @@ fn keeps_root(at: &Restoring<'_>) -> bool {
     backup.root().is_none()
         || (backup.signer().is_none() && own.signer().is_some())
         || enrollment::rotation::would_undo_mesh(at)
+        || has_later_root(at)
+}
+
+/// Another cluster with the same mesh, such as the original of a rebuild, may have rotated later than this one.
+fn has_later_root(at: &Restoring<'_>) -> bool {
+    let Some(((own, _), saved)) = at.own.authority.signer().zip(at.backup.authority.root()) else { return false };
+    at.own.semantics().restore_keeps_safeguards()
+        && own.trust_domain == saved.root.trust_domain
+        && (!at.is_foreign || own.not_before >= saved.root.not_before)
 }

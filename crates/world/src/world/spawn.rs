@@ -46,6 +46,8 @@ pub trait Program: AsyncRead + Send + Unpin {
 pub struct Given {
     /// Variables in addition to those of this process.
     pub variables: Vec<(String, String)>,
+    /// The variables of this process that it does not get.
+    pub withheld: Vec<&'static str>,
     /// The content of its standard input.
     pub input: Bytes,
 }

@@ -107,7 +107,7 @@ impl Checker<'_> {
         let mut latest: BTreeMap<Lease, usize> = BTreeMap::new();
         for (position, Moment { model, entry }) in self.moments.iter().enumerate() {
             for (lease, life) in model.leases().chain(entry.zookeeper_sessions.iter().filter_map(with_timeout)) {
-                let is_replaced = matches!(entry.event, Event::Restored { .. }) && model.is_condemned(&lease);
+                let is_replaced = matches!(entry.event, Event::Restored(_)) && model.is_condemned(&lease);
                 match latest.get(&lease).filter(|place| tenures[**place].moments.end == position && !is_replaced) {
                     Some(place) => tenures[*place].moments.end += 1,
                     None => {
@@ -124,7 +124,7 @@ impl Checker<'_> {
     fn has_expired(&self, tenure: &Tenure) -> bool {
         self.moments.get(tenure.moments.end).is_some_and(|end| match end.entry.event {
             Event::Expired { .. } => true,
-            Event::Restored { .. } => false,
+            Event::Restored(_) => false,
             _ => matches!(tenure.lease, Lease::ZooKeeper(_)),
         })
     }
@@ -156,7 +156,7 @@ impl Checker<'_> {
                 .map_err(|violation| violation.with("request", &renewal.request))?;
         }
         // A lease that a restore has condemned can keep its timer.
-        if !matches!(grant.event, Event::Restored { .. }) {
+        if !matches!(grant.event, Event::Restored(_)) {
             check("its grant", *life, end.at.saturating_sub(grant.at))?;
         }
         // A new leader continues the log time of the last entry that it has inherited.
@@ -174,7 +174,7 @@ impl Checker<'_> {
         let entries = self.moments[moments.start..].windows(2).take(moments.len());
         let restarts = entries.filter_map(|pair| match &pair[1].entry {
             entry if entry.term != pair[0].entry.term => Some(pair[0].entry.at..entry.at),
-            entry => matches!(entry.event, Event::Restored { .. }).then_some(entry.at..entry.at),
+            entry => matches!(entry.event, Event::Restored(_)).then_some(entry.at..entry.at),
         });
         let renewals = renewals.iter().filter(|renewal| renewal.outcome != Renewed::Refused);
         // The times in which the leader can have restarted the timer.

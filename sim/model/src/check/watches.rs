@@ -85,7 +85,7 @@ impl Checker<'_> {
     }
 
     fn is_restore(&self, position: usize) -> bool {
-        matches!(self.moments[position].entry.event, Event::Restored { .. })
+        matches!(self.moments[position].entry.event, Event::Restored(_))
     }
 
     /// The events of the entry that leads to a moment. A compaction takes away the previous values at its revision.

@@ -95,7 +95,7 @@ impl Checker<'_> {
                 }
                 replay.remove(&tree, std::slice::from_ref(path), (*zxid, entry.at));
             }
-            if let Event::Restored { entries, .. } = entry.event {
+            if let Event::Restored(crate::log::Restore { entries, .. }) = entry.event {
                 let backup = replay.at(self.moments[entries].entry.zxid).clone();
                 replay.remove(&backup, &backup.owned_by(|_| true), now);
             } else if before.zookeeper_sessions != entry.zookeeper_sessions {
@@ -248,7 +248,7 @@ impl<'a> Follower<'a> {
     fn excuse_break(&self, broken: Instant) -> Judged {
         let Checker { setup, moments, .. } = self.checker;
         let mut during = moments[self.visit.began.entries..=broken.entries].iter();
-        let is_restored = during.any(|moment| matches!(moment.entry.event, Event::Restored { .. }));
+        let is_restored = during.any(|moment| matches!(moment.entry.event, Event::Restored(_)));
         if !setup.alone || is_restored || self.visit.login.token != setup.management {
             return Ok(());
         }

@@ -18,6 +18,8 @@ const FAULTS: &[Fault] = &[
     ("/v1/kv/", "#", || "1/1/999999999999999".into()),
     ("/v1/kv/", "{}", || "".into()),
     ("/v1/kv/", "?expire", || "0s".into()),
+    ("/v1/kv/", "?cass", || "0".into()),
+    ("/v1/txn", "?dry-run", || "".into()),
     ("/v1/catalog/register", "Node", || "".into()),
     ("/v1/catalog/register", "Node", || "gen-\0".into()),
     ("/v1/catalog/register", "Checks/0/Node", || "gen-other".into()),
@@ -53,7 +55,7 @@ const FAULTS: &[Fault] = &[
 pub fn corrupt(d: &mut Draw<'_>) {
     let request = &d.request;
     // A condition that fails is answered before the rest is checked, and a mark must stay in its field.
-    let is_plain = request.query.is_empty()
+    let is_plain = request.query.iter().all(|(name, _)| *name == "partial")
         && !request.name.ends_with("/clone")
         && (request.request_id.is_some() || request.is_etcd());
     let faults = Vec::from_iter(FAULTS.iter().filter(|(route, ..)| request.route.starts_with(route)));

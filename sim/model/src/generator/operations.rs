@@ -67,8 +67,8 @@ const FOLDER: &[Operation] = family! { d;
     PUT "/v1/folder/rule/{*prefix}" Write 2 { maybe_fenced(d).name(RULED).rule() }
     DELETE "/v1/folder/rule/{*prefix}" Write 1 { maybe_fenced(d).name(RULED) }
     GET "/v1/folder/rules" Blocking 1 { d.maybe(50, "extended", &[""]) }
-    PUT "/v1/folder/content/{*prefix}" Write 6 { maybe_fenced(d).name(FOLDERS).push(false) }
-    PUT "/v1/folder/content/{*prefix}" Read 1 { maybe_fenced(d).name(FOLDERS).push(true) }
+    PUT "/v1/folder/content/{*prefix}" Write 6 { maybe_fenced(d).name(FOLDERS).with("partial", "").push(false) }
+    PUT "/v1/folder/content/{*prefix}" Read 1 { maybe_fenced(d).name(FOLDERS).with("partial", "").push(true) }
     GET "/v1/folder/content/{*prefix}" Blocking 6 { d.name(FOLDERS).read_folder() }
     GET "/v1/folder/log/{*prefix}" Blocking 3 {
         let before = d.memory.index.saturating_sub(d.below(30)).to_string();
@@ -78,7 +78,7 @@ const FOLDER: &[Operation] = family! { d;
     GET "/v1/folder/draft/{*prefix}" Read 2 { d.name(FOLDERS).maybe(100, "name", DRAFTS) }
     PUT "/v1/folder/draft/{*prefix}" Write 3 {
         let name = d.pick(DRAFTS);
-        d.name(FOLDERS).with("name", name).with_index("revision", name);
+        d.name(FOLDERS).with("name", name).with("partial", "").with_index("revision", name);
         maybe_fenced(d).maybe(70, "merge", &[""]).maybe(20, "force", &[""])
     }
     DELETE "/v1/folder/draft/{*prefix}" Write 1 { maybe_fenced(d).name(FOLDERS).maybe(100, "name", DRAFTS) }
@@ -306,7 +306,9 @@ const ETCD: &[Operation] = family! { d;
 const SNAPSHOT: &[Operation] = family! { d;
     PUT "/v1/snapshot" Read 1 {
         match d.as_manager().memory.backup.clone() {
-            backup if !backup.is_empty() && d.chance(20) => d.request.archive = backup,
+            backup if !backup.is_empty() && d.chance(20) => {
+ d.maybe(40, "undo-revocations", &[""]).request.archive = backup
+}
             _ if d.chance(20) => d.freshness().request.method = "GET",
             _ => (d.request.method, d.request.route) = ("GET", "/v1/session/list"),
         }

@@ -308,7 +308,7 @@ impl Model {
             "kv" => keys::write(self, request).map(at_once),
             "folder" => folder::write(self, request, write).map(at_once),
             "lock" | "session" => locks::write(self, request, write),
-            "txn" => txn::write(self, request, write),
+            "txn" => txn::write(self, request),
             "catalog" => catalog::write(self, request, write).map(at_once),
             "acl" => acl::write(self, request, write),
             "query" => queries::write(self, request, write).map(at_once),
@@ -332,9 +332,9 @@ impl Model {
             Event::Expired { lease: Lease::Etcd(id), .. } => drop(self.revoke(*id)),
             Event::WaitCancelled { lock, session, asked } => self.cancel_wait(lock, session, *asked),
             Event::TimePassed => self.pass_time(),
-            Event::Restored { entries, time, has_tokens, is_foreign, lock_delay } => {
+            Event::Restored(restore) => {
                 self.revision = entry.revision;
-                self.restore(&past.0[*entries].model, *time, *has_tokens, *is_foreign, *lock_delay);
+                self.restore(&past.0[restore.entries].model, restore);
             }
             Event::LocksDelayed(duration) => self.delay_all_locks(*duration),
             Event::Expired { .. } | Event::NodeFailed(_) | Event::Other | Event::Write(_) => {}

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::etcd::is_claim_delay;
 use super::locks::{life, lock_delay};
 use super::{Model, Tables};
+use crate::log::Restore;
 
 /// The name under which all locks are delayed.
 const ALL: &str = "";
@@ -24,19 +25,17 @@ impl Model {
         self.tables.delays.insert(ALL.into(), self.time + duration);
     }
 
-    /// `backup` is the model at the log time `then`. If it had no tokens, those of the cluster stay.
-    pub(super) fn restore(
-        &mut self,
-        backup: &Model,
-        then: u64,
-        has_tokens: bool,
-        is_foreign: bool,
-        delay_of_all: Option<u64>,
-    ) {
+    /// If the backup had no tokens, those of the cluster stay.
+    pub(super) fn restore(&mut self, backup: &Model, restore: &Restore) {
+        let Restore { time: then, has_tokens, is_foreign, keeps_access, lock_delay: delay_of_all, .. } = *restore;
         let (own, mut tables) = (self.clone(), backup.tables.clone());
-        if !has_tokens {
+        if !has_tokens || keeps_access {
             let Tables { tokens, policies, roles, methods, rules, .. } = own.tables.clone();
             tables = Tables { tokens, policies, roles, methods, rules, ..tables };
+        }
+        if keeps_access {
+            tables.intentions = own.tables.intentions.clone();
+            tables.folders.add_protections(&own.tables.folders);
         }
         for key in backup.tables.fences.keys() {
             let session = backup.holder(key).map(|id| &backup.tables.sessions[id]);

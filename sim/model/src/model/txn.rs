@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use super::rights::{Level, prefix_end};
 use super::{Model, Outcome, Rights, catalog, modify_index, under};
 use crate::expected::{Expected, Refusable, ok, require, status};
-use crate::log::Write;
 use crate::request::{Request, list, number, text};
 
 /// The kind of an operation, its verb, and all its fields.
@@ -36,11 +35,16 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
 
 fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
     let mut services = BTreeMap::new();
+    let only_reads = |verb: &str| verb.starts_with("get") || verb.starts_with("check");
+    let writes = !list(&request.body).iter().all(|operation| only_reads(parts(operation).1));
     for_all(request, |operation| {
         let (kind, verb, fields) = parts(operation);
         let (key, node, row) = (text(&fields["Key"]), text(&fields["Node"]), &fields[kind]);
         match (kind, verb) {
-            (_, "get" | "get-or-empty" | "get-tree") => Ok(()),
+            (_, "get" | "get-or-empty" | "get-tree") if !writes => Ok(()),
+            ("KV", "get-tree") => rights.demand_range("key", (key, &prefix_end(key)), Level::Read),
+            ("KV", "get" | "get-or-empty") => rights.demand("key", key, Level::Read),
+            (_, "get") => require(rights.allows_some("node", "", Level::Read), 403),
             ("KV", "check-session" | "check-index" | "check-fence") => rights.demand("key", key, Level::Read),
             ("KV", "delete-tree") => rights.demand_range("key", (key, &prefix_end(key)), Level::Write),
             ("KV", _) => rights.demand("key", key, Level::Write),
@@ -70,9 +74,8 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
     Ok(shown(&execute(&mut model.clone(), request, Some(rights))?, Some(rights)))
 }
 
-pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Outcome> {
-    let rights = model.rights(request).ok().filter(|_| write.is_restricted || model.setup.alone);
-    let (results, request) = (execute(model, request, rights.as_ref())?, request.clone());
+pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
+    let (results, request) = (execute(model, request, None)?, request.clone());
     Ok(Box::new(move |later| Some(shown(&results, later.rights(&request).ok().as_ref()))))
 }
 

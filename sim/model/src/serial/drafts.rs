@@ -1,6 +1,6 @@
 //! Drafts of the same files merge line by line, and publishing writes exactly what was approved (C4).
 //!
-//! Each line of a file is one setting, so the model merges settings and needs no diff.
+//! Each setting of a file has a line, and a comment follows it, so the model merges settings and needs no diff.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ struct Draft {
 }
 
 fn row(key: &str, file: &File) -> Value {
-    let lines = file.iter().enumerate().map(|(setting, value)| format!("setting{setting} = {value}\n"));
+    let lines = file.iter().enumerate().map(|(setting, value)| format!("setting{setting} = {value}\n# {setting}\n"));
     json!({"Key": key, "Value": base64(&String::from_iter(lines))})
 }
 
@@ -65,9 +65,15 @@ impl Draft {
     }
 
     fn amended(mut self, published: &Files, key: &'static str, file: File, overwrites: bool) -> Option<Files> {
+        // The digest is that of the whole preview, also of a key that is overwritten.
+        let is_approved = self.approved.1 == self.merged(published);
         self.files.retain(|own, _| !overwrites || *own != key);
-        let mut files = self.results(published)?;
-        files.insert(key, merge(published[key], *files.get(key).unwrap_or(&file), file)?);
+        let mut files = self.results(published).filter(|_| is_approved || self.merged(published).is_empty())?;
+        let drafted = *files.get(key).unwrap_or(&file);
+        // Two edits of one file never merge here, because nobody has seen that result.
+        let result =
+            [(drafted, file), (file, drafted)].into_iter().find(|(one, other)| *one == published[key] || one == other);
+        files.insert(key, result?.1);
         files.retain(|key, file| published[key] != *file);
         Some(files)
     }
@@ -117,11 +123,8 @@ pub async fn run(s: &mut Serial) -> Checked {
             (_, draft) => {
                 let draft = draft.cloned().unwrap_or_default();
                 let overwrites = s.chance(30);
-                let line = format!(
-                    "PUT /v1/folder/amend/merge/?cas={}{}",
-                    draft.revision,
-                    if overwrites { "&overwrite" } else { "" }
-                );
+                let (cas, digest) = (draft.revision, &draft.approved.0);
+                let line = format!("PUT /v1/folder/amend/merge/?cas={cas}&overwrite={overwrites}&merge={digest}");
                 let base = s.call(CONTENT, Value::Null).await?["Revision"].take();
                 let body = json!({"Draft": name, "Base": base, "Set": [row(key, &file)]});
                 let files = match draft.revision {

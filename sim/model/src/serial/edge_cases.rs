@@ -60,7 +60,7 @@ const CASES: &[(&str, &str, &str)] = &[
     ("PUT /v1/kv/e/nul%00/a%00b", "1", "true"),
     ("GET /v1/folder/log/e/nul%00/", "", r#"[{"Keys": [{"Key": "e/nul\u0000/a\u0000b"}]}]"#),
     ("PUT /v1/kv/e/json/", "", REFUSED),
-    ("PUT /v1/folder/rule/e/json/", r#"{"Format": "json"}"#, ANY),
+    ("PUT /v1/folder/rule/e/json/", r#"{"Format": "json", "Review": false}"#, ANY),
     ("PUT /v1/kv/e/json/", "", "true"),
     ("PUT /v1/kv/e/json/empty", "", REFUSED),
     // No name of a prepared query hides the id of another.

@@ -64,7 +64,7 @@ pub async fn run(s: &mut Serial) -> Checked {
                     let discarded = Vec::from_iter((drafts > 0).then_some("d"));
                     expected = ok(json!({"Erased": erased + drafts, "Discarded": discarded}));
                 }
-                let line = format!("PUT /v1/folder/erase/{key}{}", if recurse { "?recurse" } else { "" });
+                let line = format!("PUT /v1/folder/erase/{key}?recurse={recurse}&all={}", leaked.is_empty());
                 s.expect(&line, leaked.into(), expected).await?;
                 for Version { key, revision, value, .. } in &versions {
                     let line = format!("GET /v1/kv/{key}?raw&at={revision}");

@@ -181,9 +181,9 @@ impl<'a> Client<'a> {
         self.judge("PUT /v1/snapshot", self.try_restore(archive).await, &status(200)).map(drop)
     }
 
-    /// Returns what the restore has done to tokens and passwords.
-    pub async fn restore_with_report(&self, archive: &Bytes) -> Checked<Value> {
-        let line = "PUT /v1/snapshot?report";
+    /// Returns the report, if the query asks for it.
+    pub async fn restore_with(&self, query: &str, archive: &Bytes) -> Checked<Value> {
+        let line = &format!("PUT /v1/snapshot?{query}");
         self.judge(line, self.exchange(line, Value::Null, archive.clone()).await.0, &status(200))
     }
 

@@ -132,7 +132,8 @@ pub async fn first_server_of_a_datacenter_is_lost(t: &Testbed) -> Checked {
     fails(t, "t2", &[&token, "retry_max = 3"], "revoke dc2 with the flag -whole-datacenter").await?;
     cluster.at("s1").shows("/v1/operator/datacenters", json!({"Links": [{"Datacenter": "dc2"}]})).await?;
     cluster.at("s1").delete("/v1/operator/datacenter/dc2").await?;
-    t.start("t2", &[&token]).await?;
+    fails(t, "t2", &[&token], "was revoked").await?;
+    t.start("t2", &[&cluster.token_for("dc2", 1).await?]).await?;
     cluster.reads("s1", "dc2").await
 }
 

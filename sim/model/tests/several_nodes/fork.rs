@@ -261,7 +261,7 @@ pub async fn rebuild_keeps_its_revocations_and_its_name(t: &Testbed) -> Checked 
     let rebuilt = rebuild(t, "s7", &newest).await?;
     let refused = rebuilt.at("s7").try_restore(&older).await;
     ensure!(refused.status == 400, "{} {}", refused.status, refused.body)?;
-    let report = rebuilt.at("s7").restore_with_report(&newest).await?;
+    let report = rebuilt.at("s7").restore_with("undo-revocations&report", &newest).await?;
     ensure!(report["OtherCluster"] == false, "{report}")?;
     rebuilt.at("s7").restore(&older).await?;
     for (token, expected) in [(&cluster.admin, 403), (&of_agent, 403), (&admin, 200)] {
@@ -269,7 +269,7 @@ pub async fn rebuild_keeps_its_revocations_and_its_name(t: &Testbed) -> Checked 
     }
 
     t.start("s1", &[INIT]).await?;
-    let report = Cluster::of(t, "s1").await?.at("s1").restore_with_report(&newest).await?;
+    let report = Cluster::of(t, "s1").await?.at("s1").restore_with("undo-revocations&report", &newest).await?;
     ensure!(report["OtherCluster"] == true, "{report}")
 }
 

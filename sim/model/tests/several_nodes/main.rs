@@ -167,6 +167,7 @@ cases! {
         hosts_that_missed_new_servers server_that_is_behind_completes_a_lost_quorum revoked_server_takes_over_no_agent
         host_gets_a_deleted_token_again restore_revives_no_token_of_admin_env
         restore_names_earlier_passwords revocations_of_all_servers_at_once refreshed_join_tokens_readmit_nobody
+        revocation_of_a_server_ends_its_join_token
         recovery_from_a_survivor_that_missed_revocations lost_servers_learn_of_a_recovery_that_has_revoked_them;
     federation: first_server_of_a_datacenter_is_lost all_servers_change_while_datacenters_are_apart
         primary_datacenter_is_rebuilt_and_then_replaced administrator_in_a_secondary_datacenter

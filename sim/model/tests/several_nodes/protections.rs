@@ -33,7 +33,9 @@ pub async fn protections_follow_copies(t: &Testbed) -> Checked {
             t.cut(&["s1"], &["t1"]);
             t.sleep(15.0).await;
         }
-        source.put("/v1/folder/rule/g/b", json!({"Secret": is_cut})).await?;
+        for prefix in ["", "g/b"] {
+            source.put(&format!("/v1/folder/rule/{prefix}"), json!({"Secret": is_cut})).await?;
+        }
         source.expect(if is_cut { "PUT /v1/kv/g/a" } else { "DELETE /v1/kv/g/a" }, Value::Null, ok(true)).await?;
         source.put("/v1/folder/erase/g/?recurse", "leak".into()).await?;
         t.heal();

@@ -62,7 +62,7 @@ pub async fn copies_follow_their_source(t: &Testbed) -> Checked {
             let deletes = t.pick(&[false, false, true]) && fault != "large";
             source
                 .expect(
-                    &format!("{} /v1/kv/{key}?flags={flags}", if deletes { "DELETE" } else { "PUT" }),
+                    &if deletes { format!("DELETE /v1/kv/{key}") } else { format!("PUT /v1/kv/{key}?flags={flags}") },
                     value.into(),
                     ok(true),
                 )
@@ -224,7 +224,7 @@ pub async fn lost_source(t: &Testbed) -> Checked {
     source.put("/v1/kv/g/a?flags=3", Value::Null).await?;
     reports(t, "t1", "keys", "do not descend").await?;
     copy.stays(2.0, KEYS, has(2)).await?;
-    source.restore(&backup).await?;
+    source.restore_with("overwrite", &backup).await?;
     copy.soon(5.0, KEYS, has(1)).await?;
 
     // A secondary that is rebuilt from its backup has a copy again, also while its source is away.

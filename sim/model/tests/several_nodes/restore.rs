@@ -140,7 +140,7 @@ pub async fn a_rebuild_delays_all_locks(t: &Testbed) -> Checked {
         (&with_session, false, 90.0, json!({"Duration": "1m30s", "AssumedTTL": "45s"})),
     ] {
         begin_anew(t, awaits).await?;
-        let report = client.restore_with_report(backup).await?;
+        let report = client.restore_with("undo-revocations&report", backup).await?;
         ensure!(report["LockDelay"] == expected, "the restore reports {report}")?;
         expect_lock_delay(&client, seconds).await?;
     }
@@ -219,7 +219,7 @@ pub async fn interrupted_restore(t: &Testbed) -> Checked {
     let (client, mut outcomes) = (t.at(leader), Vec::new());
     fill(&client).await?;
     let backup = client.backup().await?;
-    for entries in [3, 6, 9] {
+    for entries in [3, 7, 10] {
         let id = session(&client, json!({"TTL": "600s", "NodeChecks": []})).await?;
         client.delete("/v1/kv/large/0").await?;
         let answer = interrupt(t, &backup, entries).await?;

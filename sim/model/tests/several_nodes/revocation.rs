@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use quorate_model::{ok, status, text};
+use quorate_model::{list, ok, status, text};
 use quorate_node::config::JoinToken;
 use quorate_node::rpc;
 use quorate_node::tls::issue::{KeyPair, Wanted};
@@ -268,7 +268,7 @@ pub async fn restore_names_earlier_passwords(t: &Testbed) -> Checked {
     let backup = server.backup().await?;
     call("changepw", "changed").await?;
     call("delete", "deleted").await?;
-    let report = server.restore_with_report(&backup).await?;
+    let report = server.restore_with("undo-revocations&report", &backup).await?;
     ensure!(report["RevivedUsers"] == json!(["changed", "deleted"]), "{report}")
 }
 
@@ -369,4 +369,19 @@ pub async fn lost_servers_learn_of_a_recovery_that_has_revoked_them(t: &Testbed)
         ensure!(cause.contains("recovered without this server"), "{server}: {cause}")?;
     }
     Ok(())
+}
+
+pub async fn revocation_of_a_server_ends_its_join_token(t: &Testbed) -> Checked {
+    let cluster = Cluster::with_hosts(t, &["s2", "s3", "a1"]).await?;
+    let count = async || cluster.at("s1").get("/v1/operator/join-tokens").await.map(|it| list(&it).len());
+    for request in [json!({"Server": true}), json!({"Server": true, "Uses": 1}), json!({})] {
+        cluster.token(request).await?;
+    }
+    let before = count().await?;
+    cluster.at("s1").delete("/v1/operator/host/a1").await?;
+    ensure!(count().await? == before, "a client agent had no token for servers")?;
+    cluster.at("s1").delete("/v1/operator/host/s3").await?;
+    let left = cluster.at("s1").get("/v1/operator/join-tokens").await?;
+    let for_servers = Vec::from_iter(list(&left).iter().filter(|it| it["Server"] == true).map(|it| &it["UsesLeft"]));
+    ensure!(for_servers == [1] && list(&left).len() > 1, "after the revocation of a server, the join tokens are {left}")
 }

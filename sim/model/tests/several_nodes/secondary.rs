@@ -195,7 +195,7 @@ pub async fn copies_of_rights(t: &Testbed) -> Checked {
     source.delete(&targets[1]).await?;
     source.delete(&targets[3]).await?;
     is_equal().await?;
-    source.restore(&backup).await?;
+    source.restore_with("undo-revocations", &backup).await?;
     is_equal().await?;
 
     // A change in the primary ends a wait here, and an expiration needs no link.

@@ -44,12 +44,12 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ("/v1/agent/service/maintenance/", "enable=true", ""),
     ("/v1/agent/connect/authorize", "", r#"{"Target": "x", "ClientCertURI": "spiffe://a/ns/default/dc/a/svc/a"}"#),
     ("/v1/config", "", r#"{"Kind": "service-defaults", "Name": "x"}"#),
-    (
-        "/v1/connect/intentions",
-        "source=x&destination=x&by=source&name=x",
-        r#"{"SourceName": "x", "DestinationName": "x", "Action": "deny"}"#,
-    ),
+    ("/v1/connect/intentions", "", INTENTION),
+    ("/v1/connect/intentions/", "source=x&destination=x", INTENTION),
+    ("/v1/connect/intentions/match", "by=source&name=x", ""),
 ];
+
+const INTENTION: &str = r#"{"SourceName": "x", "DestinationName": "x", "Action": "deny"}"#;
 
 /// Paths of etcd's gateway, and a body for them.
 const ETCD: &[(&str, &str)] = &[
@@ -269,13 +269,14 @@ pub async fn hidden_keys_in_transactions(t: &Testbed) -> Checked {
         ] {
             for (verb, key) in [("get", "secret"), ("get-or-empty", "secret"), ("get-tree", "s"), ("get-tree", "")] {
                 let body = [vec![first.clone()], vec![kv(verb, key); 100]].concat();
-                responses.push(manager.with(token).expect("PUT /v1/txn", body.into(), status(200)).await?);
+                let expected = status(if first["KV"]["Verb"] == "get" { 200 } else { 409 });
+                responses.push(manager.with(token).expect("PUT /v1/txn", body.into(), expected).await?);
             }
         }
         Ok(responses)
     };
     let before = probe().await?;
-    ensure!(before.last().unwrap()["Results"][99]["KV"]["Key"] == "own/k", "the writer misses its own key")?;
+    ensure!(before[11]["Results"][99]["KV"]["Key"] == "own/k", "the writer misses its own key")?;
     manager.put("/v1/kv/secret", "x".repeat(500_000).into()).await?;
     ensure!(probe().await? == before, "a hidden key changes a response")?;
     manager.refuses("PUT /v1/txn", vec![kv("get", "secret"); 100].into(), "read them in parts").await

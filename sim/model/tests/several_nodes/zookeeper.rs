@@ -259,8 +259,8 @@ pub async fn renewals_in_a_sealed_restore(t: &Testbed) -> Checked {
     let client = t.at(leader);
     let id = client.create("/v1/session/create", json!({"TTL": "60s", "NodeChecks": []})).await?;
     let mut session = Session::open(t, follower, None).await?;
-    // The preparation, the beginning, the plan, one part and the seal.
-    interrupt(t, &client.backup().await?, 5).await?;
+    // The preparation, the beginning, the plan and its access control, one part and the seal.
+    interrupt(t, &client.backup().await?, 6).await?;
     let line = format!("PUT /v1/session/renew/{id}");
     let ((answer, took), pings) = join(client.timed(&line, Value::Null), session.expect_no_renewal()).await;
     ensure!(answer.status == 200 && took > 4.5, "a renewal gets {answer:?} after {took} s")?;

@@ -219,7 +219,7 @@ impl Copies {
                 complete_until(&mut client, false).await.max(trace::now().checked_sub(TOKEN_TTL).filter(|_| strict));
             if works(&mut client, secret).await == Some(true)
                 && deleted.is_some_and(|deleted| Some(deleted) < known)
-                && !client.shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(secret).is_some())
+                && !hold(&client.shared.restores).may_revive(secret)
             {
                 let [deleted, known] = [*deleted, known].map(Option::unwrap_or_default);
                 let why =

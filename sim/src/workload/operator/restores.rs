@@ -12,6 +12,7 @@ use bytes::Bytes;
 use hyper::Method;
 use quorate::archive::{self, Archive, Origin};
 use quorate::state::Subject;
+use quorate::state::restore::KEEPS_ACCESS_SINCE;
 use uuid::Uuid;
 
 use super::{Operator, PATIENCE};
@@ -88,9 +89,17 @@ impl Operator {
     async fn bring_in(&mut self, backup: Backup, before: u64) -> Option<u64> {
         let foreign = self.rng.chance(250);
         let bytes = if foreign { foreign_copy(&backup.archive)? } else { backup.bytes };
+        let undoes = foreign || self.rng.chance(400);
+        let path = match (foreign, undoes) {
+            (true, _) => "/v1/snapshot?overwrite",
+            (_, true) => "/v1/snapshot?undo-revocations",
+            _ => "/v1/snapshot",
+        };
         let number = self.shared.begin_restore(self.player, Some(backup.archive.state.clone()));
-        event!("restore", "of revision {}{}", backup.archive.state.revision(), if foreign { ", foreign" } else { "" });
-        let reply = self.http.send(Method::PUT, "/v1/snapshot", None, bytes, PATIENCE).await;
+        hold(&self.shared.restores).attempt(number).keeps_access =
+            !undoes && backup.archive.state.cluster_version() >= KEEPS_ACCESS_SINCE;
+        event!("restore", "of revision {}: {path}", backup.archive.state.revision());
+        let reply = self.http.send(Method::PUT, path, None, bytes, PATIENCE).await;
         let revision = match reply {
             Reply::Answer { status: 200, index, .. } => Some(index),
             Reply::NotSent | Reply::Answer { status: 400 | 413 | 500 | 503, .. } => None,

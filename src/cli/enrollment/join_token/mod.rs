@@ -22,7 +22,7 @@ use crate::client::http::Request;
 #[derive(Subcommand)]
 #[command(after_help = "Examples:\n  \
     quorate join-token create -server\n  \
-    quorate agent -join-token TOKEN -data-dir /var/lib/quorate        on the new host")]
+    QUORATE_JOIN_TOKEN=TOKEN quorate agent -data-dir /var/lib/quorate        on the new host")]
 pub enum JoinToken {
     /// Prints a new join token, for quorate agent -join-token
     Create(Create),

@@ -1,4 +1,4 @@
-//! Replaces the administrator's token. The old one is deleted only after the new one is stored or printed.
+//! Replaces the administrator's token. The old one is deleted only after the new one is stored.
 
 use std::path::{Path, PathBuf};
 
@@ -17,12 +17,14 @@ use crate::cli::context::Context;
 use crate::cli::contexts;
 use crate::cli::http_flags::HttpFlags;
 use crate::client::http::Http;
+use crate::world::real::shell::DISCARDED_OUTPUT;
 
 const ADMIN: &str = "/v1/operator/rotation/admin";
 
 #[derive(Args)]
 pub struct Flags {
-    /// Write the new token into this file [default: admin.env on the first server; elsewhere the token is printed]
+    /// Write the new token into this file [default: admin.env on the first server; elsewhere the token is printed, and
+    /// stored beside your contexts]
     #[arg(long, value_name = "FILE")]
     pub(super) env_file: Option<PathBuf>,
 }
@@ -45,8 +47,10 @@ pub(super) async fn rotate(
         keep_old_token(cx, file, &new).await?;
     }
     publish(cx, env_file.as_ref(), &new, token.as_deref()).await?;
-    if new.replaces_caller {
-        Box::pin(renew_source(cx, http, &new)).await?;
+    let is_renewed = new.replaces_caller && Box::pin(renew_source(cx, http, &new)).await?;
+    if env_file.is_none() && !is_renewed {
+        let kept = Box::pin(keep_printed_token(cx, &new)).await;
+        kept.context("the new token is not stored, so the old one stays valid. Name a file with -env-file")?;
     }
     let client = http.client_with(cx, Some(&new.secret_id)).await?;
     let deleted = send::<bool>(&client, Method::DELETE, ADMIN, Vec::new()).await;
@@ -131,6 +135,18 @@ async fn publish(
     )?)
 }
 
+/// Nobody knows whether a pipe or a terminal keeps what was printed, so the token also goes into a private file.
+async fn keep_printed_token(cx: &mut Context, new: &AdminToken) -> anyhow::Result<()> {
+    if let Some((output, nowhere)) = DISCARDED_OUTPUT {
+        let output = cx.world.disk.canonicalize(Path::new(output)).await;
+        ensure!(!output.is_ok_and(|path| path == Path::new(nowhere)), "the output is thrown away");
+    }
+    let path = contexts::file::directory(cx).await?.join(format!("admin-{}.env", new.accessor_id));
+    let (name, text) = (path.display(), with_token("", &new.secret_id));
+    small::replace(&cx.world, &path, |_| text.into_bytes()).await.with_context(|| format!("cannot write {name}"))?;
+    Ok(writeln!(cx.err, "==> The new token is also in {name}. Delete that file once you have stored the token.")?)
+}
+
 /// A restore gives two clusters the same token, so a file that does not name this cluster may have another one's only copy.
 async fn keep_old_token(cx: &mut Context, file: &TokenFile, new: &AdminToken) -> anyhow::Result<()> {
     let Some(old) = file.tokens().into_iter().find(|token| *token != new.secret_id) else { return Ok(()) };
@@ -146,9 +162,10 @@ async fn keep_old_token(cx: &mut Context, file: &TokenFile, new: &AdminToken) ->
     )?)
 }
 
-/// Gives the new token to the token file or the context from which this command has the old one.
-async fn renew_source(cx: &mut Context, http: &HttpFlags, new: &AdminToken) -> anyhow::Result<()> {
-    let secret = &*new.secret_id;
+/// Gives the new token to the token file or the context from which this command has the old one. Returns whether one of
+/// them has it now.
+async fn renew_source(cx: &mut Context, http: &HttpFlags, new: &AdminToken) -> anyhow::Result<bool> {
+    let (secret, mut is_stored) = (&*new.secret_id, false);
     if let Some(path) = http.token_file(cx) {
         let name = path.display();
         match TokenFile::open(&cx.world, &path).await {
@@ -157,6 +174,7 @@ async fn renew_source(cx: &mut Context, http: &HttpFlags, new: &AdminToken) -> a
                 let stored = file.store(&cx.world, secret).await;
                 stored.with_context(|| format!("cannot write {name}, so the old token stays valid"))?;
                 writeln!(cx.err, "==> The file {name} has the new token.")?;
+                is_stored = true;
             }
             // Such as a pipe, or a secret that Kubernetes has mounted.
             _ => writeln!(cx.err, "==> This command cannot change {name}: put the new token there yourself.")?,
@@ -165,6 +183,7 @@ async fn renew_source(cx: &mut Context, http: &HttpFlags, new: &AdminToken) -> a
     let saved = http.replace_saved_token(cx, Some(secret)).await;
     for name in saved.context("cannot change the context, so the old token stays valid")? {
         writeln!(cx.err, "==> The context {name} has the new token.")?;
+        is_stored = true;
     }
-    Ok(())
+    Ok(is_stored)
 }

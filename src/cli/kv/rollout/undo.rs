@@ -55,7 +55,7 @@ impl<'a> Undo<'a> {
             let now = http.folder_content(prefix, &Selection::default(), &ReadOptions::default()).await?.data;
             target.check_intact(&now)?;
             self.inverse.base = Some(now.revision);
-            match http.folder_extended_push(prefix, &self.inverse, None).await {
+            match http.folder_extended_push(prefix, &self.inverse, None, true).await {
                 Ok(written) => {
                     let revision = written.revision;
                     let mut skipped = Skipped::default();

@@ -17,11 +17,11 @@ pub struct Failure {
 }
 
 /// A single word is a line for the shell. Several are a program and its arguments. Their output goes to `out`.
-/// Errors call them by their `role`.
+/// Errors call them by their `role`. A variable without a value is removed.
 pub async fn run(
     world: &World,
     (role, words): (&str, &[String]),
-    variables: Vec<(String, String)>,
+    variables: Vec<(&'static str, Option<String>)>,
     timeout: Duration,
     out: &mut (dyn Write + Send),
 ) -> Result<(), Failure> {
@@ -30,7 +30,9 @@ pub async fn run(
         words => words.to_vec(),
     };
     let mut tail = Vec::new();
-    let given = Given { variables, ..Given::default() };
+    let withheld = variables.iter().filter(|(_, value)| value.is_none()).map(|(name, _)| *name).collect();
+    let variables = variables.into_iter().filter_map(|(name, value)| Some((name.into(), value?))).collect();
+    let given = Given { variables, withheld, ..Given::default() };
     let cause = match world.timeout(timeout, attend(world, &words, &given, out, &mut tail)).await {
         Some(Ok(Some(0))) => return Ok(()),
         Some(Ok(Some(code))) => format!("the {role} exited with {code}"),

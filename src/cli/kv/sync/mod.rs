@@ -20,6 +20,7 @@ use quorate_client::folder::reporter::Reporter;
 use serde_json::json;
 
 use super::changes::is_marker;
+use super::extent::AllKeys;
 use super::locks::is_lock;
 use super::{folder, printable};
 use crate::api::duration::GoDuration;
@@ -83,6 +84,11 @@ pub struct Sync {
     /// Delete all synced files if the folder is empty [default: keep the files and report an error]
     #[arg(long)]
     allow_empty: bool,
+    /// Sync only the keys that the token may read [default: keep the files and report an error]
+    #[arg(long)]
+    partial: bool,
+    #[command(flatten)]
+    all_keys: AllKeys,
     /// The folder: a key prefix, such as app/
     prefix: String,
     /// The local directory
@@ -105,10 +111,11 @@ pub async fn run(cx: &mut Context, sync: Sync) -> anyhow::Result<ExitCode> {
     let timeout = sync.command_timeout.to_std().filter(|timeout| !timeout.is_zero());
     let timeout = timeout.context("-command-timeout must be above 0")?;
     let (http, prefix) = (sync.http.client(cx).await?, folder(&sync.prefix));
+    sync.all_keys.check(&prefix)?;
     let name = sync.host.clone().unwrap_or_else(|| cx.world.net.host_name());
     let opt_in = sync.canary.then(|| (OPT_IN_META.0.into(), OPT_IN_META.1.into()));
     let identity = api::Host { host: name.clone(), meta: sync.meta.iter().cloned().chain(opt_in).collect() };
-    let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency);
+    let follower = Follower::new(&http, &prefix, identity, sync.http.read_options().consistency).partial(sync.partial);
     let directory = Directory::open(&cx.world, &sync.dir, &prefix, sync.only_current).await?;
     if sync.revert && directory.revert().await? {
         writeln!(cx.err, "Warning: the command has not succeeded with the last change, so the former files are back")?;
@@ -301,11 +308,12 @@ impl Host {
         generation: &Path,
         report: &Report,
     ) -> anyhow::Result<()> {
-        let variables = vec![
-            ("QUORATE_SYNC_REVISION".into(), report.revision.to_string()),
-            ("QUORATE_SYNC_DRAFT".into(), report.draft.clone()),
-            ("QUORATE_SYNC_DIR".into(), generation.display().to_string()),
+        let own = [
+            ("QUORATE_SYNC_REVISION", Some(report.revision.to_string())),
+            ("QUORATE_SYNC_DRAFT", Some(report.draft.clone())),
+            ("QUORATE_SYNC_DIR", Some(generation.display().to_string())),
         ];
+        let variables = self.sync.http.variables(cx)?.into_iter().chain(own).collect();
         match command::run(&cx.world, command, variables, self.timeout, &mut *cx.out).await {
             Ok(()) => Ok(()),
             Err(failure) if failure.output.is_empty() => bail!("{}", failure.cause),

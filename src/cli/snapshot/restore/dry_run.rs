@@ -12,10 +12,12 @@ use quorate_agent::backup::Decoder;
 use quorate_api::api::cluster::{ClusterStatus, WithAgreement};
 use quorate_api::api::restore::{RestoreLockDelay, RevivedToken};
 use quorate_cluster::rpc::supersedes;
+use quorate_cluster::store::restore::is_own_backup;
 use quorate_state::archive::{Archive, Capacity, Purpose};
 use quorate_state::state::acl::ANONYMOUS;
 use quorate_state::state::enrollment::view::EnrollmentView;
-use quorate_state::state::restore::unpack;
+use quorate_state::state::fork::BackupPosition;
+use quorate_state::state::restore::{KEEPS_ACCESS_SINCE, unpack};
 use quorate_state::state::{Key, Mismatch, RestoreDelay, State};
 use serde::Serialize;
 use uuid::Uuid;
@@ -55,6 +57,10 @@ struct Plan {
     caller_deleted: bool,
     /// The tokens of the backup that are not valid now, and would be afterwards.
     revived: Vec<RevivedToken>,
+    /// Those that stay deleted.
+    withheld: Vec<RevivedToken>,
+    /// Whether the restore would be refused for the lack of `-overwrite`.
+    needs_overwrite: bool,
 }
 
 /// `None` is unknown.
@@ -163,10 +169,19 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     let empty = Box::<State>::default();
     let now = cluster.as_ref().map_or(&*empty, |cluster| &cluster.state);
     let origin = if report.is_some() { Origin::Consul } else { origin(cluster.as_deref(), &backup) };
-    let keeps_token = restore.keep_token || now.cluster_ca().is_some();
+    let position = BackupPosition { cluster: backup.meta.own.cluster, revision: backup.meta.own.revision };
+    let is_own = cluster.as_ref().is_some_and(|it| is_own_backup(it.meta.own.cluster, now, position));
+    let keeps_access = is_own && !restore.undo_revocations && now.cluster_version() >= KEEPS_ACCESS_SINCE;
+    let keeps_token = keeps_access || restore.keep_token || now.cluster_ca().is_some();
     let mut untouched = untouched_tokens(now, &backup.state);
     let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().borne(secret));
     untouched.extend(caller.map(|(accessor, _)| accessor));
+    let deleted =
+        if cluster.is_some() { revived(now, &backup.state, &untouched, cx.world.clock.wall().0) } else { Vec::new() };
+    let (revived, withheld) = if keeps_access { (Vec::new(), deleted) } else { (deleted, Vec::new()) };
+    if keeps_access {
+        backup.state.take_access_of(now);
+    }
     let lock_delay = (origin != Origin::Same).then(|| lock_delay(waiting.as_ref(), now, &backup.state));
     let plan = Plan {
         restored: false,
@@ -182,11 +197,9 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
         data: kinds(cluster.as_deref(), now, &backup, &untouched),
         ends: ends(now, &backup.state, origin == Origin::Same, lock_delay),
         lock_delay,
-        revived: if cluster.is_some() {
-            revived(now, &backup.state, &untouched, cx.world.clock.wall().0)
-        } else {
-            Vec::new()
-        },
+        revived,
+        withheld,
+        needs_overwrite: !is_own && !restore.overwrite && now.has_data_to_lose(),
         caller_deleted: !keeps_token && token.is_some_and(|secret| loses_token(now, &backup.state, &secret)),
     };
     cx.print(&plan, |out| describe(&plan).iter().try_for_each(|line| writeln!(out, "{}", clean(line))))
@@ -275,7 +288,11 @@ fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive, untouched: &B
     for share in backup.kinds() {
         all.entry(share.name).or_default().backup = share.count;
     }
+    let keeps_acl = backup.state.acl().all_tokens().next().is_none();
     now.compare_with(&backup.state, &mut |difference| {
+        if keeps_acl && difference.kind.starts_with("ACL") {
+            return;
+        }
         let is_of_token = ["ACLToken", "ACLExtension", "ACLIdentity"].contains(&difference.kind);
         if is_of_token && difference.name.parse::<Uuid>().is_ok_and(|accessor| untouched.contains(&accessor)) {
             return;
@@ -410,9 +427,20 @@ fn describe(plan: &Plan) -> Vec<String> {
         lines.extend([String::new(), "After the restore:".into()]);
         lines.extend(delay.to_string().lines().map(|line| format!("  {line}")));
     }
-    if !plan.revived.is_empty() {
-        lines.extend([String::new(), "These tokens are not valid now, and would be afterwards:".into()]);
-        lines.extend(plan.revived.iter().map(|token| format!("  {}  {:?}", token.accessor_id, token.description)));
+    for (heading, tokens) in [
+        ("These tokens are not valid now, and would be afterwards:", &plan.revived),
+        ("These tokens of the backup stay deleted, unless you pass -undo-revocations:", &plan.withheld),
+    ] {
+        if !tokens.is_empty() {
+            lines.extend([String::new(), heading.into()]);
+            lines.extend(tokens.iter().map(|token| format!("  {}  {:?}", token.accessor_id, token.description)));
+        }
+    }
+    if plan.needs_overwrite {
+        lines.extend([
+            String::new(),
+            "This cluster has data with another history, so the restore needs -overwrite.".into(),
+        ]);
     }
     lines
 }

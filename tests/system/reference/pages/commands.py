@@ -46,8 +46,7 @@ A command refuses an empty flag that would change what the command does, such as
 `-description`. A few, such as `kv sync -check=`, get only a warning. `quorate agent` has
 [its own rules](enrollment.md#empty-secrets).
 
-Flags end at the first argument, so a later flag is a value. The command warns about such a flag, and refuses one that has a
-secret. To pass such a value on purpose, put `--` before it:
+Flags end at the first argument, so a command refuses a later flag. To pass it as a value, put `--` before the arguments:
 
 ```sh
 quorate kv put app/args -token=abc       # refused, because it would store the token

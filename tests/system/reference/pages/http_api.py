@@ -106,7 +106,8 @@ def page(openapi: str) -> Iterator[str]:
     yield contents(sorted(sections))
     yield "## Common parameters"
     yield "Every route accepts these query parameters. A flag needs no value, as in `?pretty`. A duration has a unit, as in `10s`."
-    yield "To turn a flag off, omit it. As in Consul, many flags ignore their value, so `?recurse=false` means `?recurse`."
+    yield "A write honours `?recurse=false`, and refuses a parameter that it does not know with status 400."
+    yield "As in Consul, a read ignores unknown parameters and the values of many flags. To turn its flag off, omit it."
     yield parameter_table(document["components"]["parameters"].values())
     for title, group in groups.items():
         yield f"### {title}\n\nA route that supports {title.lower()} also accepts:\n\n{parameter_table(group)}"

@@ -29,6 +29,13 @@ impl Local {
         own.work.follows_on(&self.node).then(|| service.as_deref().unwrap_or_default().to_ascii_lowercase())
     }
 
+    /// Starts `DeregisterCriticalServiceAfter` again for an alias that cannot read its target, which may be healthy.
+    pub fn postpone_deregistration(&mut self, id: &str, now: Instant) {
+        if let Some(since) = self.checks.get_mut(id).and_then(|own| own.critical.as_mut()) {
+            *since = now;
+        }
+    }
+
     pub(super) fn invalidate_aliases(&mut self, reach: Reach) {
         match reach {
             Reach::All => self.stale_aliases.extend(self.followers.iter().map(|(_, id)| id.clone())),

@@ -92,7 +92,7 @@ impl Handler {
     }
 
     async fn run(&self, world: &World, words: &[String], index: String, input: Bytes) -> Result<(), String> {
-        let given = Given { variables: vec![("CONSUL_INDEX".into(), index)], input };
+        let given = Given { variables: vec![("CONSUL_INDEX".into(), index)], input, ..Given::default() };
         match probe::run(world, words, &given, self.patience, limits::HANDLER_OUTPUT).await {
             Ok((Some(0), _)) => Ok(()),
             Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),

@@ -12,7 +12,7 @@ use crate::acl::{self, Access, Authorizer, Bearer, Denied, Resource, Rights, Rul
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
-use crate::state::catalog::Check;
+use crate::state::catalog::{Catalog, Check};
 use crate::state::{Command, Reply, State};
 use crate::store::{ReadOptions, WriteError};
 use crate::sync::{Mutex, MutexExt};
@@ -149,9 +149,10 @@ pub(super) fn exempt_rights(agent: &str) -> Rights {
     Rights::new(Bearer::Agent(agent.into()), rules, Access::Deny)
 }
 
-/// If a sync only updates checks that the catalog has, this returns the removal of their node. Whoever may do that can hide
-/// the instances, or remove their failing checks. So that token may also report, and health outlives the tokens of services.
-pub(super) fn status_report_as_removal(state: &State, caller: &Caller, command: &Command) -> Option<Command> {
+/// If a sync only updates checks that the catalog has, or brings back a service that has left with its node, this returns
+/// the removal of that node. Whoever may do that can hide the instances, or remove their failing checks. So that token may
+/// also do this, and a service and its health outlive the token that has registered it.
+pub(super) fn own_sync_as_removal(state: &State, caller: &Caller, command: &Command) -> Option<Command> {
     let Command::Register(registration) = command else { return None };
     let (catalog, node) = (state.catalog(), &registration.node);
     // The texts that describe a check may differ, or an edited file would freeze its status. External monitors run `definition`.
@@ -161,11 +162,22 @@ pub(super) fn status_report_as_removal(state: &State, caller: &Caller, command: 
             old.service_id.eq_ignore_ascii_case(&check.service_id) && old.definition == check.definition
         })
     };
-    let is_report = caller.is_agent()
-        && registration.service.is_none()
-        && catalog.node(&node.name).is_some_and(|row| row.node == *node)
-        && registration.checks.iter().all(is_registered);
-    is_report.then(|| Command::Deregister { node: node.name.clone(), service: None, check: None })
+    let is_known = match &registration.service {
+        None => registration.checks.iter().all(is_registered),
+        Some(service) => {
+            state.may_return(node, service)
+                && registration.checks.iter().all(|check| check_may_return(catalog, &node.name, check, &service.id))
+        }
+    };
+    let is_own = caller.is_agent() && catalog.node(&node.name).is_some_and(|row| row.node == *node);
+    (is_own && is_known).then(|| Command::Deregister { node: node.name.clone(), service: None, check: None })
+}
+
+/// Whether a check belongs to the service that returns, and takes no id from another one.
+fn check_may_return(catalog: &Catalog, node: &str, check: &Check, service: &str) -> bool {
+    let present = catalog.check(node, &check.id).map(|row| row.check.service_id.as_str());
+    let mut owners = [check.service_id.as_str()].into_iter().chain(present).chain(acl::reserved_for(&check.id));
+    owners.all(|owner| owner.eq_ignore_ascii_case(service))
 }
 
 /// Leaves out of a sync what needs the right for the agent's node, if the token lacks it and the sync can do without.

@@ -19,6 +19,11 @@ impl AuthorizedStore {
         self.0.access.may_be_on() || self.0.store.here(|state| caller.must_authenticate(state))
     }
 
+    /// Whether `auth enable` applies to a caller, whatever access control does.
+    pub fn requires_login(&self, caller: &Caller) -> bool {
+        caller.may_be_user && self.0.store.here(|state| caller.must_authenticate(state))
+    }
+
     /// The user that the caller is, by a login or by a certificate.
     pub fn user<'a>(&self, caller: &Caller, state: &'a State) -> Option<&'a Arc<User>> {
         match &caller.common_name {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::anti_entropy::status_report_as_removal;
+use super::anti_entropy::own_sync_as_removal;
 use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
 use crate::acl::{self, Access, Authorizer, Permission, Resource, Rights};
@@ -26,24 +26,15 @@ pub(super) struct Permitted {
     token: Option<Uuid>,
     /// The index of the rights that allow it.
     rights: Option<u64>,
-    /// See [`Permission::restricted`].
-    restricted: Option<Box<Command>>,
     /// The state that answers the command, if it may not enter the log.
     unlogged: Option<Box<State>>,
-}
-
-impl Permitted {
-    /// Whether the command enters the log as the caller has sent it.
-    fn is_unchanged(&self) -> bool {
-        self.unlogged.is_none() && self.restricted.is_none()
-    }
 }
 
 /// One attempt of a write, authorized and validated.
 struct Attempt {
     origin: Origin,
-    /// The restricted or annotated form that takes the place of the command.
-    rewritten: Option<Command>,
+    /// The annotated form that takes the place of the command.
+    annotated: Option<Command>,
     /// See [`Permitted::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
     unlogged: Option<Box<State>>,
 }
@@ -103,8 +94,8 @@ impl<'a> Writer<'a> {
             Some(fence) => fence.onto_key_write(command),
             None => command,
         };
-        let write = |Attempt { origin, rewritten, unlogged }| async move {
-            let command = rewritten.as_ref().unwrap_or(command);
+        let write = |Attempt { origin, annotated, unlogged }| async move {
+            let command = annotated.as_ref().unwrap_or(command);
             let response = match unlogged {
                 Some(state) => unlogged::respond(&state, origin, command.clone())?,
                 None => self.store.unchecked().raft().submit_for(Some(self.caller.host()), origin, command).await?,
@@ -156,13 +147,12 @@ impl<'a> Writer<'a> {
         let Writer { store, caller, options, .. } = *self;
         let fence = if matches!(command, Command::KvFenced { .. }) { None } else { self.fence };
         for _ in store.attempts() {
-            let Permitted { token, rights, restricted, mut unlogged } = store.permit(caller, command, newest).await?;
+            let Permitted { token, rights, mut unlogged } = store.permit(caller, command, newest).await?;
             // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
             if let (Some(Fence { lock, .. }), Some(state)) = (fence, &unlogged) {
                 let authorizer = store.authorizer(caller, state)?;
                 authorizer.demand(Resource::Key, lock.as_bytes(), Access::Read).map_err(AccessError::from)?;
             }
-            let command = restricted.as_deref().unwrap_or(command);
             let Validated { annotated, index } = match store.validate(caller, command, options, fence, newest).await {
                 Ok(validated) => validated,
                 // A retry gets the first response, also if a newer rule would refuse its values (R3).
@@ -174,11 +164,10 @@ impl<'a> Writer<'a> {
                     Validated { annotated: None, index: None }
                 }
             };
-            let rewritten = annotated.or(restricted.map(|command| *command));
             let rights = rights.into_iter().chain(index).min();
             let origin = Origin::new(self.request, token, rights);
             store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
-            let revision = match submit(Attempt { origin, rewritten, unlogged }).await {
+            let revision = match submit(Attempt { origin, annotated, unlogged }).await {
                 Err(WriteError::RightsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),
             };
@@ -219,24 +208,22 @@ impl AuthorizedStore {
         let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
             let permission = Permission::of(state, authorizer.rights(), command).or_else(|denied| {
-                match status_report_as_removal(state, caller, command) {
+                match own_sync_as_removal(state, caller, command) {
                     Some(removal) => Permission::of(state, authorizer.rights(), &removal).or(Err(denied)),
                     None => Err(denied),
                 }
             });
-            let Permission { may_propose, restricted, .. } = permission?;
-            let unlogged = (!may_propose).then(|| state.clone().into());
+            let unlogged = (!permission?.may_propose).then(|| state.clone().into());
             Ok::<_, AccessError>(Permitted {
                 token: authorizer.accessor(),
                 rights: Some(state.index_of(Subject::Revoked)),
-                restricted,
                 unlogged,
             })
         };
         // No row of the catalog can deny a caller that may write all of it, so this caller needs no read index.
         let unconditional = |state: &State| {
             let authorizer = self.authorizer(caller, state).ok().filter(|it| may_write_catalog(it.rights()))?;
-            permitted(state, &authorizer).ok().filter(Permitted::is_unchanged)
+            permitted(state, &authorizer).ok().filter(|found| found.unlogged.is_none())
         };
         if changes_catalog
             && !newest
@@ -247,7 +234,7 @@ impl AuthorizedStore {
         let newest = newest || changes_catalog;
         let found = self.decide(caller, newest, &permitted).await?;
         let is_linearizable = newest && caller.confirm == Confirm::Always;
-        if is_linearizable || found.is_unchanged() {
+        if is_linearizable || found.unlogged.is_none() {
             return Ok(found);
         }
         // The response depends on this state, or on a right that another server may have just added.

@@ -117,6 +117,12 @@ impl<'a> Evaluator<'a, '_> {
         Ok(())
     }
 
+    /// A number, or the one that a text without a type spells. Otherwise `pool=500` would pass any `maximum` as a string.
+    fn number(&mut self, value: &Node) -> Result<Option<f64>, Invalid> {
+        self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
+        Ok(value.as_f64().or_else(|| value.converted()?.as_f64()))
+    }
+
     fn check_nesting(&self, more: usize) -> Result<(), Invalid> {
         if self.scope.len() + more <= MAX_SCHEMA_NESTING {
             return Ok(());
@@ -274,11 +280,11 @@ impl<'a> Evaluator<'a, '_> {
             (Keyword::Format(name, format), Kind::Text(text)) => {
                 standard::has_format(text, name, *format, self.budget)?
             }
-            (Keyword::Bound { limit, side, is_exclusive }, Kind::Number(_)) => {
-                let order = value.as_f64().partial_cmp(&limit.as_f64());
+            (Keyword::Bound { limit, side, is_exclusive }, _) if let Some(number) = self.number(value)? => {
+                let order = Some(number).partial_cmp(&limit.as_f64());
                 order.is_some_and(|order| order == *side || (order.is_eq() && !is_exclusive))
             }
-            (Keyword::MultipleOf(factor), _) => value.as_f64().zip(factor.as_f64()).is_none_or(is_multiple),
+            (Keyword::MultipleOf(factor), _) => self.number(value)?.zip(factor.as_f64()).is_none_or(is_multiple),
             (Keyword::Length(kind, range), _) if *kind == value.type_name() => {
                 self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
                 range.contains(&length(value))

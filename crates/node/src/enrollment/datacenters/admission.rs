@@ -56,7 +56,8 @@ fn next_step(application: &Application, key: &PublicKey, seen: Observed<'_>) -> 
         Some(row) if has_reported(&row.datacenter) => Ok(Step::IssueTicket),
         Some(_) => Err(EnrollError::Unavailable(format!(
             "the first server of {name} has not reported yet. It must run, and reach the WAN ports of the primary \
-             datacenter. If it is lost, revoke {name} with the flag -whole-datacenter of join-token revoke"
+             datacenter. If it is lost, revoke {name} with the flag -whole-datacenter of join-token revoke, and \
+             create a new join token"
         ))),
         None if seen.has_room => Ok(Step::Found),
         None => Err(EnrollError::Rejected("there are too many datacenters: revoke one first".into())),

@@ -1,6 +1,6 @@
 //! Checks what the route declares about a request, before the handler gets it.
 //!
-//! 1. It reads the parameters. It ignores those that the route does not declare, as Consul does.
+//! 1. It reads the parameters. A read ignores those that its route does not declare, and a write refuses them.
 //! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]), or with a fence that
 //!    it cannot honour ([`fence`]).
 //! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
@@ -35,6 +35,7 @@ use crate::http::{Call, ENDLESS, Edge, Incoming, ServerCall, extract, may_wait, 
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
+use crate::serve::browser::{HostCheck, foreign_page};
 use crate::store::{AuthorizedStore, Caller, Confirm};
 
 /// The header with the client's token.
@@ -63,6 +64,17 @@ impl Bound {
             Bound::Server(handler, store) => handler(ServerCall { call, store }, body),
         }
     }
+}
+
+/// Keeps a foreign web page from the rights of the anonymous token, and from creating the first token.
+pub(in crate::http) fn check_page(edge: &Edge, incoming: &Incoming, check: HostCheck) -> Result<(), Failure> {
+    let Incoming { route, head, query, .. } = incoming;
+    let Some(why) = foreign_page(&head.headers, check, &edge.config.allowed_hosts) else { return Ok(()) };
+    let is_anonymous = matches!(&*token(edge, query, &head.headers), "" | "anonymous");
+    if (is_anonymous && !route.needs.is_empty()) || route.path == "/v1/acl/bootstrap" {
+        return Err(Failure::new(http::StatusCode::FORBIDDEN, why));
+    }
+    Ok(())
 }
 
 /// Lets a request in.
@@ -96,6 +108,7 @@ pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Res
         Handler::Node(_) => Confirm::AtStart,
         Handler::Server(_) | Handler::Primary(..) => Confirm::Always,
     };
+    let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
     Ok(Admitted::Here(Box::new(Call::new(edge.clone(), incoming, caller)), handler))
 }

@@ -9,3 +9,4 @@ pub(super) mod rules;
 pub(super) mod target;
 pub(super) mod traffic;
 pub(super) mod translate;
+pub mod unknown;

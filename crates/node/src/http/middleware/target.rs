@@ -1,6 +1,6 @@
 //! Refuses requests that are meant for something else than what their handler would act on.
 //!
-//! An unknown parameter is ignored, as in Consul, but never one that selects a target. A route that declares such a
+//! A read ignores an unknown parameter, as in Consul, but never one that selects a target. A route that declares such a
 //! parameter honours it. All other routes refuse it, unless its value selects the default.
 //!
 //! Start with [`check`].
@@ -38,6 +38,10 @@ const SELECTORS: &[Selector] = &[
     Selector { name: "authmethod", defaults: &[""], reason: "it selects only among tokens" },
     Selector { name: "authmethod-ns", defaults: &["", "default"], reason: "there are no namespaces" },
 ];
+
+pub(super) fn is_selector(name: &str) -> bool {
+    SELECTORS.iter().any(|selector| selector.name == name)
+}
 
 /// Checks the parameters and headers of a request to a node of this datacenter.
 pub(crate) fn check(route: &Route, query: &Query, headers: &HeaderMap, datacenter: &str) -> Result<(), Failure> {

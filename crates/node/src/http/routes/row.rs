@@ -48,8 +48,8 @@ pub struct Route {
     pub path: &'static str,
     /// What the endpoint does, in one sentence.
     pub docs: &'static str,
-    /// The parameters, besides [`COMMON`](super::super::parameters::COMMON). All others are ignored, as in Consul,
-    /// except that those which select a target are refused.
+    /// The parameters, besides [`COMMON`](super::super::parameters::COMMON). A write refuses others. A read
+    /// ignores them, as in Consul, unless they select a target.
     pub parameters: &'static [&'static [Parameter]],
     pub body: Content,
     /// The rights that a client needs, all of them. If there are none, everybody may ask.
@@ -89,6 +89,11 @@ impl Route {
             "/v1/operator/usage" | "/v1/operator/autopilot/configuration" => true,
             path => self.by != By::Node && !path.starts_with("/v1/status/") && !path.starts_with("/v1/operator/"),
         }
+    }
+
+    /// Whether it reads or replaces etcd's keys, so that `auth enable` protects it like etcd's port.
+    pub(in crate::http) fn has_etcd_keys(&self) -> bool {
+        self.path == "/v1/snapshot" || matches!(self.needs, [Right::EtcdKey(_)])
     }
 
     /// Whether the endpoint has this parameter.

@@ -1,5 +1,6 @@
 //! Reads the body of a request, within its limits of size and time.
 
+use std::collections::BTreeMap;
 use std::pin::{Pin, pin};
 use std::time::Duration;
 
@@ -11,10 +12,10 @@ use http::header::EXPECT;
 use http::{HeaderMap, StatusCode};
 use http_body_util::BodyExt;
 use hyper::body::Body as HttpBody;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::reply::Failure;
-use crate::api::decode::{self, Unknown};
+use crate::api::decode::{self, Unknown, same_name};
 use crate::http::Call;
 use crate::http::middleware::target;
 use crate::limits;
@@ -127,6 +128,12 @@ async fn collect(mut body: Pin<&mut Body>, limit: &Limit) -> Result<Bytes, Failu
         collected.extend_from_slice(&data);
     }
     Ok(collected.into_boxed_slice().into())
+}
+
+/// Whether a JSON object has a field, in any case, and not as null.
+pub fn has_field(body: &[u8], name: &str) -> bool {
+    let fields: BTreeMap<String, Option<IgnoredAny>> = serde_json::from_slice(body).unwrap_or_default();
+    fields.iter().any(|(own, value)| same_name(own, name) && value.is_some())
 }
 
 #[cfg(test)]

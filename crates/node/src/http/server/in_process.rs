@@ -14,6 +14,7 @@ use super::Server;
 use crate::client::address::Address;
 use crate::http::router::Router;
 use crate::limits;
+use crate::serve::browser::HostCheck;
 use crate::serve::{Client, serve_connection};
 use crate::world::{BoxListener, BoxStream, Interface, Network, World};
 
@@ -47,7 +48,11 @@ impl Network for InProcess {
         let router = router.ok_or_else(|| io::Error::other("the agent is stopping"))?;
         let (world, stopping) = (router.edge.world.clone(), router.edge.stopping.clone());
         let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
-        let client = Client { address: self.address, connection: router.edge.budgets.connection(), loopback: true };
+        let client = Client {
+            address: self.address,
+            connection: router.edge.budgets.connection(),
+            host_check: HostCheck::AllClients,
+        };
         world.spawn(serve_connection(world.clone(), router, stopping, client, Box::new(theirs), false));
         Ok(Box::new(ours))
     }

@@ -37,6 +37,7 @@ use crate::forward::{AnswerCache, SharedQueries};
 use crate::limits;
 use crate::lru::Lru;
 use crate::opaque::Opaque;
+use crate::serve::browser::HostCheck;
 use crate::serve::{self, Acceptor, Capacity, Port, Ports, Protocol, Reload, Tls};
 use crate::telemetry::log;
 use crate::world::{BoxListener, World};
@@ -76,9 +77,8 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
     let (mut addrs, mut secure) = (Vec::new(), Vec::new());
     for Listening { listener, addr, tls } in listeners {
         if tls.is_some() { &mut secure } else { &mut addrs }.extend(addr);
-        // With TLS, a browser has checked the name of the host.
-        let loopback = tls.is_none() && addr.is_some_and(|addr| addr.ip().to_canonical().is_loopback());
-        Acceptor { router: router.clone(), loopback, tls }.spawn(&port, listener);
+        let host_check = HostCheck::of(addr, tls.is_some());
+        Acceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
     }
     Ok(Server { addrs, secure, port, router })
 }

@@ -19,7 +19,7 @@ use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::catalog::Node;
 use crate::state::{AutopilotConfig, AutopilotRow, Command, State as Data};
-use crate::store::Condition;
+use crate::store::{Condition, ReadOptions};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -91,7 +91,12 @@ pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
     let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
-    let config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(Failure::bad_request)?;
+    let mut config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(Failure::bad_request)?;
+    // Any other setting that is left out gets its default. This one protects the quorum, so it stays.
+    if !body::has_field(&body, "MinQuorum") {
+        let present = |state: &Data| state.autopilot().config().map_or(0, |row| row.config.min_quorum);
+        config.min_quorum = call.store.unchecked().glance(&ReadOptions::default(), present).await?.value.unwrap_or(0);
+    }
     kv::done(call.write(Command::AutopilotSet { config, cas }).await?)
 }
 

@@ -293,7 +293,7 @@ pub async fn node_maintenance(call: Call) -> Outcome {
 
 async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
     let query = &call.query;
-    if !query.has("enable") {
+    if query.bytes("enable").is_none() {
         return Err(Failure::bad_request("Missing value for enable: use true or false"));
     }
     let guarded = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;

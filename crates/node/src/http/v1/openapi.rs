@@ -28,8 +28,8 @@ const BODIES: &str = include_str!("openapi/bodies.json");
 
 /// What the user of a generated client must know, and OpenAPI 3.0 cannot express.
 const DESCRIPTION: &str = "The HTTP API of an agent.\n\n\
-    To turn a boolean query parameter off, omit it. As in Consul, many are on whenever they are present: \
-    a `DELETE` with `recurse=false` deletes the whole prefix.\n\n\
+    To turn a boolean query parameter of a read off, omit it. As in Consul, many are on whenever they are present. \
+    A write honours `false`, and refuses a parameter that it does not know.\n\n\
     A key or a prefix in a path can contain slashes, plain or percent-encoded.\n\n\
     `DELETE /v1/operator/keyring` needs a request body, which some generators leave out.";
 

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
-use crate::acl::{self, Access, Authorizer, Permission};
+use crate::acl::{self, Access, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::kv::KvEntry;
 use crate::api::phrase;
@@ -160,7 +160,7 @@ impl Plan {
 }
 
 fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Plan {
-    let restricted = Permission::restricted_reads(authorizer.rights(), operations);
+    let restricted = acl::restricted_reads(authorizer.rights(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
     Plan { size: authorizer.returned_bytes(state, &operations, limits::LIST_CHUNK), operations }

@@ -77,7 +77,7 @@ fn bench(per_client: usize) -> Bench {
     let connections = limits::HTTP_CONNECTIONS;
     let capacity = Capacity { port: "http", connections, per_client, per_client_setting: None, files: 0 };
     let server = Port::new(&world, Budgets::new(&world), "HTTP", capacity, connections, None);
-    let acceptor = Acceptor { router: Arc::new(router), loopback: true, tls: None };
+    let acceptor = Acceptor { router: Arc::new(router), host_check: HostCheck::AllClients, tls: None };
     acceptor.spawn(&server, Box::new(Queue(Mutex::new(queue))));
     Bench { clock, connect, server, slow }
 }
@@ -307,8 +307,11 @@ async fn no_bytes_bring_a_connection_down() {
         client.write_all(&bytes).await.unwrap();
         drop(client);
         // Not spawned, so that a panic fails the test.
-        let client =
-            Client { address: [127, 0, 0, 1].into(), connection: Budgets::new(&world).connection(), loopback: true };
+        let client = Client {
+            address: [127, 0, 0, 1].into(),
+            connection: Budgets::new(&world).connection(),
+            host_check: HostCheck::AllClients,
+        };
         let serving =
             pin!(serve_connection(world.clone(), router.clone(), stopping.clone(), client, Box::new(stream), false));
         // A request that is cut short looks like a half-close, until its time is over.

@@ -50,8 +50,14 @@ impl State {
     ) -> bool {
         match (service, check) {
             (_, Some(check)) => self.remove_check(node, check, step),
-            (Some(service), None) => self.remove_service(node, service, step),
-            (None, None) => self.remove_node(node, step),
+            (Some(service), None) => {
+                self.forget_service(node, service);
+                self.remove_service(node, service, step);
+            }
+            (None, None) => {
+                self.remember_services(node, step.revision);
+                self.remove_node(node, step);
+            }
         }
         true
     }
@@ -129,6 +135,7 @@ impl State {
         }
         service.check_limits()?;
         let node = self.registered(node)?;
+        self.forget_service(&node, &service.id);
         let key = inner_key(&node, &service.id);
         let old = self.catalog.services.get(key.as_bytes());
         if old.is_some_and(|old| old.service == *service) {

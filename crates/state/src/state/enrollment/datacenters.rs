@@ -209,10 +209,11 @@ impl State {
                 row.issued.push(JoinTokenRow { hash: *ticket, server: true, expires, uses_left: Some(1) });
                 row
             }
-            DatacenterChange::Revoke(name) => match known.get(name) {
-                Some(row) => row.revoked(),
-                None => return Ok(false),
-            },
+            DatacenterChange::Revoke(name) => {
+                let Some(revoked) = known.get(name).map(DatacenterRow::revoked) else { return Ok(false) };
+                self.end_join_tokens_of(Some(name));
+                revoked
+            }
             DatacenterChange::Hear { report, seen, now } => return self.hear_report(report, *seen, *now),
             DatacenterChange::Overtake(version) => {
                 self.edit_roll(|_, roll| roll.version = roll.version.max(version.saturating_add(1)));

@@ -205,7 +205,11 @@ impl State {
             RollChange::Repeat(revocations) => return self.repeat_revocations(revocations, step),
             RollChange::RevokeServer { name, staying } => {
                 let is_current = self.enrollment().roll().is_some_and(|row| row.staying() == *staying);
-                return Ok(is_current && self.remove_host(name, true, step)?);
+                let is_revoked = is_current && self.remove_host(name, true, step)?;
+                if is_revoked {
+                    self.end_join_tokens_of(None);
+                }
+                return Ok(is_revoked);
             }
             RollChange::Dismiss(id) => {
                 let Some(&by_operator) = self.enrollment().roll().and_then(|row| row.leaving.get(id)) else {

@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::tables;
+use super::{JoinTokenRow, tables};
 use crate::codec::stored;
 use crate::state::declared::Rows;
 use crate::state::lifecycle::{Lifecycle, Restore};
@@ -22,6 +22,20 @@ pub fn datacenter_of_token<'a>(state: &'a State, id: &str) -> Option<&'a str> {
 }
 
 impl State {
+    /// Deletes the join tokens that a revoked server of this datacenter, or of the named one, may still have. With an empty
+    /// disk, it would use one to join again. A token for one host is unused, or else gone.
+    pub(super) fn end_join_tokens_of(&mut self, datacenter: Option<&str>) {
+        let is_ended = |token: &&JoinTokenRow| {
+            token.server
+                && datacenter_of_token(self, &token.hash.id()) == datacenter
+                && (datacenter.is_some() || token.uses_left != Some(1))
+                && self.semantics().revocation_ends_join_tokens()
+        };
+        for id in Vec::from_iter(self.join_tokens().filter(is_ended).map(|token| token.hash.id())) {
+            tables(self).tokens.remove(id.as_bytes());
+        }
+    }
+
     /// Also deletes the labels of join tokens that are gone, which bounds the table.
     pub(in crate::state) fn label_join_token(&mut self, id: &str, datacenter: &str) -> bool {
         if self.enrollment.tokens.get(id.as_bytes()).is_none() {

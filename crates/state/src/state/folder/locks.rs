@@ -71,6 +71,11 @@ impl State {
         (is_lock_key || edit.sets_lock_flags()) && self.skips(edit)
     }
 
+    /// Whether a change would have to leave out a new value of a file, and so would apply only in part.
+    pub fn meets_locked_file(&self, edit: &Edit) -> bool {
+        edit.value.is_some() && self.is_file(&edit.key) && self.skips(edit) && self.would_change(edit)
+    }
+
     /// Whether writing an edit would change its key. Even the same value turns a key that a lock has created into a file.
     pub fn would_change(&self, edit: &Edit) -> bool {
         edit.value != self.published(&edit.key)

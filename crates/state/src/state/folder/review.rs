@@ -167,9 +167,8 @@ impl State {
     /// Whether a rule could refuse this key with an empty value.
     pub(in crate::state) fn checks_creation(&self, key: &Key) -> bool {
         let key = key.as_bytes();
-        self.rules()
-            .applying(key)
-            .any(|it| it.rule.review || it.rule.format_of(key, b"").is_some() || it.file(key).is_some())
+        let validates = |it: AppliedRule<'_>| it.rule.format_of(key, b"").is_some() || it.file(key).is_some();
+        self.rules().review_of(key).is_some() || self.rules().applying(key).any(validates)
     }
 
     /// Refuses a key whose rule demands a review.
@@ -181,7 +180,7 @@ impl State {
     /// Refuses a token that lacks a role which the rules of a key name as their publisher.
     pub(crate) fn may_publish(&self, accessor: Option<Uuid>, key: &Key) -> Result<()> {
         let token = accessor.and_then(|accessor| self.acl.token(accessor));
-        for AppliedRule { prefix, extension, .. } in self.rules().applying(key.as_bytes()) {
+        for AppliedRule { prefix, extension, .. } in self.rules().protecting(key.as_bytes()) {
             let role = &extension.publisher;
             let is_linked = |id| token.is_some_and(|row| row.token.grants.roles.contains(&id));
             if !role.is_empty() && !self.acl.role_named(role).is_some_and(is_linked) {

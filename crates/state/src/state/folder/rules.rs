@@ -1,4 +1,7 @@
 //! The rules of folders. The rule with the longest prefix applies to a key, and so does each inherited rule above it.
+//!
+//! A rule's *protections* are its secrecy, its review and its publisher. They add up: they hold below every longer prefix,
+//! unless both rules are older than cluster version 13.
 
 use std::sync::Arc;
 
@@ -60,6 +63,11 @@ pub struct Rule {
 }
 
 impl Rule {
+    /// Whether it has a protection. A publisher needs a review.
+    pub fn protects(&self) -> bool {
+        self.secret || self.review
+    }
+
     /// The format that a value must have, if any. Never [`Format::Auto`].
     pub fn format_of(&self, key: &[u8], value: &[u8]) -> Option<Format> {
         match self.format {
@@ -120,11 +128,19 @@ pub struct AppliedRule<'a> {
     pub extension: &'a RuleExtension,
     /// Whether [`Format::Auto`] knew XML and JSON with comments when it was set.
     pub knows_all_endings: bool,
+    /// Whether protections added up when it was set.
+    pub adds_up: bool,
 }
 
 impl<'a> AppliedRule<'a> {
     fn of((prefix, row): (&'a Key, &'a Arc<RuleRow>)) -> AppliedRule<'a> {
-        AppliedRule { prefix, rule: &row.rule, extension: &row.extension, knows_all_endings: row.knows_all_endings }
+        let RuleRow { rule, extension, knows_all_endings, adds_up, .. } = &**row;
+        AppliedRule { prefix, rule, extension, knows_all_endings: *knows_all_endings, adds_up: *adds_up }
+    }
+
+    /// Whether its protections hold for the keys of an inner rule.
+    fn reaches(&self, inner: &AppliedRule<'_>) -> bool {
+        self.extension.inherit || self.adds_up || inner.adds_up
     }
 
     /// The settings for a key under this rule. Patterns see what follows the last `/` of the prefix.
@@ -135,7 +151,7 @@ impl<'a> AppliedRule<'a> {
     }
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub(in crate::state) struct RuleRow {
     rule: Rule,
     /// Every change from this revision on has made a version.
@@ -146,12 +162,14 @@ pub(in crate::state) struct RuleRow {
     extension: RuleExtension,
     #[serde(default)]
     knows_all_endings: bool,
+    #[serde(default)]
+    adds_up: bool,
 }
 
 impl RuleRow {
     /// If the gaps are too many, the oldest ones count for all keys.
     fn new(
-        AppliedRule { rule, extension, knows_all_endings, .. }: AppliedRule<'_>,
+        AppliedRule { rule, extension, knows_all_endings, adds_up, .. }: AppliedRule<'_>,
         since: u64,
         gaps: impl IntoIterator<Item = (Key, u64)>,
     ) -> RuleRow {
@@ -159,7 +177,7 @@ impl RuleRow {
         gaps.sort_by_key(|(_, own)| *own);
         let since = gaps.iter().rev().nth(MAX_VERSION_GAPS).map_or(since, |(_, own)| since.max(*own));
         gaps.retain(|(_, own)| *own > since);
-        RuleRow { rule: rule.clone(), since, gaps, extension: extension.clone(), knows_all_endings }
+        RuleRow { rule: rule.clone(), since, gaps, extension: extension.clone(), knows_all_endings, adds_up }
     }
 
     /// The gaps that concern keys with a prefix.
@@ -221,20 +239,63 @@ impl Rules {
 
     /// The rules that hold for a key: the one with the longest prefix, and then the inherited ones from the inside out.
     pub fn applying<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = AppliedRule<'a>> + use<'a> {
-        let rows =
-            std::iter::successors(self.row_of(key), |(prefix, _)| self.row_of(prefix.as_bytes().split_last()?.1));
-        let mut enclosing = rows.map(AppliedRule::of);
+        let mut enclosing = self.enclosing(key);
         enclosing.next().into_iter().chain(enclosing.filter(|outer| outer.extension.inherit))
+    }
+
+    /// The rules whose protections hold for a key, from the inside out.
+    pub fn protecting<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = AppliedRule<'a>> + use<'a> {
+        let mut enclosing = self.enclosing(key);
+        let inner = enclosing.next();
+        inner.into_iter().chain(enclosing.filter(move |outer| inner.is_some_and(|inner| outer.reaches(&inner))))
+    }
+
+    /// All rules whose prefixes a key has, from the inside out.
+    fn enclosing<'a>(&'a self, key: &[u8]) -> impl Iterator<Item = AppliedRule<'a>> + use<'a> {
+        let outer = |(prefix, _): &(&Key, _)| self.row_of(prefix.as_bytes().split_last()?.1);
+        std::iter::successors(self.row_of(key), outer).map(AppliedRule::of)
+    }
+
+    /// The prefix of each old rule that ends a protection of an outer rule, with the prefix of that one.
+    pub fn gaps(&self) -> impl Iterator<Item = (&Key, &Key)> {
+        self.sorted.iter().filter(|(_, row)| !row.adds_up).filter_map(|(inner, _)| {
+            let key = inner.as_bytes();
+            let is_ended = |outer: &AppliedRule<'_>| {
+                let role = &outer.extension.publisher;
+                (outer.rule.secret && !self.is_secret(key))
+                    || (outer.rule.review && self.review_of(key).is_none())
+                    || (!role.is_empty() && self.protecting(key).all(|held| held.extension.publisher != *role))
+            };
+            self.enclosing(key).find(is_ended).map(|outer| (inner, outer.prefix))
+        })
     }
 
     /// Whether a rule marks a key as secret, here or in the datacenter that it is copied from.
     pub fn is_secret(&self, key: &[u8]) -> bool {
-        self.applying(key).any(|applied| applied.rule.secret) || self.protections.is_secret(key)
+        self.protecting(key).any(|applied| applied.rule.secret) || self.protections.is_secret(key)
     }
 
     /// The prefix of a rule that demands a review for a key.
     pub fn review_of(&self, key: &[u8]) -> Option<&Key> {
-        self.applying(key).find(|applied| applied.rule.review).map(|applied| applied.prefix)
+        self.protecting(key).find(|applied| applied.rule.review).map(|applied| applied.prefix)
+    }
+
+    /// Adds the protections of other rules to these. A new rule takes its remaining settings from the one that its keys had.
+    fn add_protections(&mut self, other: &Rules) {
+        for protected in other.sorted.iter().map(AppliedRule::of).filter(|it| it.rule.protects()) {
+            let prefix = protected.prefix;
+            let mut row = match self.row_of(prefix.as_bytes()) {
+                Some((_, row)) => RuleRow::clone(row),
+                None => RuleRow { knows_all_endings: protected.knows_all_endings, ..RuleRow::default() },
+            };
+            row.rule.secret |= protected.rule.secret;
+            row.rule.review |= protected.rule.review;
+            row.adds_up |= protected.adds_up;
+            if !protected.extension.publisher.is_empty() {
+                row.extension.publisher.clone_from(&protected.extension.publisher);
+            }
+            self.load(prefix.clone(), row);
+        }
     }
 
     /// The number of versions that a key keeps.
@@ -263,6 +324,11 @@ impl Rules {
 }
 
 impl State {
+    /// See [`Rules::add_protections`].
+    pub(in crate::state) fn add_protections(&mut self, other: &Rules) {
+        self.tracking_mut().rules.add_protections(other);
+    }
+
     pub(super) fn set_rule(
         &mut self,
         prefix: &Key,
@@ -272,7 +338,8 @@ impl State {
         check_length(prefix)?;
         let (bytes, rules) = (prefix.as_bytes(), self.rules());
         let old = rules.at(prefix);
-        if old.map(|old| (old.rule, old.extension)) == rule {
+        let adds_up = self.semantics().protections_add_up();
+        if old.map(|old| (old.rule, old.extension)) == rule && old.is_none_or(|old| old.adds_up == adds_up) {
             return Ok(());
         }
         if old.is_none() && rules.rows.len() >= MAX_RULES {
@@ -299,7 +366,7 @@ impl State {
         match (rule, rules.row_of(bytes)) {
             (Some((rule, extension)), _) => rules.load(
                 prefix.clone(),
-                RuleRow::new(AppliedRule { prefix, rule, extension, knows_all_endings }, since, gaps),
+                RuleRow::new(AppliedRule { prefix, rule, extension, knows_all_endings, adds_up }, since, gaps),
             ),
             (None, Some((outer, row))) => {
                 let inner = gaps.into_iter().chain([(prefix.clone(), since)]).filter(|gap| !row.gaps.contains(gap));

@@ -72,9 +72,10 @@ impl Stored for SessionRow {
 
 impl Stored for RuleRow {
     const NAME: &'static str = "rule of a folder";
-    const VERSION: u8 = 10;
+    const VERSION: u8 = 13;
     const OLDEST: u8 = 9;
-    const GROWN: &'static [Grown] = &[Grown { name: "RuleRow", until: 9, fields: 3 }];
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "RuleRow", until: 9, fields: 3 }, Grown { name: "RuleRow", until: 12, fields: 5 }];
 }
 
 impl Stored for ReportRow {
@@ -93,9 +94,10 @@ impl Stored for Incident {
 
 impl Stored for restore::Plan {
     const NAME: &'static str = "plan of a restore";
-    const VERSION: u8 = 11;
+    const VERSION: u8 = 13;
     const OLDEST: u8 = 10;
-    const GROWN: &'static [Grown] = &[Grown { name: "Plan", until: 10, fields: 3 }];
+    const GROWN: &'static [Grown] =
+        &[Grown { name: "Plan", until: 10, fields: 3 }, Grown { name: "Plan", until: 12, fields: 4 }];
 }
 
 impl Stored for Facts {

@@ -134,6 +134,14 @@ rules! {
     foreign_restore_delays_all_locks since 13;
     /// Before, the servers of a rebuild's backup stayed enrolled until an operator revoked them by name.
     declaration_revokes_lost_servers since 13;
+    /// Before, the servers forgot the services of a node that was removed.
+    remembers_departed_services since 13;
+    /// Before, the rule of a subfolder ended the review and the secrecy of a rule that was not inherited.
+    protections_add_up since 13;
+    /// Before, a restore brought back an earlier root of the mesh and a lower minimum of voters, and recorded no adoption.
+    restore_keeps_safeguards since 13;
+    /// Before, the join tokens with which a server or a datacenter may have joined outlived its revocation.
+    revocation_ends_join_tokens since 13;
 }
 
 impl Semantics {

@@ -48,6 +48,9 @@ pub(in crate::state) struct Plan {
     /// The accessor id of the token that survives the restore.
     #[serde(default)]
     pub kept_token: Option<Uuid>,
+    /// See [`State::take_access_of`].
+    #[serde(default)]
+    pub keeps_access: bool,
 }
 
 impl Row for Plan {
@@ -84,10 +87,11 @@ impl State {
     }
 
     /// Returns `false` unless this restore is under way, and has a plan.
-    pub(in crate::state) fn plan_kept_token(&mut self, restore: Uuid, accessor: Uuid) -> bool {
+    pub(in crate::state) fn amend_plan(&mut self, restore: Uuid, amend: impl FnOnce(&mut Plan)) -> bool {
         let is_under_way = self.staging.head.is_some_and(|head| head.id == restore);
         let Some(plan) = self.staging.plan.get(b"").filter(|_| is_under_way) else { return false };
-        let plan = Plan { kept_token: Some(accessor), ..Plan::clone(plan) };
+        let mut plan = Plan::clone(plan);
+        amend(&mut plan);
         self.staging.set_plan(plan);
         true
     }

@@ -432,7 +432,7 @@ fn the_delay_of_a_restore_keeps_its_format() {
     let facts = Facts { chosen_delay: Some(duration), restore_delay, ..Facts::default() };
     let command = entry(Command::Cluster(ClusterChange::ChooseLockDelay(duration)));
     let encoded = [codec::seal(&command), codec::seal(&facts)].map(|bytes| codec::hex(&bytes.unwrap()));
-    assert_eq!(encoded, ["048632d55d00001908070000", "0d6b7b20e40000000001070001070001"]);
+    assert_eq!(encoded, ["048632d55d00001908070000", "0d734bd6aa000000000107000107000100"]);
 }
 
 #[test]

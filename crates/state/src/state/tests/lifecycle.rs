@@ -69,6 +69,12 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
     let on_node = |service, checks| {
         Command::Register(Registration { node: node.clone(), skip_node: false, service, checks }.into())
     };
+    let departing = Registration {
+        node: Node { name: format!("{mark}-left"), id: Some(uuid(mark, 9)), ..node.clone() },
+        skip_node: false,
+        service: Some(Service { id: name.clone(), name: name.clone(), ..Service::default() }),
+        checks: Vec::new(),
+    };
     let session = Session { node: name.clone(), lock_delay: Duration::from_secs(9), ..Session::default() };
     let create = |number| Command::SessionCreate { id: uuid(mark, number), session: session.clone() };
     let lock = |key: &str, number, wait| Command::LockQueue {
@@ -164,6 +170,8 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
         (id::KV, set(mark, "v")),
         (id::KV, set(&format!("{mark}/deleted"), "v")),
         (id::TOMBSTONES, Command::KvDelete { key: format!("{mark}/deleted").as_str().into(), cas: None }),
+        (id::SERVICES, Command::Register(departing.into())),
+        (id::DEPARTED_SERVICES, Command::Deregister { node: format!("{mark}-left"), service: None, check: None }),
         (id::NODES, on_node(None, Vec::new())),
         (
             id::SERVICES,
@@ -428,6 +436,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::SIZING, "one row"),
     (id::FORK, "one row"),
     (id::TIMELINES, "MAX_TIMELINES rows"),
+    (id::DEPARTED_SERVICES, "MAX_DEPARTED_SERVICES rows"),
     (id::FOLLOWED, "a row for each other datacenter"),
     (id::JOIN_TOKENS, "MAX_JOIN_TOKENS rows"),
     (id::JOIN_TOKEN_LABELS, "MAX_JOIN_TOKENS rows"),

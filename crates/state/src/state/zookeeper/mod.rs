@@ -188,6 +188,11 @@ impl Namespace {
         self.nodes.due(now).next().is_some()
     }
 
+    /// Whether it has more than the nodes with which every ZooKeeper begins.
+    pub(super) fn has_own_nodes(&self) -> bool {
+        self.nodes.rows.len() > 0 && self.descendants(path::ROOT) > Namespace::default().descendants(path::ROOT)
+    }
+
     pub fn counts(&self) -> Counts {
         let Nodes { rows, ephemeral, .. } = &self.nodes;
         Counts {

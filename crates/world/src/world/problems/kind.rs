@@ -503,6 +503,12 @@ kinds! {
         "a rollout has failed",
         "push a corrected version of the folder, or run quorate kv rollback";
 
+    /// Two nested rules are older than cluster version 13, and the inner one ends the outer one's secrecy, review or
+    /// publisher for its keys. These protections [add up](docs/reference/folders.md#rules) once either rule is set again.
+    RuleGap, "rule_gap", Warning, CONDITION,
+        "a subfolder escapes the protection of its folder",
+        "run quorate kv rule set PREFIX without flags for either rule, or move the subfolder out of that folder";
+
     /// A task of this node, such as the expiry of sessions or a rotation of secrets, has failed again and again for 10
     /// s. The message names the task and its last error. The cause is often another problem, such as a full disk, so
     /// cure those first.

@@ -8,20 +8,25 @@ use std::process::{ExitStatus, Stdio};
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
-/// Runs a program to its end, with additional variables and `input` on its standard input. Its output goes to the
-/// output of this process.
+/// Runs a program to its end, with additional variables and `input` on its standard input. `None` removes a variable.
+/// Its output goes to the output of this process.
 ///
 /// # Errors
 /// If the program cannot be started. The status says whether the program itself failed.
 pub async fn run(
     program: &OsStr,
     args: &[impl AsRef<OsStr>],
-    variables: &[(&str, String)],
+    variables: &[(&str, Option<String>)],
     input: &[u8],
 ) -> io::Result<ExitStatus> {
     let mut command = Command::from(super::platform::command(program, args));
-    command.envs(variables.iter().map(|(name, value)| (name, value))).stdin(Stdio::piped());
-    let mut child = command.spawn()?;
+    for (name, value) in variables {
+        match value {
+            Some(value) => command.env(name, value),
+            None => command.env_remove(name),
+        };
+    }
+    let mut child = command.stdin(Stdio::piped()).spawn()?;
     let stdin = child.stdin.take();
     let feed = async {
         if let Some(mut stdin) = stdin {
@@ -44,7 +49,7 @@ mod tests {
     use crate::world::real::block_on;
 
     fn shell(script: &str, input: &[u8]) -> ExitStatus {
-        let (args, variables) = (["-c", script], [("CONSUL_INDEX", "7".to_string())]);
+        let (args, variables) = (["-c", script], [("CONSUL_INDEX", Some("7".to_string()))]);
         block_on(async |_| run(OsStr::new("/bin/sh"), &args, &variables, input).await).unwrap().unwrap()
     }
 

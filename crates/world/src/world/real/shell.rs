@@ -1,6 +1,6 @@
 //! How this platform runs command lines and scripts. These are only names, so code in every world may use them.
 
-pub use super::platform::{SHELL, SHELL_FLAGS, SHELL_VARIABLE, STDIN_PATH};
+pub use super::platform::{DISCARDED_OUTPUT, SHELL, SHELL_FLAGS, SHELL_VARIABLE, STDIN_PATH};
 
 /// The program and the arguments that run a command line.
 pub fn shell_command(line: &str) -> Vec<String> {

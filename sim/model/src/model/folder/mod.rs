@@ -21,6 +21,8 @@ use crate::request::{Request, list, number, text};
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Folders {
     rules: Table,
+    /// The prefixes of the rules that were set before protections added up.
+    old_rules: BTreeSet<String>,
     /// The revision of the last change of a rule.
     pub(super) ruled: u64,
     /// What the log shows of each change of a rule, by revision.
@@ -38,6 +40,41 @@ pub struct Folders {
     /// The last reports of the hosts that have left, and by host and draft those with an error.
     dropouts: Table,
     failures: Table,
+}
+
+/// The first cluster version whose protections add up.
+const ADDS_UP_SINCE: u8 = 13;
+
+fn protects(rule: &Value) -> bool {
+    rule["Secret"] == true || rule["Review"] == true
+}
+
+impl Folders {
+    /// The rule with the longest prefix.
+    fn rule(&self, key: &str) -> Option<(&String, &Arc<Value>)> {
+        self.rules.iter().rfind(|(prefix, _)| key.starts_with(*prefix))
+    }
+
+    /// A restore keeps the protections of the cluster. The other settings of their keys are those of the backup.
+    pub(super) fn add_protections(&mut self, cluster: &Folders) {
+        for (prefix, protected) in cluster.rules.iter().filter(|(_, rule)| protects(rule)) {
+            let saved = self.rule(prefix);
+            let is_old =
+                saved.is_none_or(|(own, _)| self.old_rules.contains(own)) && cluster.old_rules.contains(prefix);
+            let mut rule = saved.map_or(json!({"Versions": 0, "Format": "", "Schema": ""}), |(_, rule)| json!(**rule));
+            rule["Prefix"] = prefix.as_str().into();
+            for setting in ["Secret", "Review"] {
+                rule[setting] = (rule[setting] == true || protected[setting] == true).into();
+            }
+            self.rules.insert(prefix.clone(), rule.into());
+            self.set_age(prefix, is_old);
+        }
+    }
+
+    fn set_age(&mut self, prefix: &str, is_old: bool) {
+        self.old_rules.remove(prefix);
+        self.old_rules.extend(is_old.then(|| prefix.to_owned()));
+    }
 }
 
 /// By key, oldest first.
@@ -98,8 +135,7 @@ fn content(row: Option<&Arc<Value>>) -> Value {
 impl Model {
     /// The rule with the longest prefix, or null.
     fn rule(&self, key: &str) -> &Value {
-        let mut rules = self.tables.folders.rules.iter().filter(|(prefix, _)| key.starts_with(*prefix));
-        rules.next_back().map_or(&Value::Null, |(_, rule)| rule)
+        self.tables.folders.rule(key).map_or(&Value::Null, |(_, rule)| rule)
     }
 
     /// That rule, and those above it that are inherited.
@@ -108,8 +144,17 @@ impl Model {
         above.filter(move |rule| rule["Inherit"] == true || *rule == self.rule(key))
     }
 
+    /// The rules whose review and secrecy hold for a key. Only an old rule ends those of another old one.
+    fn protecting<'a>(&'a self, key: &'a str) -> impl DoubleEndedIterator<Item = &'a Value> {
+        let is_old = |rule: &Value| self.tables.folders.old_rules.contains(text(&rule["Prefix"]));
+        let above = self.tables.folders.rules.iter().filter(move |(prefix, _)| key.starts_with(*prefix));
+        let is_ended =
+            move |rule: &Value| is_old(rule) && is_old(self.rule(key)) && self.rules(key).all(|it| it != rule);
+        above.map(|(_, rule)| &**rule).filter(move |rule| !is_ended(rule))
+    }
+
     fn has_setting(&self, key: &str, setting: &str) -> bool {
-        self.rules(key).any(|rule| rule[setting] == true)
+        self.protecting(key).any(|rule| rule[setting] == true)
     }
 
     fn versions_kept(&self, key: &str) -> usize {

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::locks::has_lock_flags;
 use super::rollouts::is_unlimited;
+use super::{ADDS_UP_SINCE, protects};
 use crate::expected::{Expected, Refusable, at_least, ok, require, status};
 use crate::log::Write;
 use crate::model::rights::{Level, prefix_end};
@@ -50,6 +51,14 @@ impl Model {
         let mut rule = released(self.rule(prefix));
         rule["Versions"] = self.versions_kept(prefix).into();
         ["Secret", "Review"].into_iter().for_each(|setting| rule[setting] = self.has_setting(prefix, setting).into());
+        rule
+    }
+
+    fn extended(&self, rule: &Value) -> Value {
+        let outer = self.protecting(text(&rule["Prefix"])).rev().skip(1);
+        let outer = Vec::from_iter(outer.filter(|it| protects(it) && it["Inherit"] != true).map(|it| &it["Prefix"]));
+        let mut rule = rule.clone();
+        rule["ProtectedBy"] = if outer.is_empty() { Value::Null } else { json!(outer) };
         rule
     }
 
@@ -106,7 +115,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             Ok(if is_old { checked.or(status(409)) } else { checked })
         }
         (_, "rules") => {
-            let shown = |rule: &Value| if request.has("extended") { rule.clone() } else { released(rule) };
+            let shown = |rule: &Value| if request.has("extended") { model.extended(rule) } else { released(rule) };
             Ok(ok(Value::from_iter(rows(&folders.rules).filter(is_seen).map(shown))).shared())
         }
         (_, "content") => read_content(model, request, rights, past),
@@ -247,7 +256,8 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
         }
         _ => {
             let mut allowed = authorize(&request.body).and(if draft.is_null() { Ok(()) } else { authorize(draft) });
-            let mut rules = under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain(model.rules(prefix));
+            let mut rules =
+                under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain(model.protecting(prefix));
             if is_unlimited(text(&request.body["Canary"])) && rules.any(|rule| rule["Review"] == true) {
                 allowed = allowed.and(rights.demand("operator", "", Level::Write));
             }
@@ -290,9 +300,11 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
 fn set_rule(model: &mut Model, request: &Request) {
     let (prefix, folders) = (&request.name, &mut model.tables.folders);
     let rule = Some(&request.body).filter(|rule| !rule.is_null());
-    if folders.rules.get(prefix).map(|old| &**old) == rule {
+    let is_old = rule.is_some() && model.version < ADDS_UP_SINCE;
+    if folders.rules.get(prefix).map(|old| &**old) == rule && folders.old_rules.contains(prefix) == is_old {
         return;
     }
+    folders.set_age(prefix, is_old);
     folders.rules.remove(prefix);
     folders.rules.extend(rule.map(|rule| (prefix.clone(), rule.clone().into())));
     folders.ruled = model.revision;

@@ -47,7 +47,7 @@ export function maintenanceCommand(id, enable) {
  * @param {string} token A join token.
  */
 export function joinCommand(token) {
-  return `quorate agent -join-token ${quoted(token)} -data-dir /var/lib/quorate`;
+  return `QUORATE_JOIN_TOKEN=${quoted(token)} quorate agent -data-dir /var/lib/quorate`;
 }
 
 /**

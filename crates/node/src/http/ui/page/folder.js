@@ -117,13 +117,13 @@ export function stringify(value, indent) {
  * @param {string} folder
  * @param {Change[]} changes
  * @param {{ Base: number, Message: string, Draft?: string, Canary?: string }} head
- * @param {{ cas: number, overwrite?: boolean }} [draft] The revision of the draft that gets the changes, or 0 for a new one.
+ * @param {{ cas: number, overwrite?: boolean, merge?: string }} [draft] The revision of the draft that gets the changes, or 0 for a new one.
  * @returns {Promise<Written>}
  */
 export async function push(folder, changes, head, draft) {
   const set = changes.flatMap(({ key, after }) => (after ? [{ Key: key, Value: after.Value ?? '', Flags: after.Flags }] : []));
   const gone = changes.filter(({ after }) => !after).map(({ key }) => key);
-  const path = folderPath(draft?.cas ? 'amend' : 'content', folder, draft);
+  const path = draft?.cas ? folderPath('amend', folder, draft) : folderPath('content', folder, { cas: draft?.cas });
   return (await act('PUT', path, stringify({ ...head, Set: set, Delete: gone }))).json();
 }
 
@@ -153,11 +153,12 @@ export async function preview(draft) {
 }
 
 /**
- * Stores changes in a draft. The server merges them with what the draft has for the same keys, unless they `overwrite` it.
+ * Stores changes in a draft. The server refuses a key that the draft changes too, unless they `overwrite` it. `merge` approves
+ * the merged values that the draft's preview has shown.
  * @param {string} folder
  * @param {Change[]} changes
  * @param {{ Message: string, Draft: string, Canary: string }} head
- * @param {{ cas: number, overwrite?: boolean }} draft The revision that the user was told about, or 0. Another one stays.
+ * @param {{ cas: number, overwrite?: boolean, merge?: string }} draft The revision that the user was told about, or 0. Another one stays.
  */
 export async function addToDraft(folder, changes, head, draft) {
   const [now, { data: drafts }] = await Promise.all([content(folder), get(folderPath('drafts', folder))]);

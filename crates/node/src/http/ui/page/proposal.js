@@ -2,9 +2,9 @@
 
 import { Difference } from './difference.js';
 import { textOf } from './encoding.js';
-import { addToDraft, folderPath, push, skippedText, withSkipped } from './folder.js';
+import { addToDraft, folderPath, preview, push, skippedText, withSkipped } from './folder.js';
 import { html, useMemo, useState } from './html.js';
-import { useOnce } from './live.js';
+import { useOnce, useTask } from './live.js';
 import { Field, Grow, Question, Tick, say } from './parts.js';
 import { goLater } from './place.js';
 import { Secret, useEncoding, Unversioned, useRule } from './rules.js';
@@ -39,11 +39,13 @@ export function Proposal({ title, action, folder, changes, base, show, message: 
   /** @type {Draft[]} */
   const drafts = useOnce(drafted && folderPath('drafts', home), failures).data?.filter((/** @type {Draft} */ one) => one.Prefix === home) ?? [];
   const old = drafts.find((one) => one.Name === name);
+  const { data: shown } = useTask(async () => old && preview(old), [old?.Name, old?.Revision, failures]);
+  const merged = shown?.changes.filter((one) => one.merged) ?? [];
   const canary = typed ?? old?.Canary ?? '';
 
   const add = async () => {
     try {
-      return await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary }, { cas: old?.Revision ?? 0, overwrite });
+      return await addToDraft(home, changes, { Message: message, Draft: name, Canary: canary }, { cas: old?.Revision ?? 0, overwrite, merge: shown?.merge });
     } catch (failure) {
       // The question stays open, and shows the draft as it is now.
       setFailures(failures + 1);
@@ -81,7 +83,10 @@ export function Proposal({ title, action, folder, changes, base, show, message: 
       <datalist id="drafts">${drafts.map((one) => html`<option value=${one.Name} />`)}</datalist>
       ${old &&
       html`<p class="faint" role="status">${t('draft.adds', { author: old.Author || old.Accessor })}</p>
-        <${Tick} label=${t('draft.overwrite')} checked=${overwrite} onChange=${setOverwrite} />`}`}
+        <${Tick} label=${t('draft.overwrite')} checked=${overwrite} onChange=${setOverwrite} />`}
+      ${merged.length > 0 &&
+      html`<p class="notice">${t('draft.merges')}</p>
+        <${Differences} changes=${merged} titles=${[t('version.now'), t('draft')]} />`}`}
   <//>`;
 }
 

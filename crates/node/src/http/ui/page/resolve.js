@@ -32,13 +32,13 @@ function changeOf({ key, before, after, side, text }) {
   return { key, before, after: side === 'before' ? before : after };
 }
 
-/** @param {{ draft: import('./folder.js').Draft, keys: Previewed[], onEnd: () => void, children?: unknown }} properties */
-export function Resolve({ draft, keys, onEnd, children }) {
+/** @param {{ draft: import('./folder.js').Draft, merge?: string, keys: Previewed[], onEnd: () => void, children?: unknown }} properties */
+export function Resolve({ draft, merge, keys, onEnd, children }) {
   const [all, setAll] = useState(() => keys.map(unresolved));
   const open = all.some(({ side, text, marked }) => !side || (side === 'text' && marked && MARKER.test(text)));
   const yes = async () => {
     const head = { Message: draft.Message, Draft: draft.Name, Canary: draft.Canary };
-    await addToDraft(draft.Prefix, all.map(changeOf), head, { cas: draft.Revision, overwrite: true });
+    await addToDraft(draft.Prefix, all.map(changeOf), head, { cas: draft.Revision, overwrite: true, merge });
     say(t('draft.stored', { name: draft.Name }));
   };
   const row = (/** @type {Resolution} */ { key, before, after, side, text }) => {

@@ -83,7 +83,7 @@ function Review({ draft }) {
   const publish = async () => {
     const go = goLater();
     const path = folderPath('draft', folder, { name, revision: draft.Revision });
-    const answer = await act('PUT', `${path}&merge=${data.merge}&force=${failed > 0}`).catch((failure) => {
+    const answer = await act('PUT', `${path}&merge=${data.merge}&force=${failed > 0}&partial=${data.changes.some(({ skipped }) => skipped)}`).catch((failure) => {
       // A token for a part of the folder gets no status, so only this tells it to look again.
       if (failure.status === 409 && unknown) {
         say(t('folder.changed'));
@@ -103,7 +103,7 @@ function Review({ draft }) {
   };
   const store = async () => {
     try {
-      await addToDraft(folder, [], { Message: draft.Message, Draft: name, Canary: canary }, { cas: draft.Revision });
+      await addToDraft(folder, [], { Message: draft.Message, Draft: name, Canary: canary }, { cas: draft.Revision, merge: data.merge });
     } catch (failure) {
       // The change that has won closes the question, and the error in it.
       if (failure.status === 409) say(t('folder.changed'));
@@ -142,7 +142,7 @@ function Review({ draft }) {
     </section>`}
     ${(ready || data?.changes.length > 0) && html`<section><${Differences} changes=${data.changes} titles=${titles} tools=${tools} /></section>`}
     ${editing &&
-    html`<${Resolve} draft=${draft} keys=${editing} onEnd=${() => setEditing(undefined)}>
+    html`<${Resolve} draft=${draft} merge=${data?.merge} keys=${editing} onEnd=${() => setEditing(undefined)}>
       ${reviewed && !own && html`<p class="notice">${t('draft.author')}</p>`}
     <//>`}
     ${asking === 'publish' &&

@@ -18,7 +18,7 @@ import { t } from './texts.js';
 /** What the page offers for a folder without a rule. */
 const OFFER = { Versions: 50, Format: '', Schema: '', Secret: false, Review: false, Inherit: false, Publisher: '', Files: [] };
 const FORMATS = ['json', 'yaml', 'toml', 'properties', 'csv'];
-const PROTECTIONS = ['Format', 'Schema', 'Files', 'Secret', 'Review', 'Publisher'];
+const VALIDATIONS = ['Format', 'Schema', 'Files'];
 
 /** @param {{ folder: string }} properties */
 export function FolderRule({ folder }) {
@@ -33,6 +33,7 @@ export function FolderRule({ folder }) {
     rule.Prefix !== folder &&
     html`<p class="notice">${t('rule.above')} <${RuleLink} of=${rule} /></p>`}
     ${inherited.map((outer) => html`<p class="notice">${t('rule.inherited')} <${RuleLink} of=${outer} /></p>`)}
+    ${rule?.ProtectedBy?.map((Prefix) => html`<p class="notice">${t('rule.protected')} <${RuleLink} of=${{ Prefix }} /></p>`)}
     ${fixed && html`<p class="notice">${t('rule.right')}</p>`}
     ${fixed && !rule
       ? shown && html`<${Copy} text=${commandLine(`kv rule set -versions=${OFFER.Versions}`, shown, folder)} />`
@@ -40,23 +41,22 @@ export function FolderRule({ folder }) {
   </div>`;
 }
 
-/** @param {{ of: Rule }} properties */
+/** @param {{ of: { Prefix: string } }} properties */
 function RuleLink({ of: { Prefix } }) {
   return html`<a class="mono" href=${link('keys', Prefix, { show: 'rule' })}>${Prefix || t('keys.all')}</a>`;
 }
 
 /**
- * Names the inner rules that escape a rule, and what that one escapes of the rule above it.
+ * Names the inner rules that escape the validation of a rule, and what that one escapes of the rule above it.
  * @param {{ rule: Rule }} properties
  */
 function Escapes({ rule }) {
   const others = useRules().filter(({ Prefix }) => Prefix !== rule.Prefix);
   const pairs = others.filter(({ Prefix }) => Prefix.startsWith(rule.Prefix)).map((inner) => [inner, rule]);
-  const has = (/** @type {Rule} */ one, /** @type {string} */ setting) => one[setting] === true || one[setting]?.length > 0;
+  const has = (/** @type {Rule} */ one, /** @type {string} */ setting) => one[setting]?.length > 0;
   return [...applying(others, rule.Prefix).map((outer) => [rule, outer]), ...pairs].map(([inner, outer]) => {
     const held = applying([...others, rule], inner.Prefix);
-    const keeps = (/** @type {Rule} */ one, /** @type {string} */ setting) => (setting === 'Publisher' ? one.Publisher === outer.Publisher : has(one, setting));
-    const lost = PROTECTIONS.filter((setting) => has(outer, setting) && !held.some((one) => keeps(one, setting)));
+    const lost = VALIDATIONS.filter((setting) => has(outer, setting) && !held.some((one) => has(one, setting)));
     const settings = lost.map((setting) => t(`setting.${setting.toLowerCase()}`)).join(', ');
     return settings && html`<p class="notice"><${RuleLink} of=${inner} /> ${t('rule.escapes', { outer: outer.Prefix || t('keys.all'), settings })}</p>`;
   });

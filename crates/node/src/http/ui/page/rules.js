@@ -12,7 +12,7 @@ import { t } from './texts.js';
 /**
  * @typedef {{ Pattern: string, Format: string, Encoding: string, Schema: string }} FileRule
  * @typedef {{ Prefix: string, Versions: number, Format: string, Schema: string, Secret: boolean, Review: boolean,
- *   Inherit?: boolean, Publisher?: string, Files?: FileRule[] }} Rule
+ *   Inherit?: boolean, Publisher?: string, Files?: FileRule[], ProtectedBy?: string[] }} Rule
  */
 
 const PAUSE = 5000;
@@ -67,11 +67,12 @@ export function applying(all, name) {
  * @returns {Rule | null}
  */
 export function effective(all, name) {
-  const held = applying(all, name);
+  const applied = applying(all, name);
+  const held = [...applied, ...all.filter(({ Prefix }) => applied[0]?.ProtectedBy?.includes(Prefix))];
   if (held.length < 2) return held[0] ?? null;
   return {
     ...held[0],
-    Versions: Math.max(...held.map((rule) => rule.Versions)),
+    Versions: Math.max(...applied.map((rule) => rule.Versions)),
     Secret: held.some((rule) => rule.Secret),
     Review: held.some((rule) => rule.Review),
     Publisher: [...new Set(held.flatMap((rule) => rule.Publisher ?? []))].join(', '),

@@ -24,10 +24,10 @@ use crate::http::server_call::Reuse;
 use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
-use crate::login::Verified;
 use crate::login::attempt::LoginAttempt;
 use crate::login::binding::{self, Bound};
 use crate::login::unbound::why_unbound;
+use crate::login::{Verified, accepts_any_audience};
 use crate::secret::Secret;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, IdentityChange, Indexed, Link, Token};
 use crate::state::replica::Dataset;
@@ -201,7 +201,7 @@ async fn try_issue_token(
         return Ok(Issued::Unbound(why));
     }
     let (id, created) = (world.entropy.uuid(), call.edge.access.time());
-    let life = Some(method.max_token_ttl).filter(|life| !life.is_zero());
+    let life = crate::login::token_life(method);
     let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(meta)) };
     let token = Token {
         secret: Secret(world.entropy.uuid().to_string()),
@@ -312,9 +312,20 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
         ));
     }
     crate::login::check(&method).map_err(invalid_method)?;
+    check_audience(&call, &method).await?;
     let name = method.name.clone();
     change_or_refuse(&call, Change::SetAuthMethod(method)).await?;
     answer(&call, &made(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await?)
+}
+
+/// Refuses a method that takes the JWTs of other services, unless it did so before.
+async fn check_audience(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
+    let did_before = |acl: &Acl| acl.auth_method(&method.name).is_some_and(|old| accepts_any_audience(&old.value));
+    if accepts_any_audience(method) && !resolve(call, did_before).await? {
+        let why = "set BoundAudiences, because otherwise a JWT that is meant for any other service would log in";
+        return Err(invalid_method(why.into()));
+    }
+    Ok(())
 }
 
 async fn delete_method(call: ServerCall) -> Outcome {

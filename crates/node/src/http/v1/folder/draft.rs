@@ -201,42 +201,45 @@ pub async fn amend(call: ServerCall, body: Body) -> Outcome {
     // The state refuses any other draft.
     if let Some(draft) = seen.0.draft(&commit.prefix, name).filter(|draft| draft.revision == *cas).cloned() {
         let merges = merge(&call, seen.clone(), draft.clone(), State::skips_in_draft).await?;
-        let merger = (!call.query.has("overwrite")).then(|| Merger::new(call.edge.config.max_value));
-        let added = commit.edits;
-        let combine = move || amended(&seen, &draft, merges, added, merger);
+        let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
+        let (added, overwrites) = (commit.edits, call.query.has("overwrite"));
+        let combine = move || amended(&seen, &draft, (merges, is_approved), added, overwrites);
         commit.edits = call.store.run_parser(&call.caller, usize::MAX, combine).await??;
     }
     submit(&call, (commit, message, is_dry)).await
 }
 
-/// The edits of a draft together with more changes of the published keys. Without a merger, those replace what the draft
-/// has for the same keys.
+/// The edits of a draft together with more changes of the published keys. The draft then begins at today's values, so
+/// its merges become its own text, and nobody would be asked about them again.
 fn amended(
     seen: &Seen,
     draft: &Draft,
-    mut merges: Merges,
+    (mut merges, is_approved): (Merges, bool),
     added: Vec<Edit>,
-    mut merger: Option<Merger>,
+    overwrites: bool,
 ) -> Result<Vec<Edit>, Failure> {
     let (state, authorizer) = &**seen;
     let name = &draft.name;
-    if merger.is_none() {
+    if overwrites {
         added.iter().for_each(|edit| drop(merges.remove(&edit.key)));
     }
-    let rebased = readable(state, authorizer, draft).cloned().chain(resolved(merges, name)?);
+    let merged = resolved(merges, name)?;
+    if let Some(Edit { key, .. }) = merged.first().filter(|_| !is_approved) {
+        let why = format!("Draft {name:?} must be merged with a later change of \"{key}\"");
+        return Err(refuse(&why, "review that result, and name its digest in ?merge="));
+    }
+    let rebased = readable(state, authorizer, draft).cloned().chain(merged);
     let mut values = BTreeMap::from_iter(rebased.map(|edit| (edit.key, edit.value)));
     for Edit { key, value } in added {
         authorizer.demand(Resource::Key, key.as_bytes(), Access::Write)?;
         let base = state.published(&key);
         let drafted = values.remove(&key).filter(|drafted| *drafted != base && *drafted != value);
-        let value = match drafted.zip(merger.as_mut()) {
+        let value = match drafted.filter(|_| !overwrites) {
             None => value,
-            Some((drafted, _)) if value == base => drafted,
-            Some((drafted, merger)) => {
-                Some(merger.merge(base.as_ref(), drafted.as_ref(), value.as_ref()).map_err(|why| {
-                    let why = format!("This change of \"{key}\" conflicts with the one in draft {name:?}: {why}");
-                    refuse(&why, "edit the key in the draft, or overwrite it there")
-                })?)
+            Some(drafted) if value == base => drafted,
+            Some(_) => {
+                let why = format!("This change of \"{key}\" conflicts with the one in draft {name:?}");
+                return Err(refuse(&why, "edit the key in the draft, or overwrite it there"));
             }
         };
         values.insert(key, value);

@@ -29,6 +29,11 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
     let leaked =
         call.read_body(body, &Limit::new("Value", call.edge.config.max_value, "limits.kv_max_value_size")).await?;
+    if leaked.is_empty() != call.query.has("all") {
+        return Err(Failure::bad_request(
+            "Nothing was erased: send either the leaked bytes, or ?all for all old values",
+        ));
+    }
     let command = |erasure| Command::from(FolderChange::Erase { prefix: prefix.clone(), recurse, erasure });
     // Before the search, whose result tells of values.
     let permitted = |state: &State, sight: &Authorizer| {

@@ -27,6 +27,7 @@ pub(crate) use canaries::Canaries;
 const READ: &[Right] = &[Right::Key(Access::Read)];
 const WRITE: &[Right] = &[Right::Key(Access::Write)];
 const OPERATE: &[Right] = &[Right::Key(Access::Write), Right::Operator(Access::Write)];
+const PARTIAL: Parameter = flag("partial", "Skips a file whose lock is in use, instead of refusing the whole change.");
 const DRAFT: Parameter = text("name", "The name of the draft.");
 
 const INSTANCE: &[Parameter] = &[
@@ -38,7 +39,7 @@ pub static ROUTES: &[Route] = &[
     Route::summary(
         "/v1/folder/rules",
         "Lists the rules of folders (blocking).",
-        &[FRESH, WAIT, &[flag("extended", "Adds the fields `Inherit`, `Publisher` and `Files`.")]],
+        &[FRESH, WAIT, &[flag("extended", "Adds the fields `Inherit`, `Publisher`, `Files` and `ProtectedBy`.")]],
         READ,
         |call, _| boxed(read::rules(call)),
     ),
@@ -86,7 +87,7 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/content/{*prefix}", WRITE),
         "Writes and deletes keys of a folder in one revision, or stores that change as a draft.",
         (
-            &[UNDER, &[number("cas", "The revision of the draft to replace, or 0 for a new draft.")]],
+            &[UNDER, &[number("cas", "The revision of the draft to replace, or 0 for a new draft."), PARTIAL]],
             Content::Json("The change."),
         ),
         |call, body| boxed(write::push(call, body)),
@@ -116,13 +117,14 @@ pub static ROUTES: &[Route] = &[
     change(
         Method::PUT,
         ("/v1/folder/amend/{*prefix}", WRITE),
-        "Merges a change into a draft.",
+        "Adds a change to a draft.",
         (
             &[
                 UNDER,
                 &[
                     number("cas", "The draft's current revision, or 0 for a new draft."),
                     flag("overwrite", "Replaces the draft's earlier changes to the same keys."),
+                    text("merge", "The digest of the merged values that the draft's preview has shown."),
                 ],
             ],
             Content::Json("The change."),
@@ -145,7 +147,11 @@ pub static ROUTES: &[Route] = &[
                 UNDER,
                 &[
                     DRAFT,
-                    number("revision", "The revision of the draft that was reviewed."),
+                    number(
+                        "revision",
+                        "The revision of the draft that was reviewed. Required where a rule demands a review.",
+                    ),
+                    PARTIAL,
                     flag("force", "Publishes even if the draft has failed on a canary host."),
                     text(
                         "merge",
@@ -169,8 +175,11 @@ pub static ROUTES: &[Route] = &[
         ("/v1/folder/erase/{*key}", OPERATE),
         "Removes a leaked value from the versions, the drafts and the history.",
         (
-            &[UNDER, &[flag("recurse", "Applies to all keys with this prefix.")]],
-            Content::Bytes("The leaked bytes, or nothing for all old values."),
+            &[
+                UNDER,
+                &[flag("recurse", "Applies to all keys with this prefix."), flag("all", "Erases all old values.")],
+            ],
+            Content::Bytes("The leaked bytes, or nothing with `all`."),
         ),
         |call, body| boxed(erase::put(call, body)),
     ),

@@ -114,6 +114,9 @@ pub async fn rules(call: ServerCall) -> Outcome {
             let mut shown = api::ExtendedRule::from(shown_rule(rules.of(prefix.as_bytes())?));
             if let Some(stored) = rules.at(prefix).filter(|_| is_extended) {
                 extend_rule(&mut shown, stored.extension.clone());
+                let outer = rules.protecting(prefix.as_bytes()).skip(1);
+                let outer = outer.filter(|outer| outer.rule.protects() && !outer.extension.inherit);
+                shown.protected_by = outer.map(|outer| outer.prefix.to_string()).collect();
             }
             Some(shown)
         }))
@@ -257,12 +260,14 @@ impl Selection {
         let stored = table.written_since(prefix, after).filter(|(key, _)| !edits.contains_key(key));
         // The keys of locks are no files. A search still finds them.
         let is_left_out = |row: &KvRow| self.contains.is_none() && state.is_lock_key(row);
+        // Unlike `Authorizer::key`, this does not say that a file is hidden.
+        let may_read = |key: &Key| sight.rights().allows(Resource::Key, key.as_bytes(), Access::Read);
         let mut locks = Vec::new();
         let stored = stored.filter_map(|(key, row)| {
             if !is_left_out(row) {
                 return Some((key, (&row.value, row.flags, row.modify_index)));
             }
-            if deleted.is_none() && sight.key(key.as_bytes()) {
+            if deleted.is_none() && may_read(key) {
                 locks.push((key.clone(), row.flags));
             }
             None
@@ -305,7 +310,7 @@ impl Selection {
             keys: Vec::new(),
             deleted: Vec::new(),
         };
-        let deleted = deleted.into_iter().flatten().filter(|key| sight.key(key.as_bytes()));
+        let deleted = deleted.into_iter().flatten().filter(|key| may_read(key));
         Ok(envelope(content, keys, Document::list(deleted, Key::to_string), locks))
     }
 

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use axum::body::Body;
 use http::{HeaderMap, StatusCode};
 
+use super::read::may_read_rule;
 use super::{no_draft, prefix, rollout};
+use crate::acl::{Access, Authorizer, Resource};
 use crate::api::decode::Unknown;
 use crate::api::{folder as api, json};
 use crate::filter::Filter;
@@ -15,7 +17,7 @@ use crate::http::v1::kv;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::state::folder::{self, Commit, Edit, FolderChange, Format, NewDraft, Report, Rule, Skipped, Value};
-use crate::state::{Key, Reply};
+use crate::state::{Key, Reply, State};
 use crate::store::{ReadOptions, WriteOptions};
 
 async fn change(call: &ServerCall, change: FolderChange) -> Outcome {
@@ -40,6 +42,7 @@ pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
             api::FORMATS.join(", ")
         )));
     }
+    check_named(&call, &prefix, &body, review).await?;
     let rule = Rule { versions, format: known, schema, secret, review };
     let file = |api::FileRule { pattern, format, encoding, schema, .. }| folder::FileRule {
         pattern,
@@ -55,6 +58,22 @@ pub async fn set_rule(call: ServerCall, body: Body) -> Outcome {
     change(&call, set).await
 }
 
+/// Refuses a rule that would end a protection by leaving out its field.
+async fn check_named(call: &ServerCall, prefix: &Key, body: &[u8], has_review: bool) -> Result<(), Failure> {
+    let protections = |state: &State, authorizer: &Authorizer| {
+        let old = state.rules().at(prefix).filter(|_| may_read_rule(authorizer, prefix));
+        Ok(old.map(|old| [old.rule.secret, old.rule.review, has_review && !old.extension.publisher.is_empty()]))
+    };
+    let are_set = call.glance(&ReadOptions::default(), protections).await?.value.flatten().unwrap_or_default();
+    let mut fields = ["Secret", "Review", "Publisher"].into_iter().zip(are_set);
+    match fields.find(|(name, is_set)| *is_set && !body::has_field(body, name)) {
+        None => Ok(()),
+        Some((name, _)) => Err(Failure::bad_request(format!(
+            "Missing {name}: the rule of \"{prefix}\" has it now. Nothing was written: send it to keep it, or to end it"
+        ))),
+    }
+}
+
 /// `DELETE /v1/folder/rule/:prefix`
 pub async fn delete_rule(call: ServerCall) -> Outcome {
     change(&call, FolderChange::SetRule { prefix: prefix(&call)?, rule: None }).await
@@ -62,7 +81,29 @@ pub async fn delete_rule(call: ServerCall) -> Outcome {
 
 /// `PUT /v1/folder/content/:prefix`
 pub async fn push(call: ServerCall, body: Body) -> Outcome {
-    submit(&call, read_change(&call, body).await?).await
+    let change = read_change(&call, body).await?;
+    if change.0.draft.is_none() {
+        call.store.unchecked().here(|state| check_whole(&call, state, change.0.edits.iter()))?;
+    }
+    submit(&call, change).await
+}
+
+/// Refuses a change of which a locked file would let only a part apply. A lock that comes later still makes it skip the file.
+fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<Item = &'a Edit>) -> Result<(), Failure> {
+    // Anybody else gets the refusal of the write, and learns nothing about the key.
+    let may_write = |edit: &Edit| {
+        let authorizer = call.store.authorizer_here(&call.caller);
+        authorizer.is_ok_and(|it| it.rights().allows(Resource::Key, edit.key.as_bytes(), Access::Write))
+    };
+    match edits.find(|edit| !call.query.has("partial") && state.meets_locked_file(edit) && may_write(edit)) {
+        None => Ok(()),
+        Some(Edit { key, .. }) => Err(Failure::new(
+            StatusCode::CONFLICT,
+            format!(
+                "A lock uses the file \"{key}\". Nothing was written: wait until it is free, or skip it with -partial"
+            ),
+        )),
+    }
 }
 
 /// [`read_push`] for the body of a request.
@@ -163,13 +204,22 @@ pub(super) fn required(call: &ServerCall, name: &str) -> Result<String, Failure>
 /// `PUT /v1/folder/draft/:prefix`
 pub async fn publish(call: ServerCall) -> Outcome {
     let (prefix, name) = (prefix(&call)?, required(&call, "name")?);
-    let revision = match call.query.precondition("revision")? {
-        Some(revision) => revision,
-        None => {
-            let newest = |state: &crate::state::State| state.draft(&prefix, &name).map_or(0, |draft| draft.revision);
-            call.store.unchecked().glance(&ReadOptions::default(), newest).await?.value.unwrap_or(0)
+    let named = call.query.precondition("revision")?;
+    let newest = |state: &State, authorizer: &Authorizer| {
+        let Some(draft) = state.draft(&prefix, &name) else { return Ok(Ok(0)) };
+        let needs_review = |edit: &Edit| {
+            let key = edit.key.as_bytes();
+            state.rules().review_of(key).is_some() && authorizer.rights().allows(Resource::Key, key, Access::Write)
+        };
+        if named.is_none() && state.edits_of(draft).any(needs_review) {
+            let why =
+                "Missing parameter: ?revision= names the draft that you have reviewed, which its author can replace";
+            return Ok(Err(Failure::bad_request(why)));
         }
+        Ok(check_whole(&call, state, state.edits_of(draft)).map(|()| draft.revision))
     };
+    let newest = call.glance(&ReadOptions::default(), newest).await?.value.unwrap_or(Ok(0))?;
+    let revision = named.unwrap_or(newest);
     rollout::check_canaries(&call, &prefix, &name).await?;
     if call.query.has("merge") {
         return Box::pin(super::draft::publish(&call, prefix, &name, revision)).await;

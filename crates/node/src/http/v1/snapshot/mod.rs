@@ -12,6 +12,7 @@ use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use hyper::body::Body as _;
 
 use crate::api::json;
+use crate::api::restore::ENCRYPTS_BACKUPS;
 use crate::archive::Purpose;
 use crate::backup::{Decoder, Encoder};
 use crate::budget::admission::RunningRestore;
@@ -41,7 +42,9 @@ pub static ROUTES: &[Route] = &[
         path: "/v1/snapshot",
         docs: "Replaces the cluster's data with a backup and ends all sessions; indexes never decrease.",
         parameters: &[&[
-            flag("keep-token", "Keeps the token of this request, as a cluster created with `-init` always does."),
+            flag("overwrite", "Lets the backup of another cluster replace the data and the tokens of this one."),
+            flag("undo-revocations", "Also brings back the tokens and permissions of the cluster's own backup."),
+            flag("keep-token", "Keeps the token of this request, also where the backup's tokens replace all others."),
             flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
         body: Content::Bytes("A backup, or a snapshot of Consul."),
@@ -77,6 +80,9 @@ pub async fn save(call: ServerCall) -> Outcome {
     let encoder = Encoder::new(store.world(), backup, || {}).await?;
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());
+    if call.edge.config.encrypts_backups {
+        headers.insert(ENCRYPTS_BACKUPS, HeaderValue::from_static("true"));
+    }
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     Ok(reply::streamed(headers, backups::send(store.world(), &call.account, encoder, permits, permit)))
 }
@@ -87,7 +93,8 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let world = store.world();
     let (keep_token, has_report) = (call.query.switch("keep-token")?, call.query.switch("report")?);
     let accessor = call.store.authorizer_here(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
-    let restorer = Restorer { accessor, keep_token };
+    let (overwrite, undo_revocations) = (call.query.has("overwrite"), call.query.has("undo-revocations"));
+    let restorer = Restorer { accessor, keep_token, overwrite, undo_revocations };
     let declared = body.size_hint().lower();
     let admitted = async {
         let permit = call.edge.backups.restore.acquire(world).await?;

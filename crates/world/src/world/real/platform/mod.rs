@@ -22,9 +22,9 @@ use unix as own;
 use windows as own;
 
 #[cfg(all(target_os = "linux", not(feature = "portable-unix")))]
-pub use linux::{has_unsent, limit_unsent, reserve_heap};
+pub use linux::{has_unsent, hide_arguments, limit_unsent, reserve_heap};
 #[cfg(any(not(target_os = "linux"), feature = "portable-unix"))]
-pub use portable::{has_unsent, limit_unsent, reserve_heap};
+pub use portable::{has_unsent, hide_arguments, limit_unsent, reserve_heap};
 
 pub use own::files::{
     create_private, create_private_dirs, create_private_files, created, is_file_name, make_executable, make_private,
@@ -36,7 +36,7 @@ pub use own::net::{
 };
 pub use own::process::{open_files, own_cpu, raise_open_files, report_failure, run_main};
 pub use own::program::Running;
-pub use own::shell::{SHELL, SHELL_FLAGS, SHELL_VARIABLE, STDIN_PATH, command};
+pub use own::shell::{DISCARDED_OUTPUT, SHELL, SHELL_FLAGS, SHELL_VARIABLE, STDIN_PATH, command};
 pub use own::signals::{Signals, discard_unused_signals};
 pub use own::supervise::{Supervised, hidden, start};
 pub use own::syslog::Syslog;

@@ -21,6 +21,14 @@ pub fn has_unsent(_: &tokio::net::TcpStream) -> bool {
 
 pub fn limit_unsent(_: &tokio::net::TcpStream) {}
 
+/// A process cannot change its command line here.
+///
+/// # Errors
+/// Always.
+pub fn hide_arguments(_secrets: &[std::ops::Range<usize>]) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// The fields have the names that they have on Linux.
 pub fn describe(disk: Space) -> io::Result<Machine> {
     let wanted = RefreshKind::nothing()

@@ -2,6 +2,8 @@
 
 use std::fs;
 use std::io;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
 use rustix::fs::{MemfdFlags, memfd_create};
@@ -47,4 +49,23 @@ pub fn unused_signals() -> impl Iterator<Item = i32> {
 /// A file in memory.
 pub fn nameless_file() -> io::Result<fs::File> {
     Ok(memfd_create("input", MemfdFlags::CLOEXEC)?.into())
+}
+
+/// Overwrites these bytes of the command line, which every user of the machine can read. Each argument ends with a zero
+/// byte there.
+///
+/// # Errors
+/// If there is no `/proc`.
+pub fn hide_arguments(secrets: &[Range<usize>]) -> io::Result<()> {
+    /// The place of `arg_start` among the fields after the program's name, which can contain spaces.
+    const START: usize = 45;
+    if secrets.is_empty() {
+        return Ok(());
+    }
+    let status = read_text("/proc/self/stat")?;
+    let start =
+        status.rsplit_once(')').and_then(|(_, fields)| fields.split_whitespace().nth(START)?.parse::<u64>().ok());
+    let start = start.filter(|start| *start > 0).ok_or(io::ErrorKind::Unsupported)?;
+    let memory = fs::OpenOptions::new().write(true).open("/proc/self/mem")?;
+    secrets.iter().try_for_each(|bytes| memory.write_all_at(&vec![b'x'; bytes.len()], start + bytes.start as u64))
 }

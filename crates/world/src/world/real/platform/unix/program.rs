@@ -33,6 +33,7 @@ impl Running {
         let (output, prints) = io::pipe()?;
         let stdin = if given.input.is_empty() { Stdio::null() } else { file_of(&given.input)?.into() };
         let mut command = Command::new(name);
+        given.withheld.iter().fold(&mut command, Command::env_remove);
         command.args(args).envs(given.variables.iter().map(|(name, value)| (name, value)));
         command.stdin(stdin).stdout(prints.try_clone()?).stderr(prints).process_group(0);
         let child = command.spawn()?;

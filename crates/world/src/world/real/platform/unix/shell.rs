@@ -11,6 +11,8 @@ pub const SHELL_VARIABLE: &str = "SHELL";
 pub const SHELL_FLAGS: &[&str] = &["-c"];
 /// The path under which a program opens its standard input as a file, if there is one.
 pub const STDIN_PATH: Option<&str> = Some("/dev/stdin");
+/// The path of standard output, and where it leads if the output is thrown away.
+pub const DISCARDED_OUTPUT: Option<(&str, &str)> = Some(("/dev/stdout", "/dev/null"));
 
 pub fn command(program: &OsStr, args: &[impl AsRef<OsStr>]) -> Command {
     let mut command = Command::new(program);

@@ -35,6 +35,7 @@ impl Running {
         let (output, prints) = io::pipe()?;
         let output = ChildStdout::from_std(OwnedHandle::from(output).into())?;
         let mut command = command(name.as_ref(), args);
+        given.withheld.iter().fold(&mut command, |command, name| command.env_remove(name));
         command.envs(given.variables.iter().map(|(name, value)| (name, value)));
         command.stdin(if given.input.is_empty() { Stdio::null() } else { Stdio::piped() });
         command.stdout(prints.try_clone()?).stderr(prints);

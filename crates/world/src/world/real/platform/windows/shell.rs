@@ -12,6 +12,8 @@ pub const SHELL_VARIABLE: &str = "ComSpec";
 pub const SHELL_FLAGS: &[&str] = &["/D", "/S", "/C"];
 /// The path under which a program opens its standard input as a file, if there is one.
 pub const STDIN_PATH: Option<&str> = None;
+/// The path of standard output, and where it leads if the output is thrown away.
+pub const DISCARDED_OUTPUT: Option<(&str, &str)> = None;
 
 /// A command line after [`SHELL_FLAGS`] stays as it is. The shell would not understand escaped quotes.
 pub fn command(program: &OsStr, args: &[impl AsRef<OsStr>]) -> Command {

@@ -1,0 +1,34 @@
+//! How much of the store a command covers: never all keys by a slip, and never half of them unnoticed.
+
+use anyhow::{bail, ensure};
+use clap::Args;
+
+use crate::cli::context::Context;
+
+/// For a command that can delete or copy every key.
+#[derive(Args)]
+pub struct AllKeys {
+    /// Accept an empty prefix or /, which means all keys of the cluster
+    #[arg(long)]
+    all_keys: bool,
+}
+
+impl AllKeys {
+    /// Refuses the root, which is also what `"$UNSET/"` gives.
+    pub fn check(&self, prefix: &str) -> anyhow::Result<()> {
+        ensure!(
+            !prefix.is_empty() || self.all_keys,
+            "the prefix is empty, so this would affect every key of the cluster. Nothing was done: name a prefix, or \
+             pass -all-keys"
+        );
+        Ok(())
+    }
+}
+
+/// Fails if permissions have hidden keys from the command so far, unless a part is meant.
+pub fn check_whole(cx: &Context, is_part_meant: bool) -> anyhow::Result<()> {
+    match cx.hidden.as_ref().and_then(|hidden| hidden.take()) {
+        Some(why) if !is_part_meant => bail!("nothing was done, because {why}"),
+        _ => Ok(()),
+    }
+}
