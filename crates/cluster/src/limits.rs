@@ -174,9 +174,6 @@ pub const READ_QUEUE: usize = 65_536;
 pub(crate) const RIDERS: usize = 32;
 /// A renewal waits for such a round for at most this part of its session's lifetime.
 pub(crate) const RIDE_PARTS: usize = 50;
-/// User-facing: How long a new etcd watch waits for its server to catch up with the leader. Short, because the other
-/// watches of its stream wait too, and because the watch skips the writes that the leader makes before it is asked.
-pub(crate) const ETCD_WATCH_CATCH_UP: Duration = Duration::from_millis(50);
 /// Timeout of one read-index round. A follower's round can span two rounds of the leader.
 pub const READ_ROUND: Duration = Duration::from_secs(3);
 /// How long a linearizable read waits for its read-index round.

@@ -48,7 +48,6 @@ pub(super) mod call {
         Transfer: super::Transfer => super::Transferred;
         Write: super::Write => crate::state::EncodedResponse;
         Read: super::Target => super::ReadIndex;
-        Revisions: super::Nothing => super::Revisions;
         Greet: super::Greeting => super::Greeting;
         Join: super::Join => super::Joined;
         Remove: super::Target => super::Nothing;
@@ -71,7 +70,6 @@ stored!(SnapshotHead, "snapshot head", version 1);
 stored!(SnapshotRows, "snapshot rows", version 1);
 stored!(SnapshotTaken, "snapshot answer", version 1);
 stored!(ReadIndex, "read index", version 1);
-stored!(Revisions, "revisions of the leader", version 1);
 stored!(Greeting, "greeting", version 1);
 stored!(Join, "join message", version 1);
 stored!(Joined, "join answer", version 1);
@@ -459,13 +457,6 @@ impl Stored for Write {
 /// waiting (R1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReadIndex(pub u64);
-
-/// The revisions of the leader's newest state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Revisions {
-    pub state: u64,
-    pub etcd: u64,
-}
 
 /// A server without a cluster introduces itself to another. The answer is the greeting of the other server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

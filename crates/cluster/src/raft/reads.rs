@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use super::Raft;
 use super::forward::Leader;
 use super::links::Failed;
-use super::message::{Nothing, ReadIndex, Revisions, Target, call};
+use super::message::{ReadIndex, Target, call};
 use super::view::{Published, View};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -121,29 +121,6 @@ impl Raft {
         probe!("a server waits for a revision that the leader has answered");
         published.demand.note();
         world.timeout(limits::READ_WAIT, published.reach(revision)).await.ok_or_else(lagging)
-    }
-
-    /// Waits until this server has applied what the leader has, and returns etcd's revision at that point. Unlike a read
-    /// index, that takes no round. So it rarely includes a write that a client sends right afterwards, but it misses the
-    /// writes of a successor that the leader does not know of.
-    ///
-    /// # Errors
-    /// There is no leader.
-    pub(crate) async fn catch_up(&self) -> Result<u64> {
-        let revisions = match self.whereabouts().filter(|_| self.knows_leader()).ok_or_else(super::no_leader)? {
-            Leader::Here => self.revisions()?,
-            Leader::There(id, member) => {
-                self.ask_leader::<call::Revisions>((id, &member), &Nothing).await.map_err(Failed::harmless)?
-            }
-        };
-        self.reach(revisions.state).await.map(|()| revisions.etcd)
-    }
-
-    /// Only a ready leader has applied what its predecessors acknowledged.
-    pub(super) fn revisions(&self) -> Result<Revisions> {
-        self.leads_in().ok_or_else(super::no_leader)?;
-        let state = &self.view().state;
-        Ok(Revisions { state: state.revision(), etcd: state.etcd().revision() })
     }
 
     /// The index of a round that begins after this call and happens anyway. `None` if no such round succeeds within

@@ -139,7 +139,6 @@ impl rpc::Service for Service {
             Some(CallType::Read) => {
                 call::Read::encode_response(&ReadIndex(self.leader_for(&peer)?.inner.reads.index().await?))
             }
-            Some(CallType::Revisions) => call::Revisions::encode_response(&self.leader_for(&peer)?.revisions()?),
             Some(CallType::Greet) => {
                 call::Greet::encode_response(&self.raft()?.greeted(call::Greet::decode_request(&body)?)?)
             }

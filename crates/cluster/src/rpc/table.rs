@@ -101,7 +101,7 @@ table! {
         19 ListKeys          Servers  Always;
         20 SourcePosition    Servers  Always;
         28 MemoryLimit       Servers  Always;
-        29 Revisions         Servers  Always;
+        // 29 is taken: 0.5.0 sends it for a new etcd watch, and goes on without an answer.
         /// The version of a server's state. 0.5.0 lacks the call, so an answer also shows that the server is upgraded.
         30 StateVersion      Servers  Always;
         65 Dns               All      Always;
@@ -208,7 +208,7 @@ mod tests {
             Vec::from_iter(rows).join(" "),
             "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \
              12:Ask 13:Recall 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery 19:ListKeys \
-             20:SourcePosition 28:MemoryLimit 29:Revisions 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
+             20:SourcePosition 28:MemoryLimit 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
              73:UpdateCoordinate 79:ReadNodeDelta 96:Locate 97:LocateWan"
         );
         let streams = [StreamType::Append, StreamType::Snapshot, StreamType::Replica, StreamType::Http];

@@ -9,8 +9,6 @@
 mod long;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::poll_fn;
-use std::pin::pin;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -64,7 +62,6 @@ fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgo
         next_id: 0,
         tick,
         owes_progress: false,
-        is_caught_up: false,
         queued: Permit::default(),
         kept: None,
         is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
@@ -88,9 +85,6 @@ struct Watches {
     tick: Sleep,
     /// Whether a request for progress is not answered yet.
     owes_progress: bool,
-    /// Whether the server has caught up for a new watch, and requests have followed without a pause. Those do not ask
-    /// the leader again, or the last of many would begin long after it was sent.
-    is_caught_up: bool,
     /// For the events in the queue, and in the last message.
     queued: Permit,
     /// For their values, which a stream that is not read keeps after the history has dropped them.
@@ -147,13 +141,7 @@ impl Watches {
             }
             let request = async {
                 let Some(requests) = &mut self.requests else { return std::future::pending().await };
-                let mut request = pin!(requests.next::<WatchRequest>(&self.call));
-                poll_fn(|cx| {
-                    let request = request.as_mut().poll(cx);
-                    self.is_caught_up &= request.is_ready();
-                    request
-                })
-                .await
+                requests.next::<WatchRequest>(&self.call).await
             };
             tokio::select! {
                 biased;
@@ -252,8 +240,6 @@ impl Watches {
         let _permit = account.acquire_now(Resource::Waits, 1 + kept / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
-        let is_caught_up = start.is_none() && std::mem::replace(&mut self.is_caught_up, true);
-        let start = start.or_else(|| is_caught_up.then(|| service.store().here(|state| state.etcd().revision() + 1)));
         let (watch, revision) = service.keys.watch(caller, range, start).await?;
         let mut id = request.watch_id;
         if id == 0 {

@@ -126,7 +126,6 @@ impl rpc::Service for Service {
             | CallType::ClusterVersion
             | CallType::StateVersion
             | CallType::MemoryLimit
-            | CallType::Revisions
             | CallType::Recovery => self.raft.call(peer, kind, body).await,
             CallType::Dns => {
                 dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())

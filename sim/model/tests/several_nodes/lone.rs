@@ -195,16 +195,15 @@ pub async fn routine_renewals_cause_no_round(t: &Testbed) -> Checked {
     Ok(())
 }
 
-pub async fn new_etcd_watch_begins_after_acknowledged_writes(t: &Testbed) -> Checked {
+pub async fn new_etcd_watch_misses_no_later_write(t: &Testbed) -> Checked {
     t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
     let [leader, follower, _] = t.roles().await?;
     let (ahead, behind) = (t.at(leader), t.at(follower));
     let put = async || ahead.expect("POST /v3/kv/put", json!({"key": "YQ=="}), status(200)).await;
     let watch = async || behind.expect("POST /v3/watch", json!({"create_request": {"key": "YQ=="}}), status(200)).await;
-    t.set_links(&[leader], &[follower], Link::Slow(Duration::from_millis(10)));
+    t.set_links(&[follower], &[leader], Link::Slow(Duration::from_millis(10)));
 
-    // The second put follows the request at once, and arrives at the follower before the leader's answer.
-    put().await?;
+    // The put follows the request at once, and reaches the leader before any question of the follower could.
     let (messages, later) = join(watch(), async {
         t.sleep(0.001).await;
         put().await
@@ -216,8 +215,8 @@ pub async fn new_etcd_watch_begins_after_acknowledged_writes(t: &Testbed) -> Che
     ensure!(revisions == [&later["header"]["revision"]], "a new watch gets {messages}")
 }
 
-/// With a round trip for each, the last of many watches would miss the writes that its client has sent meanwhile.
-pub async fn etcd_watches_of_one_stream_catch_up_once(t: &Testbed) -> Checked {
+/// Go's client opens its watches one after the other.
+pub async fn etcd_watches_open_without_the_leader(t: &Testbed) -> Checked {
     const WATCHES: usize = 20;
     t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
     let [leader, follower, _] = t.roles().await?;
@@ -233,7 +232,7 @@ pub async fn etcd_watches_of_one_stream_catch_up_once(t: &Testbed) -> Checked {
         ensure!(read > 0, "the stream ends with {}", String::from_utf8_lossy(&response))?;
     }
     let took = t.now().since(sent);
-    ensure!((10..=30).contains(&took.as_millis()), "{WATCHES} watches begin after {took:?}")
+    ensure!(took.as_millis() < 10, "{WATCHES} watches begin after {took:?}")
 }
 
 /// `docs/internals/agents.md` lists the messages. A segment here is a write, so TCP's acknowledgements do not count.

@@ -73,26 +73,20 @@ fn visible(event: &Arc<Event>, compacted: u64) -> Arc<Event> {
 }
 
 impl EtcdStore {
-    /// Begins a watch at a revision, or after all acknowledged writes. Also returns a revision that this server has.
+    /// Begins a watch at a revision, or after this server's own, which it also returns.
+    ///
+    /// As in etcd, that can be too early, which a client can filter. It could not notice a late start.
     ///
     /// # Errors
     /// The caller may not read the whole range, or too many reads are waiting.
     pub async fn watch(&self, caller: &Caller, range: KeyRange, start: Option<u64>) -> Result<(Watch, u64), EtcdError> {
         let may = |authorizer: &Authorizer| authorizer.rights().demand_range(&range, Access::Read);
+        let revision = self.store().here(|state| state.etcd().revision());
         if self.authorized.may_enforce(caller) {
             self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
         }
         let wait = Arc::new(self.store().inner.watch.wait_for_range(&range)?);
         wait.wake();
-        let mut revision = self.store().here(|state| state.etcd().revision());
-        // Without the leader's answer, the watch begins too early rather than too late, as in etcd.
-        if start.is_none()
-            && let catch_up = Box::pin(self.store().inner.raft.catch_up())
-            && let Some(Ok(leader)) = self.store().world().timeout(limits::ETCD_WATCH_CATCH_UP, catch_up).await
-        {
-            probe!(leader > revision, "a new etcd watch waits until its server has caught up");
-            revision = revision.max(leader);
-        }
         let (has_started, start) = (start.is_none(), start.unwrap_or(revision + 1));
         Ok((Watch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
     }

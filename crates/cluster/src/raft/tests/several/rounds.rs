@@ -23,18 +23,3 @@ fn a_renewal_rides_only_on_a_round_that_begins_after_it() {
         assert!(riding.await.is_some());
     });
 }
-
-#[test]
-fn a_follower_catches_up_with_each_acknowledged_write() {
-    run(3, |_, servers| async move {
-        for value in 0..20 {
-            servers[0].raft.submit(None, set("k", &value.to_string())).await.unwrap();
-            let acknowledged = servers[0].raft.view().state.revision();
-            let follower = &servers[1 + value % 2].raft;
-            while follower.catch_up().await.is_err() {
-                tokio::task::yield_now().await;
-            }
-            assert!(follower.view().state.revision() >= acknowledged);
-        }
-    });
-}
