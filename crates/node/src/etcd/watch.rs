@@ -67,7 +67,8 @@ fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgo
         is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
     };
-    stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await, watches)) }).boxed()
+    stream::unfold(Box::new(watches), |mut watches| async { Some((watches.next().await.transpose()?, watches)) })
+        .boxed()
 }
 
 /// The watches of one stream.
@@ -121,7 +122,8 @@ impl Drop for Open {
 }
 
 impl Watches {
-    async fn next(&mut self) -> Result<Outgoing<WatchResponse>, Status> {
+    /// `None` once no response can follow. jetcd before 0.8.6 would otherwise leave the stream of each closed watcher open.
+    async fn next(&mut self) -> Result<Option<Outgoing<WatchResponse>>, Status> {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
@@ -137,7 +139,10 @@ impl Watches {
                 self.requests.take_if(|_| self.end.is_some());
             }
             if let Some(response) = self.queue.pop_front() {
-                return Ok(response);
+                return Ok(Some(response));
+            }
+            if self.requests.is_none() && self.open.is_empty() && self.end.is_none() {
+                return Ok(None);
             }
             let request = async {
                 let Some(requests) = &mut self.requests else { return std::future::pending().await };

@@ -275,3 +275,15 @@ pub async fn idle_host_talks_to_one_server(t: &Testbed) -> Checked {
     }
     ensure!(fewest == 1, "an idle host talks to {fewest} servers")
 }
+
+/// jetcd before 0.8.6 closes a watcher in this way, and waits for the server to end the stream.
+pub async fn etcd_stream_ends_with_its_last_watch(t: &Testbed) -> Checked {
+    t.found(&["s1"], &["ports { etcd = 2379 }"]).await?;
+    let body = format!("{}{}", json!({"create_request": {"key": "YQ=="}}), json!({"cancel_request": {}}));
+    let head = format!("POST /v3/watch HTTP/1.1\r\nHost: s1\r\nConnection: close\r\nContent-Length: {}", body.len());
+    let mut stream = t.world.net.connect(SocketAddr::new(ip("s1"), 2379)).await.unwrap();
+    stream.write_all(format!("{head}\r\n\r\n{body}").as_bytes()).await.unwrap();
+    let mut response = String::new();
+    let ended = t.world.timeout(Duration::from_secs(1), stream.read_to_string(&mut response)).await;
+    ensure!(ended.is_some() && response.contains(r#""canceled":true"#), "the stream stays open after {response}")
+}

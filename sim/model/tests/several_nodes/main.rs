@@ -158,6 +158,7 @@ cases! {
     locks: queue_of_a_lock many_leases leases_and_leaders remote_sessions;
     lone: lone_requests commits_reach_waiting_clients_at_once spare_follower_steps_in routine_renewals_cause_no_round
         new_etcd_watch_misses_no_later_write etcd_watches_open_without_the_leader
+        etcd_stream_ends_with_its_last_watch
         packets_of_an_idle_host idle_host_talks_to_one_server;
     managed: join_tokens_that_admit_nobody certificate_of_a_client_agent init_replaces_no_cluster power_loss_during_init
         power_loss_during_a_join host_that_missed_a_new_key_and_the_first_server hosts_after_a_restore_and_a_rebuild
