@@ -17,8 +17,10 @@ use crate::store::ReadOptions;
 const SERVING: i32 = 1;
 const SERVICE_UNKNOWN: i32 = 3;
 
-/// The only check that can fail. The data is in memory, and a server whose data differs from the others' stops.
+/// The only check of readiness that can fail. The data is in memory, and a server whose data differs from the others' stops.
 const LINEARIZABLE_READ: &str = "linearizable_read";
+/// Unlike in etcd, only a probe that names it gets it, because a server without a vote serves clients too.
+const NON_LEARNER: &str = "non_learner";
 const LIVENESS: &[&str] = &["serializable_read"];
 const READINESS: &[&str] = &["data_corruption", "serializable_read", LINEARIZABLE_READ];
 
@@ -34,6 +36,7 @@ fn checks(uri: &Uri) -> Option<Vec<&'static str>> {
         ("", "health" | "readyz") if !has("serializable", "true") => READINESS,
         ("", "health" | "readyz" | "livez") => LIVENESS,
         ("/livez", name) => return one(LIVENESS, name),
+        ("/readyz", NON_LEARNER) => &[NON_LEARNER],
         ("/readyz", name) => return one(READINESS, name),
         _ => return None,
     };
@@ -52,14 +55,23 @@ async fn read_failure(service: &Service) -> Option<&'static str> {
     store.here(|state| service.has_moved(state)).then_some("the member list lacks this server's URL")
 }
 
+fn is_voter(service: &Service) -> bool {
+    let store = service.store();
+    store.raft().voters().iter().any(|(id, _)| *id == store.identity().id)
+}
+
 /// `None` if the path is no probe.
 pub(super) async fn probe(service: &Service, uri: &Uri) -> Option<Response<Body>> {
     const JSON: &str = "application/json";
     const TEXT: &str = "text/plain; charset=utf-8";
     let checks = checks(uri)?;
-    let failure = if checks.contains(&LINEARIZABLE_READ) { read_failure(service).await } else { None };
+    let failure = match checks[..] {
+        [NON_LEARNER] => (!is_voter(service)).then_some("not supported for learner"),
+        _ if checks.contains(&LINEARIZABLE_READ) => read_failure(service).await,
+        _ => None,
+    };
     let lines = String::from_iter(checks.into_iter().map(|check| match failure {
-        Some(why) if check == LINEARIZABLE_READ => format!("[-]{check} failed: {why}\n"),
+        Some(why) if [LINEARIZABLE_READ, NON_LEARNER].contains(&check) => format!("[-]{check} failed: {why}\n"),
         _ => format!("[+]{check} ok\n"),
     }));
     let (kind, body) = match (uri.path(), failure) {

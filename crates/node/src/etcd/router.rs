@@ -366,7 +366,11 @@ impl Router {
         let (status, document) = match head.uri.path() {
             "/version" => (
                 StatusCode::OK,
-                json!({"etcdserver": maintenance::VERSION, "etcdcluster": maintenance::CLUSTER_VERSION}),
+                json!({
+                    "etcdserver": maintenance::VERSION,
+                    "etcdcluster": maintenance::CLUSTER_VERSION,
+                    "storage": maintenance::CLUSTER_VERSION,
+                }),
             ),
             "/metrics" => return metrics_page(call, head).await,
             path if find(format, path).is_some() => (StatusCode::METHOD_NOT_ALLOWED, json!({"error": "use POST"})),
