@@ -238,6 +238,23 @@ fn a_service_outlives_its_token_when_its_agent_leaves_and_returns() {
 }
 
 #[test]
+fn the_services_of_an_agent_that_leaves_do_not_return() {
+    let dc = start();
+    let mut client = start_host(&dc, "c1", json!({"acl": acl(json!({"agent": ROOT}))}));
+    allowed(&client, ROOT, SERVICE, json!({"Name": "web"}));
+    wait_until("the service", || has(&dc, "web"));
+    let registrations = || {
+        let audit = fs::read_to_string(dc.dir().join("s0.audit")).unwrap();
+        audit.lines().filter(|line| line.contains(r#""c1""#) && line.contains("/v1/catalog/register")).count()
+    };
+    wait_until("both registrations", || registrations() >= 2);
+    let before = registrations();
+    client.stop();
+    wait_until("the node has left", || !has(&dc, "web"));
+    assert_eq!(registrations(), before);
+}
+
+#[test]
 fn a_success_at_a_new_port_does_not_count_for_the_old_one() {
     let dc = start();
     let (web, node) =

@@ -513,6 +513,8 @@ impl Node {
             None => Ok(()),
         };
         if left.is_ok() {
+            // Otherwise it would register its services again when the leader removes them.
+            self.agent.shutdown().await;
             let pools: Vec<Gossip> =
                 self.gossip.clone().into_iter().chain(self.wan.as_ref().and_then(Wan::pool)).collect();
             join_all(pools.iter().map(Gossip::leave)).await;
