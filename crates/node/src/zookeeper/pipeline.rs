@@ -100,18 +100,30 @@ impl<'a> Output<'a> {
         Ok(())
     }
 
-    /// Hands no byte to the socket without a valid lease (Z4).
+    /// Hands no byte to the socket without a valid lease (Z4). A client that makes room in a full socket is alive, although
+    /// kazoo sends no ping while it reads.
     async fn send(&mut self) -> Result<(), Closed> {
         let mut unsent = &self.frames.0[..];
         while !unsent.is_empty() {
             self.lease.valid().await;
+            let mut was_full = false;
             let write = poll_fn(|cx| match self.lease.is_valid() {
-                true => Pin::new(&mut self.socket).poll_write(cx, unsent).map(Some),
+                true => {
+                    let written = Pin::new(&mut self.socket).poll_write(cx, unsent);
+                    was_full |= written.is_pending();
+                    written.map(Some)
+                }
                 false => Poll::Ready(None),
             });
             match self.world.timeout(limits::IDLE_TIMEOUT, write).await.ok_or(Closed::Silent)?.transpose()? {
                 Some(0) => return Err(Closed::ByClient),
-                written => unsent = &unsent[written.unwrap_or(0)..],
+                Some(written) => {
+                    unsent = &unsent[written..];
+                    if was_full {
+                        self.lease.hear(self.world.clock.now());
+                    }
+                }
+                None => {}
             }
         }
         if !self.frames.0.is_empty() {

@@ -1,6 +1,6 @@
 //! When a server renews a session, and when it may send a frame to the client (Z3, Z4, G1.10).
 //!
-//! Only bytes from the client cause a renewal, after which a session with the timeout T [lives](Session::life) for 7T/6.
+//! Only bytes from the client, or its reading from a full socket, cause a renewal, after which a session with the timeout T [lives](Session::life) for 7T/6.
 //! A server sends a frame only if a renewal was granted that it asked for
 //!
 //! - less than T/6 before it last heard the client. So the whole T follows each request that gets a reply.
