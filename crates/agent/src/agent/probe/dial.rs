@@ -1,7 +1,7 @@
 //! Connects to the target of a probe.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, SocketAddrV6};
 use std::time::Duration;
 
 use super::within;
@@ -45,11 +45,24 @@ pub async fn first(world: &World, address: &str) -> io::Result<SocketAddr> {
 }
 
 async fn resolve(world: &World, host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
+    if let Some((address, zone)) = host.split_once('%')
+        && let Ok(address) = address.parse()
+    {
+        return Ok(vec![SocketAddrV6::new(address, port, 0, scope(address, zone)?).into()]);
+    }
     let addresses = match host.parse::<IpAddr>() {
         Ok(address) => vec![address],
         Err(_) => world.net.resolve_for_check(host).await?,
     };
     Ok(addresses.into_iter().map(|address| SocketAddr::new(address, port)).collect())
+}
+
+/// The interface of an IPv6 address with a zone. Java adds a zone to every address, but only a link-local one needs it.
+fn scope(address: Ipv6Addr, zone: &str) -> io::Result<u32> {
+    if !address.is_unicast_link_local() {
+        return Ok(0);
+    }
+    zone.parse().map_err(|_| io::Error::other("give the zone of a link-local address as the number of its interface"))
 }
 
 /// `host:port`, `[::1]:port` or `:port`.
@@ -63,4 +76,15 @@ pub(super) fn split(address: &str) -> io::Result<(&str, u16)> {
 
 fn nowhere() -> io::Error {
     io::Error::new(io::ErrorKind::NotFound, "the name has no address")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_link_local_address_needs_its_zone() {
+        let scope = |address: &str, zone| scope(address.parse().unwrap(), zone).ok();
+        assert_eq!([scope("::1", "lo"), scope("fe80::1", "3"), scope("fe80::1", "eth0")], [Some(0), Some(3), None]);
+    }
 }
