@@ -54,7 +54,11 @@ pub(super) enum Defect {
     PathTooLong(u8),
     #[error("it is not issued by the next one: put each certificate before that of its issuer, and add no others")]
     OtherIssuer,
-    #[error("the next one has not signed it, or has signed it with SHA-1 or with an RSA key of less than 2048 bits")]
+    #[error(
+        "TLS libraries refuse the algorithm of its signature, such as SHA-1, or RSA-PSS with a salt that is not as long as the hash"
+    )]
+    UnknownAlgorithm,
+    #[error("the next one has not signed it, or has an RSA key of less than 2048 bits")]
     BadSignature,
     #[error("it is no root, and OpenSSL needs one: add the certificate of {0:?}, and its issuers up to the root")]
     NoRoot(String),
@@ -139,12 +143,18 @@ impl Authority {
     pub fn is_signed_by(&self, issuer: &Authority) -> bool {
         // The original bytes, because the library may encode them in another way.
         let signed = der::expect(&mut &*self.der, der::SEQUENCE).and_then(|mut parts| der::whole(&mut parts));
-        let (Some(signed), Ok(used)) = (signed, self.certificate.signature_algorithm().to_der()) else { return false };
+        let Some(signed) = signed else { return false };
         let signature = self.certificate.signature().raw_bytes();
-        provider().signature_verification_algorithms.all.iter().any(|algorithm| {
-            der::write(der::SEQUENCE, algorithm.signature_alg_id().as_ref()) == used
-                && algorithm.verify_signature(issuer.key(), signed, signature).is_ok()
-        })
+        self.verifiers().any(|algorithm| algorithm.verify_signature(issuer.key(), signed, signature).is_ok())
+    }
+
+    /// Those for the algorithm of its signature.
+    fn verifiers(
+        &self,
+    ) -> impl Iterator<Item = &'static dyn rustls::pki_types::SignatureVerificationAlgorithm> + use<> {
+        let used = self.certificate.signature_algorithm().to_der().unwrap_or_default();
+        let all = provider().signature_verification_algorithms.all.iter().copied();
+        all.filter(move |algorithm| der::write(der::SEQUENCE, algorithm.signature_alg_id().as_ref()) == used)
     }
 
     /// What holds for every certificate, wherever it is in its chain.
@@ -182,6 +192,9 @@ impl Authority {
     fn check_issued_by(&self, issuer: &Authority) -> Result<(), Defect> {
         if !issuer.has_id(self.issuer()) {
             return Err(Defect::OtherIssuer);
+        }
+        if self.verifiers().next().is_none() {
+            return Err(Defect::UnknownAlgorithm);
         }
         if !self.is_signed_by(issuer) {
             return Err(Defect::BadSignature);
