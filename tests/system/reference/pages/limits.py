@@ -34,6 +34,7 @@ SYNTAX = {
     r"/": "//",
     r"\.\.=": ",",
     r"Duration::from_secs\(": "timedelta(seconds=",
+    r"Duration::from_hours\(": "timedelta(hours=",
     r"Duration::from_(milli|micro)s\(": r"timedelta(\1seconds=",
     r"\.as_secs\(\)": ".__floordiv__(timedelta(seconds=1))",
     r"\.as_millis\(\)": ".__floordiv__(timedelta(milliseconds=1))",
