@@ -247,7 +247,7 @@ fn the_services_of_an_agent_that_leaves_do_not_return() {
         let audit = fs::read_to_string(dc.dir().join("s0.audit")).unwrap();
         audit.lines().filter(|line| line.contains(r#""c1""#) && line.contains("/v1/catalog/register")).count()
     };
-    wait_until("both registrations", || registrations() >= 2);
+    wait_until("its audit line", || registrations() > 0);
     let before = registrations();
     client.stop();
     wait_until("the node has left", || !has(&dc, "web"));

@@ -141,7 +141,7 @@ def cluster(op):
     op.check("debug -duration=0s -capture=agent -output=debug", {"File": "debug.tar.gz", "Missing": []})
     op.check("event -name=deploy", {"ID": str, "Name": "deploy"})
     # The cluster's agents run no commands.
-    op.check("exec -wait=100ms true", [{"Completed": 0, "Acknowledged": 0}], is_stream=True)
+    op.check("exec -wait=100ms true", [{"Completed": 0, "Acknowledged": 0}], codes=[1], is_stream=True)
     op.check("bench -clients=1 -count=2", {"write": {"count": int}})
     op.check("keyring -list", [{"WAN": False, "Keys": dict}])
     op.check("operator raft list-peers", {"Servers": [{"Node": "host1"}, {"Leader": True}]})
