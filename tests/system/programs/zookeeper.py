@@ -152,7 +152,7 @@ def check_import(source):
     target = Host("target")
     target.start_dev_agent("-hcl='ports { zookeeper = 2181 }'")
     assert "ZOOKEEPER_DIGEST" in target.run(f"! quorate zookeeper import {source}")
-    print(target.run(f"ZOOKEEPER_DIGEST=super:secret quorate zookeeper import {source}"), end="")
+    print(target.run(f"ZOOKEEPER_DIGEST=super:secret quorate zookeeper import -allow-open {source}"), end="")
     ours, theirs = Connection(target.address), Connection(source)
     for connection in (ours, theirs):
         connection.pipeline([(zk.AUTH, 0, "digest", f"user{number}:password") for number in (0, 1)])
@@ -161,7 +161,7 @@ def check_import(source):
     seen = theirs.zxid - 1
     created = [connection.call(zk.CREATE, "/seed0/next-", None, zk.OPEN, 2) for connection in (ours, theirs)]
     assert created[0].body == created[1].body and created[0].zxid > seen, created
-    assert "already" in target.run(f"! ZOOKEEPER_DIGEST=super:secret quorate zookeeper import {source}")
+    assert "already" in target.run(f"! ZOOKEEPER_DIGEST=super:secret quorate zookeeper import -allow-open {source}")
 
 
 def check_command_line(servers):
