@@ -248,6 +248,8 @@ fn the_services_of_an_agent_that_leaves_do_not_return() {
         audit.lines().filter(|line| line.contains(r#""c1""#) && line.contains("/v1/catalog/register")).count()
     };
     wait_until("its audit line", || registrations() > 0);
+    // The agent begins to watch its node a moment after its last sync.
+    std::thread::sleep(std::time::Duration::from_secs(3));
     let before = registrations();
     client.stop();
     wait_until("the node has left", || !has(&dc, "web"));
