@@ -48,7 +48,7 @@ fn an_expired_token_stays_refused_in_an_outage_after_it_and_after_a_restore() {
     let own_endpoint = |secret| host.with(secret).send("GET", "/v1/agent/self", "").status;
     let statuses = |secret| [server.write_status(secret), host.write_status(secret), own_endpoint(secret)];
 
-    server.restore(&backup);
+    server.must("PUT", "/v1/snapshot?undo-revocations", &backup);
     wait_for("the token to work while it lives", true, || statuses(SHORT) == [200; 3] || now() >= ends);
     dc.stop(0);
     wait_for("its end", true, || now() > ends);
@@ -58,7 +58,7 @@ fn an_expired_token_stays_refused_in_an_outage_after_it_and_after_a_restore() {
     wait_for("the other token", [200; 3], || statuses(LONG));
     let after_restart = statuses(SHORT);
 
-    server.restore(&backup);
+    server.must("PUT", "/v1/snapshot?undo-revocations", &backup);
     let after_restore = statuses(SHORT);
     assert_eq!((works_in_outage, after_restart, after_restore), (false, [403; 3], [403; 3]));
     assert_eq!(statuses(LONG), [200; 3]);

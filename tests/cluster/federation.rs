@@ -33,10 +33,10 @@ fn the_manual_makes_two_datacenters_that_find_each_others_services() {
     wait_for("the primary's server in DNS", 1, || count_addresses(&host, "consul.service.dc1.consul"));
 
     // A theft in dc2 also ends the join token that dc1 has issued for it.
-    assert!(run(&first, "join-token list").contains("unlimited"));
+    assert!(first.must_run("join-token list").contains("unlimited"));
     let rotated = run(&client, "rotate gossip -compromised");
     assert!(rotated.starts_with("In the primary datacenter, dc1:\nReplaced the gossip key."), "{rotated}");
-    assert!(!run(&first, "join-token list").contains("unlimited"));
+    assert!(!first.must_run("join-token list").contains("unlimited"));
 
     assert_eq!(run(&first, "join-token revoke -whole-datacenter=dc2"), "Revoked dc2\n");
     wait_until("dc2 to be out", || !run(&first, "members -wan").contains("dc2"));

@@ -126,9 +126,10 @@ impl Client {
         self.must("GET", "/v1/snapshot", "").body
     }
 
+    /// Also over data, such as the key that has shown a new cluster to be ready.
     #[track_caller]
     pub fn restore(&self, backup: &[u8]) {
-        self.must("PUT", "/v1/snapshot", backup);
+        self.must("PUT", "/v1/snapshot?overwrite", backup);
     }
 
     /// Gives a command the address and the token.
