@@ -6,7 +6,6 @@
 //!   are the same ([`same_name`]). If a field comes twice, the last one counts.
 //! - A null counts as a missing field. So the types of bodies need `#[serde(default)]`.
 //! - Text after the document is ignored.
-//! - Invalid UTF-8 and half of a surrogate pair become U+FFFD.
 //! - An unknown field is an error, unless the endpoint ignores it ([`Unknown`]).
 //! - Namespaces and partitions are features of Consul Enterprise. A value in such a field is an error. If quorate
 //!   ignored it, tenants could see each other's data.
@@ -23,11 +22,8 @@
 //! [`from_value_weakly`] and [`read`] also convert values of another type ([`weak`]). Consul does not do that for the
 //! bodies of requests.
 
-use std::borrow::Cow;
 use std::fmt;
-use std::sync::LazyLock;
 
-use regex::{Captures, Regex};
 use serde::de::{
     DeserializeOwned, DeserializeSeed, Deserializer, Error as _, Expected, IntoDeserializer, MapAccess, SeqAccess,
     Unexpected, Visitor,
@@ -60,28 +56,11 @@ pub fn read<T: DeserializeOwned>(body: &[u8], unknown: Unknown) -> Result<T> {
 
 /// The first JSON document of a body.
 pub fn document(body: &[u8]) -> Result<Value> {
-    let text = String::from_utf8_lossy(body);
-    match serde_json::Deserializer::from_str(&without_lone_surrogates(&text)).into_iter::<Value>().next() {
+    match serde_json::Deserializer::from_slice(body).into_iter::<Value>().next() {
         None => Err(DecodeError::custom("the body is empty, expected JSON")),
         Some(Err(error)) => Err(DecodeError::custom(format!("the body is not JSON: {error}"))),
         Some(Ok(value)) => Ok(value),
     }
-}
-
-/// A program that cuts a text by UTF-16 units can leave half of an emoji.
-fn without_lone_surrogates(json: &str) -> Cow<'_, str> {
-    // An escaped backslash and a whole pair match too, so that no match begins inside them.
-    static ESCAPE: LazyLock<Regex> = LazyLock::new(|| {
-        Regex::new(r"\\\\|\\u(?i-u:d[89ab][0-9a-f]{2})\\u(?i-u:d[c-f][0-9a-f]{2})|\\u(?i-u:d[89a-f][0-9a-f]{2})")
-            .expect("it is valid")
-    });
-    if !json.contains(r"\ud") && !json.contains(r"\uD") {
-        return json.into();
-    }
-    let replacement = r"\ufffd";
-    ESCAPE.replace_all(json, |found: &Captures<'_>| {
-        if found[0].len() == replacement.len() { replacement } else { &found[0] }.to_owned()
-    })
 }
 
 /// The most memory that decoding the first document of a body takes, beside its texts, and the length of that document.
@@ -589,13 +568,6 @@ mod tests {
         let size = 2 * JSON_OBJECT_BYTES + 4 * JSON_VALUE_BYTES;
         assert_eq!(measure(format!("{first}[{{}}]").as_bytes()), (size, first.len()));
         assert_eq!(measure(b"[{"), (JSON_OBJECT_BYTES + 2 * JSON_VALUE_BYTES, 2));
-    }
-
-    #[test]
-    fn broken_characters_are_replaced_and_others_stay() {
-        let text = |json: &[u8]| document(json).unwrap();
-        assert_eq!(text(b"\"a\xd5\xfd\""), "a\u{fffd}\u{fffd}");
-        assert_eq!(text(br#""\ud83d \uDE00\ud83d\ud83d\ude00 \\ud83d""#), "\u{fffd} \u{fffd}\u{fffd}😀 \\ud83d");
     }
 
     #[test]
