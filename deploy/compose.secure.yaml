@@ -18,6 +18,8 @@ x-settings: &settings |
   -hcl=
   data_dir    = "/var/lib/quorate"
   client_addr = "0.0.0.0"
+  # Whoever reaches DNS can look up every node and service. Its port is published only on loopback.
+  addresses { dns = "0.0.0.0" }
   # After `down` and `up`, all servers can have new addresses.
   retry_join = ["server1", "server2", "server3"]
   backup { dir = "/var/backups/quorate" }

@@ -55,6 +55,8 @@ fn an_agent_that_would_leave_open_what_was_to_be_closed_does_not_start() {
     let data = format!("-data-dir={}", dir.path().join("data").display());
     let open = ["agent", "-server", "-bootstrap", "-bind=0.0.0.0", "-advertise=127.0.0.1", "-http-port=0", &data];
     refused(&[&open[..], &["-require-auth"]].concat(), &["the port for servers", "quorate keygen", "require_auth"]);
+    let denies = r#"-hcl=acl { enabled = true, default_policy = "deny" }"#;
+    refused(&[&open[..], &[denies]].concat(), &["whatever the ACLs deny", "quorate keygen", "require_auth = false"]);
 }
 
 #[test]

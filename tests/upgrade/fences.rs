@@ -41,7 +41,7 @@ fn a_fence_is_honoured_or_refused_at_the_old_cluster_version() {
             let import = r#"[{"key": "a/t", "value": ""}]"#;
             assert!(stderr(&run("txn", "1", SET)).contains("Fenced off"));
             assert!(stderr(&run("kv import", "1", import)).contains("Fenced off"));
-            assert!(stderr(&run("kv rule delete", &fence, "a/")).contains("cluster version 13"));
+            assert!(stderr(&run("kv rule delete -drop-versions", &fence, "a/")).contains("cluster version 13"));
             assert_eq!(agent.get("/v1/kv/a/t").status, 404);
 
             let results: Value = serde_json::from_slice(&run("txn", &fence, SET).stdout).unwrap();

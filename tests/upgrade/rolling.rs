@@ -8,6 +8,7 @@ mod support;
 mod fences;
 mod managed;
 mod refused;
+mod rules;
 
 use std::fs;
 use std::path::PathBuf;

@@ -31,6 +31,7 @@ pub const DEFAULT_DENY: &str = r#"acl {
 pub const AGENT_TOKEN: &str = r#"acl { tokens { agent = "10000000-0000-4000-8000-000000000001" } }"#;
 const EVERY_NODE: &str = r#"
     data_dir = "/data"
+    require_auth = false
     retry_interval = "1s"
     retry_interval_wan = "1s"
     disable_coordinates = true

@@ -233,6 +233,8 @@ impl Node {
         if self.setup.encrypted {
             scalars.push(set("encrypt", json!(KEY)));
         }
+        // Not every cluster has a key.
+        scalars.push(set("require_auth", json!(false)));
         if self.setup.access {
             let tokens = ["acl.tokens.initial_management", "acl.tokens.default"];
             scalars.extend([set("acl.enabled", json!(true)), set("acl.default_policy", json!("deny"))]);
@@ -242,7 +244,7 @@ impl Node {
             // The operator creates this token. So a revoked host has a valid one, as the applications on it would.
             scalars.push(set("acl.tokens.default", json!(MANAGEMENT)));
             // The clients are on other hosts, and have no TLS.
-            scalars.extend([set("addresses.http", json!("0.0.0.0")), set("require_auth", json!(false))]);
+            scalars.extend(["addresses.http", "addresses.dns"].map(|key| set(key, json!("0.0.0.0"))));
             scalars.extend(self.founds().then(|| set("init", json!(true))));
         } else if self.setup.founders == 1 && self.place == 0 {
             scalars.push(set("bootstrap", json!(true)));

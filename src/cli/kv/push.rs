@@ -14,7 +14,7 @@ use super::extent::{AllKeys, check_whole};
 use super::locks::{Folder, Skipped};
 use super::rollout::{Target, Wait, Waited};
 use super::sync::collides;
-use super::{directory, folder};
+use super::{directory, folder, printable};
 use crate::api::folder::{self as api, Content};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
@@ -59,7 +59,7 @@ pub struct Push {
 ///
 /// The command prints the differences and writes only the keys that differ. Keys that were created after the target
 /// revision are deleted. Nothing is written if somebody changes the folder concurrently. Each key of a lock is
-/// skipped, and the command names it.
+/// skipped, and the command names it. So is a key that has expired, unless -only names it.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate kv rollback -to=812 -dry-run app/\n  \
@@ -178,11 +178,46 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
         old.retain(|name, _| rollback.only.contains(name));
         locks.retain(|name| rollback.only.contains(name));
     }
+    if rollback.only.is_empty() && new.keys().any(|name| !old.contains_key(name)) {
+        for key in expired_since(&client, &prefix, to, &rollback.http).await? {
+            let name = key.strip_prefix(&prefix).unwrap_or(&key);
+            if !old.contains_key(name) && new.remove(name).is_some() {
+                writeln!(
+                    cx.err,
+                    "Skipped {}, because it has expired. To keep it for good, use -only.",
+                    printable(&key)
+                )?;
+            }
+        }
+    }
     let mut skipped = Skipped::default();
     skipped.add(cx, locks.iter().filter(|name| !new.contains_key(*name)).map(|name| format!("{prefix}{name}")))?;
     rollback.submit.message.get_or_insert_with(|| format!("Roll back to revision {to}"));
     let changes = Changes::between(&prefix, &old, &new);
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now.files, (&new, changes, skipped)).await
+}
+
+/// The keys that the servers have deleted by themselves after a revision. A rollback would bring them back without an end.
+async fn expired_since(
+    client: &Http,
+    prefix: &str,
+    revision: u64,
+    http: &HttpFlags,
+) -> anyhow::Result<BTreeSet<String>> {
+    const PAGE: u64 = 100;
+    let (mut expired, mut before) = (BTreeSet::new(), None);
+    loop {
+        let page = client.folder_log(prefix, PAGE, before, &http.read_options()).await?.data;
+        before = page.last().map(|entry| entry.revision).filter(|last| *last > revision);
+        for entry in page.into_iter().filter(|entry| entry.revision > revision) {
+            if entry.author.is_empty() && entry.accessor.is_empty() {
+                expired.extend(entry.keys.into_iter().filter(|key| key.deleted).map(|key| key.key));
+            }
+        }
+        if before.is_none() {
+            return Ok(expired);
+        }
+    }
 }
 
 /// Refuses a change that would put a file beside a directory of the same name. No host could apply the folder.

@@ -23,9 +23,9 @@ const DEFAULT_VERSIONS: u32 = 50;
 #[command(after_help = "Examples:\n  \
     quorate kv rule set -versions=50 -format=auto app/\n  \
     quorate kv rule list\n  \
-    quorate kv rule delete app/")]
+    quorate kv rule delete -drop-versions app/")]
 pub enum Rules {
-    /// Deletes the rule of a prefix, and the versions that only this rule keeps
+    /// Deletes the rule of a prefix
     Delete(Delete),
     /// Lists the rules
     List(List),
@@ -37,8 +37,11 @@ pub enum Rules {
 }
 
 #[derive(Args)]
-#[command(after_help = "Examples:\n  quorate kv rule delete app/")]
+#[command(after_help = "Examples:\n  quorate kv rule delete -drop-versions app/")]
 pub struct Delete {
+    /// Also delete the old versions that only this rule keeps, instead of failing
+    #[arg(long)]
+    drop_versions: bool,
     /// The prefix, as `kv rule list` shows it
     prefix: String,
     #[command(flatten)]
@@ -121,9 +124,19 @@ pub async fn run(cx: &mut Context, rules: Rules) -> anyhow::Result<ExitCode> {
 
 async fn delete(cx: &mut Context, delete: Delete) -> anyhow::Result<()> {
     let (client, prefix) = (delete.http.client(cx).await?, super::key(&delete.prefix));
-    if !client.folder_rules(&delete.http.read_options()).await?.data.iter().any(|rule| rule.prefix == prefix) {
+    let mut rules = client.folder_extended_rules(&delete.http.read_options()).await?.data;
+    let kept = |rules: &[ExtendedRule]| applying(rules, prefix).iter().map(|rule| rule.versions).max().unwrap_or(0);
+    let before = kept(&rules);
+    let Some(position) = rules.iter().position(|rule| rule.prefix == prefix) else {
         bail!("no rule has the prefix {prefix:?}: see kv rule list");
-    }
+    };
+    rules.remove(position);
+    let after = kept(&rules);
+    ensure!(
+        delete.drop_versions || before <= after.max(1),
+        "the keys of {prefix:?} keep {before} versions, and would keep {after} without this rule. To delete the others for \
+         good, pass -drop-versions. To keep them, remove only some settings with kv rule set -unset"
+    );
     client.folder_delete_rule(prefix).await?;
     cx.print(&json!({ "Prefix": prefix }), |out| writeln!(out, "Success! Deleted the rule of: {prefix}"))
 }

@@ -75,7 +75,8 @@ fn an_inner_rule_escapes_with_a_warning_and_only_adds_to_an_inherited_one() {
     has(&desk.exits(1, "push -draft=d in app"), "Invalid value");
     let inherited = "versions=50 format=json secret review inherit\n";
     has(&desk.kv("log app/db/"), &format!("format=json -> {inherited}wrote app/db/password\n"));
-    desk.kv("rule delete app/");
+    has(&desk.exits(1, "rule delete app/"), "keep 50 versions, and would keep 0");
+    desk.kv("rule delete -drop-versions app/");
     let log = desk.kv("log app/db/");
     has(&log, &format!("deleted the rule of \"app/\": {inherited}"));
     assert!(!log.contains("wrote"), "{log}");

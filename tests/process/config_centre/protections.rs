@@ -2,11 +2,12 @@
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
 
 use serde_json::{Value, json};
 
 use super::{Desk, has};
-use crate::support::Cluster;
+use crate::support::{Agent, Cluster, Process, program, stdout, wait_until};
 
 fn protections(desk: &Desk, prefix: &str) -> [Value; 2] {
     let rule = &desk.agent.get(&format!("/v1/folder/content/{prefix}")).json()["Rule"];
@@ -84,4 +85,62 @@ fn a_merge_needs_an_approval_also_without_a_review() {
     assert_eq!(desk.agent.get("/v1/kv/app/a?raw").text(), "1\n2\nthree\n");
     desk.kv(&format!("draft publish {} app/ d", refusal.rsplit_once("add: ").unwrap().1.trim()));
     assert_eq!(desk.agent.get("/v1/kv/app/a?raw").text(), "one\n2\nthree\n");
+}
+
+#[test]
+fn a_terminal_shows_a_merge_and_asks() {
+    let desk = Desk::new();
+    desk.agent.put("/v1/kv/app/a", "1\n2\n3\n");
+    desk.write("in/a", "one\n2\n3\n");
+    desk.kv("push -draft=d in app");
+    desk.agent.put("/v1/kv/app/a", "1\n2\nthree\n");
+    for (answer, expected) in [("\n", "1\n2\nthree\n"), ("y\n", "one\n2\nthree\n")] {
+        desk.write("answer", answer);
+        let mut script = Command::new("script");
+        script.args(["-qc", &format!("'{}' kv draft publish app/ d", program().display()), "/dev/null"]);
+        script.env("QUORATE_HTTP_ADDR", desk.agent.http.to_string()).env("NO_COLOR", "1");
+        let shown = stdout(&script.stdin(fs::File::open(desk.path("answer")).unwrap()).output().unwrap());
+        has(&shown, "+one");
+        has(&shown, "Publish this? [y/N]");
+        assert_eq!(desk.agent.get("/v1/kv/app/a?raw").text(), expected);
+    }
+}
+
+#[test]
+fn a_rollback_brings_back_an_expired_key_only_by_name() {
+    let desk = Desk::new();
+    desk.kv("rule set app/");
+    desk.agent.put("/v1/kv/app/pool", "5");
+    desk.agent.put("/v1/kv/app/debug?expire=1s", "on");
+    let revision = desk.revision();
+    desk.kv("delete app/pool");
+    wait_until("the expiry", || desk.agent.get("/v1/kv/app/debug").status == 404);
+    has(&desk.kv(&format!("rollback -to={revision} app")), "Skipped app/debug, because it has expired");
+    assert_eq!(desk.agent.get("/v1/kv/app/?keys").json(), json!(["app/pool"]));
+    desk.kv(&format!("rollback -to={revision} -only=debug app"));
+    assert_eq!(desk.agent.get("/v1/kv/app/debug?raw").text(), "on");
+}
+
+#[test]
+fn a_bound_without_a_type_holds_for_a_number_in_text() {
+    let desk = Desk::new();
+    desk.kv(r#"rule set -format=auto -schema={"properties":{"pool":{"maximum":100,"multipleOf":5}}} app/"#);
+    for (code, value) in [(0, "50"), (0, "auto"), (1, "500"), (1, "7")] {
+        desk.exits(code, &format!("put app/db.properties pool={value}"));
+    }
+}
+
+#[test]
+fn the_programs_of_sync_and_watch_reach_the_cluster_of_their_parent() {
+    let (desk, other) = (Desk::new(), Agent::start(&["-dev"]));
+    other.put("/v1/kv/app/a", "1");
+    let address = format!("-http-addr={}", other.http);
+    let parents = [vec!["kv", "sync", &address, "app", "out"], vec!["watch", &address, "-type=key", "-key=app/a"]];
+    for (number, words) in parents.iter().enumerate() {
+        let child = format!("'{}' kv put child/{number}", program().display());
+        let mut parent = Command::new(program());
+        parent.args(words).arg(child).current_dir(desk.dir.path()).env("SHELL", "/bin/sh");
+        let _parent = Process::spawn(parent.env("QUORATE_HTTP_ADDR", desk.agent.http.to_string()));
+        wait_until("the child's write", || other.get(&format!("/v1/kv/child/{number}")).status == 200);
+    }
 }

@@ -220,7 +220,7 @@ def folders(op):
     op.check("kv draft discard prod/ copy", {"Prefix": "prod/", "Name": "copy"})
     op.check(f"kv rollback -to={first} app/", {"Written": True, "Changes": [{"After": {"Value": encoded("80")}}]})
     op.check("kv erase app/port 81", {"Erased": int, "Discarded": []})
-    op.check("kv rule delete app/", {"Prefix": "app/"})
+    op.check("kv rule delete -drop-versions app/", {"Prefix": "app/"})
     op.secrets.remove(encoded("hunter2"))
     op.check("kv log -patch -show-secrets app/secret/", [{"Changes": [{"After": {"Value": encoded("hunter2")}}]}])
 

@@ -150,6 +150,9 @@ pub struct Config {
     pub encrypt: Encrypt,
     /// Whether the node refuses to start if strangers could use it.
     pub require_auth: bool,
+    /// `require_auth` is set to false, so even a new server that denies by default may leave its port open.
+    #[doc(hidden)]
+    pub accepts_open_server_port: bool,
     /// Whether SIGTERM makes the node leave the cluster before it stops. The default is true for clients and false for
     /// servers.
     pub leave_on_terminate: bool,

@@ -140,6 +140,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
             keyring_file: !read.flag("disable_keyring_file", false),
         },
         require_auth: read.flag("require_auth", false),
+        accepts_open_server_port: !read.flag("require_auth", true),
         leave_on_terminate: read.flag("leave_on_terminate", !server),
         skip_leave_on_interrupt: read.flag("skip_leave_on_interrupt", server),
         coordinates: !read.flag("disable_coordinates", false),

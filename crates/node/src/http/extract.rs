@@ -197,7 +197,8 @@ impl Query {
     /// Whether the parameter is there, also without a value.
     pub fn has(&self, name: &str) -> bool {
         let is_off = || self.kind(name) == Some(Kind::Flag) && matches!(self.switch(name), Ok(false));
-        self.bytes(name).is_some() && !(self.honours_false && is_off())
+        // Old data is a wrong result for a reader that has refused it.
+        self.bytes(name).is_some() && !((self.honours_false || name == "stale") && is_off())
     }
 
     /// The value. Empty if the parameter has none.
@@ -404,7 +405,7 @@ mod tests {
             ("wait=0s", plain.clone()),
             ("wait=-5s", plain.clone()),
             ("stale", stale.clone()),
-            ("stale=false", stale.clone()),
+            ("stale=false", plain.clone()),
             ("stale&leader", stale.clone()),
             ("max_stale=5s", ReadOptions { max_stale: five, ..stale }),
             ("max_stale=0s", plain.clone()),

@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
 use super::server;
+use super::unsafe_settings::denies_by_default;
 use crate::config::Config;
 use crate::config::enrollment::in_place::is_in_place;
 use crate::config::secrets::has_met_others;
@@ -119,11 +120,12 @@ impl Protection {
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
         let issued = Issued::new(machine, guard.clone(), configured)?;
         let guards = vec![guard.clone(), wan.clone(), Guard::default()];
-        if !has_met_others(world, dir).await {
+        let is_new = !has_met_others(world, dir).await;
+        if is_new {
             Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
         }
         let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
-        if let Some(risk) = expose(config, guard.is_closed(), keyring.guard().is_closed())? {
+        if let Some(risk) = expose(config, is_new, guard.is_closed(), keyring.guard().is_closed())? {
             world.problems().report(ProblemKind::UnsafeSetting, "encrypt", risk);
         }
         let expiry = Arc::<ExpiryMonitor>::default();
@@ -170,7 +172,7 @@ impl Protection {
         let trial = Issued::new(&self.machine, Guard::default(), renewed.configured.clone())?;
         if config.require_auth {
             let has_key = self.gossip.is_closed();
-            expose(config, has_key || trial.guard.is_closed(), has_key)?;
+            expose(config, false, has_key || trial.guard.is_closed(), has_key)?;
         }
         Ok(renewed)
     }
@@ -255,14 +257,16 @@ pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
 pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<Result<()>> {
     let renewed = Renewed::read(machine, config, serves_https(config)).await?;
     let trial = Issued::new(machine, Guard::default(), renewed.configured)?;
-    let stored = machine.disk.list(config.data_dir.as_deref().unwrap_or(Path::new(""))).await.unwrap_or_default();
+    let dir = config.data_dir.as_deref().unwrap_or(Path::new(""));
+    let stored = machine.disk.list(dir).await.unwrap_or_default();
+    let is_new = !has_met_others(machine, dir).await;
     let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING_FILE);
     let needs_key = has_key && !config.encrypt.accepts_plain;
-    Ok(expose(config, needs_key || trial.guard.is_closed(), needs_key).map(drop))
+    Ok(expose(config, is_new, needs_key || trial.guard.is_closed(), needs_key).map(drop))
 }
 
-/// Describes the risk if strangers can use a port, or refuses to start.
-fn expose(config: &Config, servers_closed: bool, gossip_closed: bool) -> Result<Option<String>> {
+/// Describes the risk if strangers can use a port, or refuses to start. `is_new` says that the node has never been a member.
+fn expose(config: &Config, is_new: bool, servers_closed: bool, gossip_closed: bool) -> Result<Option<String>> {
     let listen = server::listen(config);
     if listen.is_loopback() {
         return Ok(None);
@@ -280,6 +284,12 @@ fn expose(config: &Config, servers_closed: bool, gossip_closed: bool) -> Result<
     const CURE: &str = "Make a key with quorate keygen, and give it to all agents (encrypt)";
     if config.require_auth {
         return Err(Error::Operator(format!("{open}. {CURE}. This agent may not start without (require_auth)")));
+    }
+    // A member must be able to restart, because its cluster needs several restarts to get a key.
+    if is_new && serves && !servers_closed && denies_by_default(config) && !config.accepts_open_server_port {
+        return Err(Error::Operator(format!(
+            "{open}, whatever the ACLs deny. {CURE}. If only agents can reach that port, you can set require_auth = false"
+        )));
     }
     Ok(Some(format!("{open}. {CURE}")))
 }

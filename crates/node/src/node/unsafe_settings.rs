@@ -41,7 +41,7 @@ impl ExposedPort {
     }
 }
 
-fn denies_by_default(config: &Config) -> bool {
+pub(super) fn denies_by_default(config: &Config) -> bool {
     super::access_control(config).configured_mode() == AclMode::Deny
 }
 

@@ -127,6 +127,7 @@ async fn start(
             ("primary_datacenter", json!(HOME)),
             ("acl.enabled", json!(true)),
             ("acl.default_policy", json!("deny")),
+            ("require_auth", json!(false)),
             ("acl.down_policy", json!(settings.down_policy)),
             ("acl.token_ttl", json!("1s")),
             ("acl.enable_token_replication", json!(settings.token_replication)),

@@ -289,12 +289,14 @@ fn defaults(read: &Read, dir: &Path, server: bool) -> Result<Settings> {
     };
     let list = |addresses: &[IpAddr]| json!(Vec::from_iter(addresses.iter().map(IpAddr::to_string)).join(" "));
     let loopback = Vec::from_iter(clients.into_iter().filter(IpAddr::is_loopback));
+    let plain = if loopback.is_empty() { list(&[localhost]) } else { list(&loopback) };
     let mut defaults = vec![
         ("acl.default_policy", json!("deny")),
         ("acl.enable_token_persistence", json!(true)),
         ("require_auth", json!(true)),
         ("ui_config.enabled", json!(true)),
-        ("addresses.http", if loopback.is_empty() { list(&[localhost]) } else { list(&loopback) }),
+        ("addresses.http", plain.clone()),
+        ("addresses.dns", plain),
         ("addresses.https", list(&encrypted)),
         ("ports.https", json!(8501)),
         ("tls.defaults.cert_file", file(dir, Managed::CERTIFICATE)),

@@ -498,7 +498,7 @@ pub(super) static TABLE: &[Key] = &[
     // 22 prefixes.
     key("replication.prefixes", Labels, Used),
     // The agent refuses to start if other hosts could use its agent ports without a key or a certificate.
-    // Default: false
+    // Unless it is false, a new server whose ACLs deny by default needs one of them for its port for servers. Default: false
     key("require_auth", Bool, Used),
     // The longest pause between attempts to join. Default: `30s`
     key("retry_interval", Duration, Used),
