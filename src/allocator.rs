@@ -14,6 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use mimalloc::MiMalloc;
 use quorate_world::world::real::heap::{Heap, reserve_heap};
+use quorate_world::world::real::trim;
 
 /// The options of mimalloc for a [`Heap`], by their numbers in `mi_option_e`.
 const HEAP_OPTIONS: [(c_int, c_long); 3] = [
@@ -28,6 +29,7 @@ const HEAP_OPTIONS: [(c_int, c_long); 3] = [
 type CommitFunction = unsafe extern "C" fn(bool, *mut c_void, usize, *mut bool, *mut c_void) -> bool;
 
 unsafe extern "C" {
+    safe fn mi_collect(force: bool);
     safe fn mi_option_set(option: c_int, value: c_long);
     fn mi_manage_memory(
         start: *mut c_void,
@@ -54,6 +56,7 @@ fn prepare() {
     if !IS_PREPARED.load(Relaxed) {
         IS_PREPARED.store(true, Relaxed);
         reserve_heap(adopt);
+        trim::install(|| mi_collect(true));
     }
 }
 

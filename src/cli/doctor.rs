@@ -55,7 +55,7 @@ fn count_lasting(diagnosis: &Diagnosis) -> usize {
     diagnosis.problems.iter().filter(|problem| !problem.transient).count() + diagnosis.omitted
 }
 
-async fn fetch(http: &Http, local: bool) -> anyhow::Result<Diagnosis> {
+pub(super) async fn fetch(http: &Http, local: bool) -> anyhow::Result<Diagnosis> {
     let path = if local { "/v1/agent/problems?stale" } else { "/v1/operator/problems?stale" };
     let reply = http.send(Request::new(Method::GET, path.into())).await?;
     match reply.status {

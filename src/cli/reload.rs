@@ -6,12 +6,14 @@ use clap::Args;
 use serde_json::json;
 
 use super::context::Context;
+use super::doctor;
 use super::http_flags::HttpFlags;
+use crate::world::ProblemKind;
 
 /// Reloads an agent's configuration
 ///
-/// Changes to services, checks, watches and the log level take effect immediately. The agent logs which changed
-/// settings need a restart.
+/// Changes to services, checks, watches and the log level take effect immediately. The command names each changed
+/// setting that needs a restart.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  \
     quorate reload\n  \
@@ -23,7 +25,21 @@ pub struct Reload {
 }
 
 pub async fn run(cx: &mut Context, reload: Reload) -> anyhow::Result<ExitCode> {
-    reload.http.agent_client(cx).await?.reload().await?;
-    cx.print(&json!({ "Reloaded": true }), |out| writeln!(out, "Configuration reload triggered"))?;
+    let client = reload.http.agent_client(cx).await?;
+    client.reload().await?;
+    // Consul has no such list, and the reload may have replaced the token.
+    let problems = doctor::fetch(&client, true).await.map(|diagnosis| diagnosis.problems).unwrap_or_default();
+    let waiting = problems.into_iter().filter(|problem| problem.kind == ProblemKind::RestartNeeded.name());
+    let waiting = Vec::from_iter(waiting.map(|problem| problem.subject));
+    let mut data = json!({ "Reloaded": true });
+    if !waiting.is_empty() {
+        writeln!(
+            cx.err,
+            "These changed settings take effect only after a restart of the agent: {}",
+            waiting.join(", ")
+        )?;
+        data["RestartNeeded"] = json!(waiting);
+    }
+    cx.print(&data, |out| writeln!(out, "Configuration reload triggered"))?;
     Ok(ExitCode::SUCCESS)
 }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::encrypted_backups::RECIPIENTS;
 use crate::support::cluster::root_as;
-use crate::support::{Agent, Client, Cluster, retry, stdout, wait_for, wait_until};
+use crate::support::{Agent, Client, Cluster, retry, stderr, stdout, wait_for, wait_until};
 
 const QUICK_FAILURES: &str = r#"-hcl=gossip_lan { probe_interval = "300ms", probe_timeout = "200ms" }"#;
 
@@ -99,6 +99,18 @@ fn a_refused_reload_is_a_problem_until_one_succeeds() {
     fs::write(dir.path().join("web.json"), "{}").unwrap();
     assert!(agent.run(&["reload"]).status.success());
     assert!(!stdout(&agent.run(&["doctor"])).contains("reload_failed"));
+}
+
+#[test]
+fn a_reload_names_the_settings_that_need_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    let agent = Agent::start(&["-dev", &format!("-config-dir={}", dir.path().display())]);
+    fs::write(dir.path().join("a.hcl"), "session_ttl_min = \"7s\"\ndomain = \"example\"").unwrap();
+    let said = stderr(&agent.run(&["reload"]));
+    assert!(said.ends_with("only after a restart of the agent: session_ttl_min\n"), "{said}");
+    assert!(stdout(&agent.run(&["status"])).contains("a changed setting needs a restart"));
+    fs::write(dir.path().join("a.hcl"), "").unwrap();
+    assert_eq!(stderr(&agent.run(&["reload"])), "");
 }
 
 #[test]

@@ -690,6 +690,13 @@ pub(crate) const BACKSTOP_POLL: std::ops::RangeInclusive<Duration> = Duration::f
 /// The allocator returns freed memory within this time. Caches are not dropped again meanwhile, and no further client is
 /// evicted unless the use rises.
 pub(crate) const BACKSTOP_PAUSE: Duration = Duration::from_secs(1);
+/// Other programs in its container never lower a node's limit below this. So little could not save the container.
+pub(crate) const LEAST_AVAILABLE_MEMORY: u64 = 128 * MIB as u64;
+/// Idle threads return their free memory at this interval, while so much is neither state nor charged to a client.
+pub(crate) const TRIM_PAUSE: Duration = Duration::from_secs(5);
+pub(crate) const WORTH_TRIMMING: u64 = 32 * MIB as u64;
+/// A server that has given up a snapshot for lack of memory begins the next one after this time, or when it has more room.
+pub(crate) const UNFIT_SNAPSHOT_PAUSE: Duration = Duration::from_secs(60);
 /// A client that holds less memory is never evicted.
 pub(crate) const NEGLIGIBLE_HOLDING: usize = 256 * KIB;
 /// Clients are evicted only if they hold the memory divided by this number together, because less would not help.

@@ -9,6 +9,9 @@ pub use quorate_api::limits::*;
 /// User-facing: Longest key, after percent-decoding. A longer key gets status 414. Consul has no limit. hyper's default
 /// for all headers is close to this.
 pub const MAX_KEY: usize = 8 * KIB;
+/// User-facing: Longest path of a znode. Dubbo names a provider by a URL with all its methods, about 100 bytes for each.
+pub const MAX_ZNODE_PATH: usize = 31 * KIB;
+const _: () = assert!(MAX_ZNODE_PATH + KIB <= MAX_CHECKPOINT_KEY);
 /// User-facing: All indexes are below this, so that every JSON parser can represent them exactly.
 pub const MAX_REVISION: u64 = 1 << 53;
 /// A value up to this size is copied into its row. Sharing it with its command would allocate a counter of 32 bytes, which

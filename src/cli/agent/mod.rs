@@ -242,13 +242,12 @@ async fn reload(world: &World, flags: &Flags, config: &mut Config, logs: &Logs, 
     if changed.is_empty() {
         info!(target: "quorate::agent", "reloaded the configuration, nothing has changed");
     }
-    for key in changed {
-        if Config::is_live(&key) {
-            info!(target: "quorate::agent", key, "reloaded");
-        } else {
-            warn!(target: "quorate::agent", key, "changed, but takes effect only after a restart");
-        }
+    let (live, waiting): (Vec<_>, Vec<_>) = changed.into_iter().partition(|key| Config::is_live(key));
+    for key in live {
+        info!(target: "quorate::agent", key, "reloaded");
     }
+    let cause = "changed, but takes effect only after a restart";
+    node.problems().replace(ProblemKind::RestartNeeded, waiting.into_iter().map(|key| (key, cause.into())));
     // Changes that need a restart are reported at each reload until the restart.
     config.take_over(&new);
     config.warnings = new.warnings;

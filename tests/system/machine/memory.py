@@ -1,4 +1,4 @@
-"""A server finds the limit of its cgroup. It refuses work there, and the kernel never has to kill it."""
+"""A server finds the limit of its cgroup. It refuses work there, and the kernel never has to kill it. A neighbour does not stop it."""
 
 from guest import Guest, package
 from host import AS_ADMIN, choose_role, show
@@ -32,3 +32,7 @@ with Guest({"quorate.deb": package()}, memory="2G") as guest:
     guest.wait_for(f"{AS_ADMIN} head -c 262144 /dev/urandom | quorate kv put large -")
     assert guest.run(f"{AS_ADMIN} quorate kv get kept") == "value" and show(guest, "MainPID") == process
     print(f"the cgroup reached its limit {events['max']:.0f} times without a kill, and a deletion makes room again")
+
+    for setting in ("MemoryMax=1400M", "MemoryMax=infinity MemoryHigh=1400M"):
+        guest.run(f"systemctl set-property quorate {setting}")
+        print(f"with {setting}:", guest.run(f"python3 /mnt/neighbour.py {CGROUP} {1400 * 2**20}"))

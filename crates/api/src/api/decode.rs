@@ -6,6 +6,7 @@
 //!   are the same ([`same_name`]). If a field comes twice, the last one counts.
 //! - A null counts as a missing field. So the types of bodies need `#[serde(default)]`.
 //! - Text after the document is ignored.
+//! - In free text, such as the output of a check, a broken character becomes U+FFFD (`broken_text.rs`).
 //! - An unknown field is an error, unless the endpoint ignores it ([`Unknown`]).
 //! - Namespaces and partitions are features of Consul Enterprise. A value in such a field is an error. If quorate
 //!   ignored it, tenants could see each other's data.
@@ -31,7 +32,7 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 use serde_json::{Map, Value};
 
-use super::weak;
+use super::{broken_text, weak};
 use crate::error::nearest_of;
 use crate::limits::{JSON_OBJECT_BYTES, JSON_VALUE_BYTES};
 
@@ -58,7 +59,9 @@ pub fn read<T: DeserializeOwned>(body: &[u8], unknown: Unknown) -> Result<T> {
 pub fn document(body: &[u8]) -> Result<Value> {
     match serde_json::Deserializer::from_slice(body).into_iter::<Value>().next() {
         None => Err(DecodeError::custom("the body is empty, expected JSON")),
-        Some(Err(error)) => Err(DecodeError::custom(format!("the body is not JSON: {error}"))),
+        Some(Err(error)) => {
+            broken_text::repair(body).ok_or_else(|| DecodeError::custom(format!("the body is not JSON: {error}")))
+        }
         Some(Ok(value)) => Ok(value),
     }
 }

@@ -7,6 +7,7 @@
 pub mod acl;
 pub mod agent;
 pub mod autopilot;
+mod broken_text;
 pub mod ca;
 pub mod catalog;
 pub mod cluster;

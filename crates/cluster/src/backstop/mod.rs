@@ -51,8 +51,11 @@ impl Backstop {
         self.authorized.as_ref().map(AuthorizedStore::unchecked)
     }
 
+    /// What this process can have now. The limit of a container can change while it runs, and so can its neighbours.
     fn limit(&self) -> u64 {
-        self.world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY)
+        let limit = self.world.spawn.memory_limit().unwrap_or(limits::REFERENCE_MEMORY);
+        let available = self.world.spawn.memory_available().unwrap_or(limit);
+        limit.min(available.max(limits::LEAST_AVAILABLE_MEMORY))
     }
 
     async fn watch(&self) {
@@ -65,13 +68,9 @@ impl Backstop {
             store.raft().attach_gauge(budgets.gauge.clone());
         }
         let mut before = self.store().map(Progress::of).unwrap_or_default();
-        let mut limit_read = world.clock.now();
         loop {
-            // The limit of a container can change while it runs.
             let now = world.clock.now();
-            if now.since(limit_read) >= limits::BACKSTOP_PAUSE {
-                (policy.limit, limit_read) = (self.limit(), now);
-            }
+            policy.limit = self.limit();
             // A failed reading changes nothing.
             let used = world.spawn.memory_used(policy.limit).unwrap_or_else(|| budgets.gauge.reading().0);
             budgets.set_memory_used(used, policy.limit);
@@ -80,7 +79,11 @@ impl Backstop {
             budgets.count_replaced(freed);
             before = progress;
 
-            if policy.relocates(used, state + budgets.charged(), state, freed) {
+            let explained = state + budgets.charged();
+            if policy.trims(used, explained, now) {
+                world.spawn.trim_memory();
+            }
+            if policy.relocates(used, explained, state, freed) {
                 self.relocation.notify_one();
             }
             if policy.drops_caches(used, now) {

@@ -16,6 +16,7 @@ pub(super) struct Policy {
     /// See [`limits::NEGLIGIBLE_HOLDING`].
     negligible: u64,
     dropped_caches: Option<Instant>,
+    trimmed: Option<Instant>,
     /// With the use at that time.
     evicted: Option<(Instant, u64)>,
     /// `None` below the level that closes connections.
@@ -42,6 +43,18 @@ impl Policy {
     /// The limit divided by a number. A simulator that scales [`Policy::negligible`] down scales this too.
     fn part(&self, divisor: u64) -> u64 {
         self.limit / divisor / limits::NEGLIGIBLE_HOLDING as u64 * self.negligible
+    }
+
+    /// Whether idle threads must return their free memory, because the state and the charges leave much unexplained.
+    pub fn trims(&mut self, used: u64, explained: u64, now: Instant) -> bool {
+        let is_pressed = Pressure::of(used, self.limit) >= Pressure::Caches;
+        let pause = if is_pressed { limits::BACKSTOP_PAUSE } else { limits::TRIM_PAUSE };
+        let is_due = self.trimmed.is_none_or(|last| now.since(last) >= pause);
+        let trims = is_due && used.saturating_sub(explained) >= limits::WORTH_TRIMMING;
+        if trims {
+            self.trimmed = Some(now);
+        }
+        trims
     }
 
     /// Whether to move the values, because much of the use is not `explained` by the state and the charges, and freed
@@ -234,6 +247,18 @@ mod tests {
         let mut policy = policy();
         let divisors = [950, 960, 970, 980].map(|used| policy.closes_connections(Pressure::Procedures, used * MIB, 0));
         assert_eq!(divisors, [None, None, Some(2), Some(1)]);
+    }
+
+    #[test]
+    fn idle_threads_are_trimmed_now_and_then_while_much_is_unexplained() {
+        let mut policy = policy();
+        // The second, and the use in MiB beside a state of 100.
+        for (second, used, trims) in
+            [(0, 120, false), (1, 300, true), (3, 300, false), (6, 300, true), (7, 850, true), (60, 120, false)]
+        {
+            let now = Instant(0) + Duration::from_secs(second);
+            assert_eq!(policy.trims(used * MIB, 100 * MIB, now), trims, "at {second} s");
+        }
     }
 
     #[test]

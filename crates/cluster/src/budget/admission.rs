@@ -80,9 +80,7 @@ fn admit_below(level: Pressure, budgets: &Budgets, what: &str) -> Result<(), Nea
     if budgets.gauge.pressure() < level {
         return Ok(());
     }
-    let (used, limit) = budgets.gauge.reading();
-    let [used, limit] = [used, limit].map(|bytes| bytes / limits::MIB as u64);
-    let cause = format!("refused {what}: this node uses {used} of its {limit} MiB of memory (limits.memory)");
+    let cause = format!("refused {what}: this node {}", budgets.gauge.describe());
     let message = format!("{cause}. Try another node, repeat the request later, or give this node more memory");
     Err(NearlyFull(busy::limit_reached(&budgets.world, format_args!("memory for {what}"), cause, message)))
 }

@@ -66,6 +66,21 @@ impl Gauge {
         (self.used.load(Relaxed), self.limit.load(Relaxed))
     }
 
+    /// The use and the limit, for a sentence about a node.
+    pub fn describe(&self) -> String {
+        let (used, limit) = self.reading();
+        let [used, limit] = [used, limit].map(|bytes| bytes / limits::MIB as u64);
+        format!(
+            "uses {used} of the {limit} MiB of memory that it can have (limits.memory, or what its container has left)"
+        )
+    }
+
+    /// What is left of the limit.
+    pub fn free(&self) -> u64 {
+        let (used, limit) = self.reading();
+        limit.saturating_sub(used)
+    }
+
     pub fn pressure(&self) -> Pressure {
         let (used, limit) = self.reading();
         Pressure::of(used, limit)

@@ -193,6 +193,8 @@ struct Inner {
     forwarding: Admission,
     /// Empty in a world that does not know its use of memory.
     gauge: OnceLock<Arc<crate::budget::gauge::Gauge>>,
+    /// The last snapshot that did not fit into the memory, and when it was given up.
+    unfit_snapshot: crate::sync::Mutex<Option<(crate::world::Instant, pressure::SnapshotAttempt)>>,
     /// The tasks that run until the server stops.
     tasks: OnceLock<Vec<Task<()>>>,
 }
@@ -309,6 +311,7 @@ impl Raft {
             admission: Admission::new(limits::ADMITTED_COMMANDS, admitted_bytes),
             forwarding: Admission::new(limits::OPEN_REQUESTS, admitted_bytes),
             gauge: OnceLock::new(),
+            unfit_snapshot: Default::default(),
             tasks: OnceLock::new(),
         };
         let raft = Raft { inner: Opaque::new(inner) };

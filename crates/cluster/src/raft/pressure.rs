@@ -7,11 +7,24 @@ use super::{Inner, Raft};
 use crate::budget::gauge::{Gauge, Pressure};
 use crate::error::{Error, Result};
 use crate::state::Command;
+use crate::sync::MutexExt;
 use crate::{busy, limits};
+
+/// A snapshot that this server has begun to receive.
+#[derive(Clone, Copy)]
+pub(super) struct SnapshotAttempt {
+    /// The bytes of memory that were free at its start.
+    free: u64,
+}
 
 impl Raft {
     pub(crate) fn attach_gauge(&self, gauge: Arc<Gauge>) {
         let _ = self.inner.gauge.set(gauge);
+    }
+
+    /// The memory that this process can have now, if the backstop knows it.
+    pub(crate) fn measured_memory_limit(&self) -> Option<u64> {
+        self.inner.gauge.get().map(|gauge| gauge.reading().1)
     }
 
     /// The size of all entries since the start.
@@ -36,29 +49,43 @@ impl Inner {
     /// Refuses a write that can enlarge the state. Small ones go on for longer, so that locks and health checks do.
     pub(super) fn admit_growth(&self, command: &Command, bytes: usize) -> Result<()> {
         // A restore moves into the memory that is planned for it.
-        let is_spared = bytes <= limits::SPARED_ENTRY || matches!(command, Command::Restore { .. });
-        let level = if is_spared { Pressure::Procedures } else { Pressure::Growth };
-        match self.gauge.get().filter(|gauge| gauge.pressure() >= level) {
-            Some(gauge) if self.published.view().state.may_grow(command) => Err(self.out_of_memory(gauge, "a write")),
-            _ => Ok(()),
+        let is_restore = matches!(command, Command::Restore { .. });
+        let level = if is_restore || bytes <= limits::SPARED_ENTRY { Pressure::Procedures } else { Pressure::Growth };
+        let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= level) else { return Ok(()) };
+        if !self.published.view().state.may_grow(command) {
+            Ok(())
+        } else if is_restore {
+            // Not `Busy`: a restore that tries again keeps the memory for whose lack all other writes fail.
+            Err(Error::TooLarge(self.out_of_memory(gauge, "a restore, and nothing was restored").to_string()))
+        } else {
+            Err(self.out_of_memory(gauge, "a write"))
         }
+    }
+
+    /// Notes that a snapshot begins, unless the last one did not fit, and this one would not either.
+    pub(super) fn begin_snapshot(&self) -> Result<SnapshotAttempt> {
+        let Some(gauge) = self.gauge.get() else { return Ok(SnapshotAttempt { free: u64::MAX }) };
+        let (free, noise) = (gauge.free(), gauge.reading().1 / 100);
+        if let Some((ended, last)) = *self.unfit_snapshot.locked()
+            && self.world.clock.now().since(ended) < limits::UNFIT_SNAPSHOT_PAUSE
+            && free <= last.free + noise
+        {
+            return Err(self.out_of_memory(gauge, "the leader's snapshot"));
+        }
+        Ok(SnapshotAttempt { free })
     }
 
     /// Gives up a snapshot that does not fit beside the old state.
-    pub(super) fn admit_snapshot_rows(&self) -> Result<()> {
-        match self.gauge.get().filter(|gauge| gauge.pressure() >= Pressure::Procedures) {
-            Some(gauge) => Err(self.out_of_memory(gauge, "the leader's snapshot")),
-            None => Ok(()),
-        }
+    pub(super) fn admit_snapshot_rows(&self, attempt: SnapshotAttempt) -> Result<()> {
+        let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= Pressure::Procedures) else {
+            return Ok(());
+        };
+        *self.unfit_snapshot.locked() = Some((self.world.clock.now(), attempt));
+        Err(self.out_of_memory(gauge, "the leader's snapshot"))
     }
 
     fn out_of_memory(&self, gauge: &Gauge, what: &str) -> Error {
-        let (used, limit) = gauge.reading();
-        let cause = format!(
-            "refused {what}: this server uses {} of its {} MiB of memory (limits.memory)",
-            used / limits::MIB as u64,
-            limit / limits::MIB as u64
-        );
+        let cause = format!("refused {what}: this server {}", gauge.describe());
         let message = format!("{cause}. Repeat it later, delete data, or give the servers more memory");
         busy::limit_reached(&self.world, format_args!("memory for {what}"), cause, message)
     }

@@ -173,11 +173,12 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let committed = raft.data_metrics().borrow_watched().local_committed;
     let (vote, meta) = head.check(peer, committed)?;
     terms.believe(&vote)?;
+    let attempt = server.begin_snapshot()?;
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
     probe!("a server catches up by a snapshot");
     let mut loading = Large::new(world, State::loader());
     while let Some(chunk) = next(&mut incoming).await? {
-        server.admit_snapshot_rows()?;
+        server.admit_snapshot_rows(attempt)?;
         let owner = world.clone();
         let load = move || {
             let mut loader = loading.into_inner();

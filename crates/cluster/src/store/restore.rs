@@ -104,6 +104,8 @@ impl Store {
         // The data may just have been deleted through another server.
         Box::pin(raft.linearizable()).await?;
         let memory = Box::pin(raft.update_server_memory()).await.map_err(unchanged)?;
+        // Other programs in this server's container can leave it less.
+        let memory = memory.map(|planned| planned.min(raft.measured_memory_limit().unwrap_or(planned)));
         Ok(self.here(|state| Capacity::with_memory(state, memory)))
     }
 

@@ -123,9 +123,10 @@ impl Content {
             self.chunks.push(Bytes::copy_from_slice(part));
         }
         if !matches!(self.purpose, Purpose::Load) {
+            let footprint = loader.footprint();
             let rows = loader.take_rows();
             self.dropped += rows.total_bytes();
-            self.dropped_footprint += rows.footprint();
+            self.dropped_footprint += footprint - loader.footprint();
             if let Purpose::Inspect(summary) = &mut self.purpose {
                 summary.add_tables(&rows);
             }

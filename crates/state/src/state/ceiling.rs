@@ -218,9 +218,13 @@ impl State {
         let Some((allowed, _)) = self.evictable_bytes().filter(|(allowed, used)| used > allowed) else { return };
         let (mut evicted, mut has_responses) = (0, true);
         while evicted < EVICTED_AT_ONCE {
-            let requests = self.requests.footprint();
-            let (keys, etcd) = (self.kv.history.bytes(), self.etcd.history.bytes());
-            let tombstones = self.kv.tombstones.rows.footprint();
+            let [requests, keys, etcd, tombstones] = [
+                (self.requests.footprint(), self.requests.rounding()),
+                (self.kv.history.bytes(), self.kv.history.rounding()),
+                (self.etcd.history.bytes(), self.etcd.history.rounding()),
+                (self.kv.tombstones.rows.footprint(), self.kv.tombstones.rows.rounding()),
+            ]
+            .map(|(bytes, rounding)| bytes + self.counted_rounding(rounding));
             let largest = keys.max(etcd).max(tombstones).max(if has_responses { requests } else { 0 });
             if keys + etcd + tombstones + requests <= allowed || largest == 0 {
                 return;

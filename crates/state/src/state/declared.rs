@@ -22,8 +22,10 @@ pub(super) trait Declared: Sync {
     fn assert_consistent(&self, _state: &State) {}
     /// The memory of the rows and their indexes. A history counts that as its bytes.
     fn footprint(&self, state: &State) -> u64 {
-        self.bytes(state)
+        self.bytes(state) + state.counted_rounding(self.rounding(state))
     }
+    /// See [`rounding`](super::footprint::rounding).
+    fn rounding(&self, state: &State) -> u64;
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a>;
     /// Visits the differences from an older state: rows to write and rows to remove.
     fn visit_changes(&self, state: &State, older: &State, visit: &mut dyn FnMut(StoredRow));
@@ -129,7 +131,12 @@ impl<R: Row> Declared for Rows<R> {
     }
 
     fn footprint(&self, state: &State) -> u64 {
-        (self.of)(state).footprint() + state.index_footprint(R::TABLE)
+        let table = (self.of)(state);
+        table.footprint() + state.counted_rounding(table.rounding()) + state.index_footprint(R::TABLE)
+    }
+
+    fn rounding(&self, state: &State) -> u64 {
+        (self.of)(state).rounding()
     }
 
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {
@@ -264,6 +271,10 @@ impl<R: Recorded> Declared for Changes<R> {
 
     fn bytes(&self, state: &State) -> u64 {
         (self.of)(state).bytes()
+    }
+
+    fn rounding(&self, state: &State) -> u64 {
+        (self.of)(state).rounding()
     }
 
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {

@@ -14,6 +14,8 @@ use std::iter::Sum;
 
 use twox_hash::XxHash3_128;
 
+use super::footprint::rounding;
+
 /// The number of bytes that are hashed at once. The row of a key fits.
 const WIDTH: usize = 128;
 
@@ -55,11 +57,13 @@ pub(super) struct RowHash {
     len: usize,
     /// The size of the key and the fields.
     size: u64,
+    /// The sum of their [`rounding`].
+    rounding: u64,
 }
 
 impl RowHash {
     pub fn new(table: u8, key: &[u8]) -> Self {
-        let mut hash = RowHash { form: [0; WIDTH], len: 0, size: 0 };
+        let mut hash = RowHash { form: [0; WIDTH], len: 0, size: 0, rounding: 0 };
         hash.field([table]);
         hash.bytes(key);
         hash
@@ -72,18 +76,24 @@ impl RowHash {
 
     pub fn bytes(&mut self, bytes: &[u8]) {
         self.size += bytes.len() as u64;
+        self.rounding += rounding(bytes.len());
         self.field(XxHash3_128::oneshot(bytes).to_le_bytes());
     }
 
     /// Bytes of this size, whose hash is known already.
     pub fn hashed(&mut self, hash: u64, size: usize) {
         self.size += size as u64;
+        self.rounding += rounding(size);
         self.field(hash.to_le_bytes());
     }
 
     pub fn option(&mut self, bytes: Option<&[u8]>) {
         self.field([u8::from(bytes.is_some())]);
         self.bytes(bytes.unwrap_or_default());
+    }
+
+    pub fn rounding(&self) -> u64 {
+        self.rounding
     }
 
     pub fn size(&self) -> u64 {

@@ -31,6 +31,18 @@ pub(super) const fn row_overhead(table: u8) -> u64 {
     }
 }
 
+/// What an allocator adds to a block of this size. mimalloc and jemalloc have four size classes for each doubling. The
+/// overhead of a row covers its small blocks.
+pub(super) fn rounding(size: usize) -> u64 {
+    const SMALL: usize = 512;
+    const LARGEST_STEP: usize = 64 * 1024;
+    if size <= SMALL {
+        return 0;
+    }
+    let step = (size.next_power_of_two() / 8).min(LARGEST_STEP);
+    (size.next_multiple_of(step) - size) as u64
+}
+
 /// A text in a list.
 const TEXT: u64 = 32;
 /// An entry in an index.
@@ -136,9 +148,20 @@ impl State {
         TABLES.iter().map(|table| table.footprint(self)).sum()
     }
 
+    /// The [`rounding`] of all rows, whether or not it counts.
+    pub(super) fn rounding(&self) -> u64 {
+        TABLES.iter().map(|table| table.rounding(self)).sum()
+    }
+
+    /// How much of a [`rounding`] is a part of the footprint.
+    pub(super) fn counted_rounding(&self, rounding: u64) -> u64 {
+        if self.semantics().counts_size_classes() { rounding } else { 0 }
+    }
+
     /// What a copy of all rows adds. It shares the values of keys with them.
     pub(super) fn footprint_of_copy(&self) -> u64 {
-        self.footprint() - self.kv.rows.bytes() - self.etcd.rows.bytes()
+        let (keys, etcd) = (&self.kv.rows, &self.etcd.rows);
+        self.footprint() - keys.bytes() - etcd.bytes() - self.counted_rounding(keys.rounding() + etcd.rounding())
     }
 
     /// The size of a table as the quota counts it.

@@ -17,6 +17,7 @@ use quorate_base::probe::expensive_check;
 use serde::{Deserialize, Serialize};
 
 use super::digest::{Digest, RowHash};
+use super::footprint::rounding;
 use super::table::{self, Row, Table, seal};
 use super::{Key, KvRow, StoredRow};
 use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS, LARGE_REVISION};
@@ -87,6 +88,8 @@ pub struct History<R = KvRow> {
     /// The number of different revisions. Derived from the changes like `bytes`, not stored.
     revisions: u64,
     bytes: u64,
+    /// The [`rounding`] of the old values.
+    rounding: u64,
 }
 
 impl<R> Default for History<R> {
@@ -99,7 +102,7 @@ impl<R> History<R> {
     /// An empty history that knows nothing about the time before a revision.
     pub(super) fn beginning(floor: u64, bounds: Bounds) -> Self {
         let frame = Frame { floor, bounds };
-        History { changes: Vector::new(), frame, digest: Digest::default(), revisions: 0, bytes: 0 }
+        History { changes: Vector::new(), frame, digest: Digest::default(), revisions: 0, bytes: 0, rounding: 0 }
     }
 
     /// The history has every change after this revision.
@@ -114,6 +117,10 @@ impl<R> History<R> {
     /// The size of the history, as [`Bounds::bytes`] counts it.
     pub fn bytes(&self) -> u64 {
         self.bytes
+    }
+
+    pub(super) fn rounding(&self) -> u64 {
+        self.rounding
     }
 
     pub(super) fn revisions(&self) -> u64 {
@@ -239,6 +246,7 @@ impl<R: Recorded> History<R> {
     fn append(&mut self, change: Change<R>) {
         self.revisions += u64::from(change.ordinal == 0);
         self.bytes += change.bytes();
+        self.rounding += change.rounding();
         self.digest.add(change.hash());
         self.changes.push_back(Arc::new(change));
     }
@@ -275,6 +283,7 @@ impl<R: Recorded> History<R> {
             self.changes.pop_front();
             self.digest.remove(change.hash());
             self.bytes -= change.bytes();
+            self.rounding -= change.rounding();
         }
         self.revisions -= 1;
         self.frame.floor = oldest;
@@ -345,6 +354,10 @@ impl<R: Recorded> Change<R> {
     fn bytes(&self) -> u64 {
         let value = self.before.as_ref().map_or(0, |row| row.value().len());
         (HISTORY_OVERHEAD + self.key.as_bytes().len() + value) as u64
+    }
+
+    fn rounding(&self) -> u64 {
+        self.before.as_ref().map_or(0, |row| rounding(row.value().len()))
     }
 
     /// Big-endian, so that the order of the keys is the order of the changes.

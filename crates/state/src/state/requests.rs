@@ -236,6 +236,10 @@ impl Requests {
         self.incarnations.footprint() + self.answers.rows.footprint() + self.evicted.rows.footprint()
     }
 
+    pub(super) fn rounding(&self) -> u64 {
+        self.incarnations.rounding() + self.answers.rows.rounding() + self.evicted.rows.rounding()
+    }
+
     /// Forgets an incarnation that was idle for too long. An entry adds at most one incarnation, so forgetting one for
     /// each entry is enough.
     pub fn forget_due(&mut self, now: LogTime) {

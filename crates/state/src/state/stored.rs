@@ -201,9 +201,9 @@ impl Loader {
         self.state.total_bytes()
     }
 
-    /// The footprint of the rows that it holds.
+    /// The footprint of the rows that it holds. They have no cluster version yet, which would count their rounding.
     pub(crate) fn footprint(&self) -> u64 {
-        self.state.footprint()
+        self.state.footprint() + self.state.rounding()
     }
 
     /// Takes the rows out, except the facts, which the plan of a restore needs. They still count for the digest that

@@ -181,12 +181,14 @@ pub(super) struct Table<R> {
     bytes: u64,
     /// The memory that the rows take beside those bytes.
     overhead: u64,
+    /// See [`rounding`](super::footprint::rounding).
+    rounding: u64,
 }
 
 // `derive` would require that rows can be cloned, too.
 impl<R> Clone for Table<R> {
     fn clone(&self) -> Self {
-        Table { rows: self.rows.clone(), digest: self.digest, bytes: self.bytes, overhead: self.overhead }
+        Table { rows: self.rows.clone(), ..*self }
     }
 }
 
@@ -198,7 +200,7 @@ impl<R> PartialEq for Table<R> {
 
 impl<R> Default for Table<R> {
     fn default() -> Self {
-        Table { rows: Tree::default(), digest: Digest::default(), bytes: 0, overhead: 0 }
+        Table { rows: Tree::default(), digest: Digest::default(), bytes: 0, overhead: 0, rounding: 0 }
     }
 }
 
@@ -215,8 +217,13 @@ impl<R: Row> Table<R> {
         self.bytes
     }
 
+    /// Without the [`Table::rounding`], because the cluster version decides whether that counts.
     pub fn footprint(&self) -> u64 {
         self.bytes + self.overhead
+    }
+
+    pub fn rounding(&self) -> u64 {
+        self.rounding
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Arc<R>> {
@@ -244,6 +251,11 @@ impl<R: Row> Table<R> {
     /// The number of rows from a key on. The cost does not depend on that number.
     pub fn count_from(&self, key: &[u8]) -> usize {
         self.rows.count_from(key)
+    }
+
+    /// The key that has so many keys before it. The cost does not depend on that number.
+    pub fn nth_key(&self, position: usize) -> Option<&Key> {
+        self.rows.nth_key(position)
     }
 
     /// The newest change of the rows with a prefix, or `None` if there are none. The cost does not depend on the number
@@ -322,6 +334,7 @@ impl<R: Row> Table<R> {
     fn add(&mut self, key: &[u8], row: &R) {
         let hash = hash(key, row);
         self.bytes += hash.size();
+        self.rounding += hash.rounding();
         self.overhead += row_overhead(R::TABLE) + row.overhead();
         self.digest.add(hash.finish());
     }
@@ -329,6 +342,7 @@ impl<R: Row> Table<R> {
     fn subtract(&mut self, key: &[u8], row: &R) {
         let hash = hash(key, row);
         self.bytes -= hash.size();
+        self.rounding -= hash.rounding();
         self.overhead -= row_overhead(R::TABLE) + row.overhead();
         self.digest.remove(hash.finish());
     }

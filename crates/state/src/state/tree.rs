@@ -370,6 +370,19 @@ impl<V: Dated> Tree<V> {
         count
     }
 
+    /// The key that has so many keys before it. The cost does not depend on that number.
+    pub fn nth_key(&self, mut position: usize) -> Option<&Key> {
+        let mut nodes = self.root.as_slice();
+        loop {
+            let (node, later) = nodes.split_first()?;
+            match node {
+                _ if position >= node.len() => (position, nodes) = (position - node.len(), later),
+                Node::Leaf(key, _) => return Some(key),
+                Node::Branch(branch) => nodes = &branch.children,
+            }
+        }
+    }
+
     /// The node with all keys that have a prefix, and no others.
     fn under(&self, prefix: &[u8]) -> Option<&Node<V>> {
         let mut node = self.root.as_ref()?;

@@ -63,6 +63,14 @@ impl Spawn for Scoped {
         self.inner.memory_used(limit)
     }
 
+    fn memory_available(&self) -> Option<u64> {
+        self.inner.memory_available()
+    }
+
+    fn trim_memory(&self) {
+        self.inner.trim_memory();
+    }
+
     fn problems(&self) -> Option<Problems> {
         self.problems.clone().or_else(|| self.inner.problems())
     }

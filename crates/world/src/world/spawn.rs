@@ -83,10 +83,17 @@ pub trait Spawn: Send + Sync {
         None
     }
     /// How many of `limit` bytes of memory this process really uses, if the world knows it. Unlike [`Spawn::usage`], it is
-    /// cheap. Some limits of a system also count memory that is only reserved, or that sockets and other processes hold.
+    /// cheap. Some limits of a system also count memory that is only reserved, or that the sockets of this process hold.
     fn memory_used(&self, _limit: u64) -> Option<u64> {
         None
     }
+    /// How many bytes of memory this process can have beside the others in its container: its own, and the free ones.
+    /// `None` outside a container.
+    fn memory_available(&self) -> Option<u64> {
+        None
+    }
+    /// Makes the allocator return the freed memory that it keeps for idle threads. It does not wait for them.
+    fn trim_memory(&self) {}
     /// The register that these tasks report to. See [`World::with_problems`].
     fn problems(&self) -> Option<Problems> {
         None

@@ -196,7 +196,7 @@ const LIMITS: &[Group] = &[
         "PUT /v1/zookeeper/import",
         r#"{"Zxid": 5, "Nodes": [*]}"#,
         &[
-            (r#"{"Path": "/@"}"#, Text, 8 * KIB - 1),
+            (r#"{"Path": "/@"}"#, Text, 31 * KIB - 1),
             (r#"{"Path": "/n$", "Czxid": @}"#, Number, 5),
             (r#"{"Path": "/n$", "Pzxid": @}"#, Number, 5),
             (r#"{"Path": "/n$", "ACL": [@]}"#, List(r#"{"Scheme": "digest", "ID": "u#:x", "Permissions": 1}"#), 256),

@@ -9,6 +9,7 @@ use quorate_testkit::machine::Link;
 use serde_json::Value;
 
 use crate::forward::STABLE;
+use crate::pressure::MEMORY;
 use crate::testbed::{THREE, Testbed};
 use crate::{Checked, ensure};
 
@@ -95,4 +96,18 @@ pub async fn unreadable_log_for_a_follower(t: &Testbed) -> Checked {
     has_caught_up(t, [leader, follower], 1.0).await?;
     let failures = t.at(leader).metric("quorate_log_read_failures_total").await?;
     ensure!(failures == 1.0, "the leader counts {failures} failures")
+}
+
+pub async fn snapshot_that_does_not_fit(t: &Testbed) -> Checked {
+    THREE.iter().for_each(|server| t.set_memory_used(server, 1));
+    let [leader, follower] = leave_behind(t, &[STABLE]).await?;
+    t.set_memory_used(follower, MEMORY / 100 * 97);
+    t.start(follower, &[]).await?;
+    t.sleep(20.0).await;
+    let problems = t.at(follower).get("/v1/agent/problems?stale").await?.to_string();
+    ensure!(problems.contains("refused the leader's snapshot"), "the register has {problems}")?;
+    // The next attempt does not wait for its minute.
+    t.set_memory_used(follower, 1);
+    t.at(leader).put("/v1/kv/last", Value::Null).await?;
+    t.at(follower).soon(10.0, "GET /v1/kv/last?stale", status(200)).await.map(drop)
 }

@@ -1,7 +1,7 @@
 //! An instance passes in the catalog exactly while its agent says so (S1, S4).
 
 use futures_util::future::join;
-use quorate_model::{list, ok};
+use quorate_model::{list, ok, status};
 use serde_json::{Value, json};
 
 use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, MANAGEMENT, Testbed};
@@ -107,4 +107,16 @@ pub async fn registrations_over_an_outage(t: &Testbed) -> Checked {
     t.join("a1", &[]).await?;
     server.soon(5.0, &line, ok(json!([{"Service": {"Tags": ["other"]}}]))).await?;
     server.stays(3.0, &line, ok(json!([{"Service": {"Tags": ["other"]}}]))).await
+}
+
+/// An agent that cannot read the target of an alias does not know that it has failed.
+pub async fn alias_in_an_outage(t: &Testbed) -> Checked {
+    t.found(&["s1"], &[]).await?;
+    t.join("a1", &[]).await?;
+    let check = json!({"AliasNode": "s1", "DeregisterCriticalServiceAfter": "1m"});
+    t.at("a1").put("/v1/agent/service/register", json!({"Name": "web", "Check": check})).await?;
+    t.at("a1").soon(10.0, "GET /v1/agent/health/service/id/web", status(200)).await?;
+    t.kill("s1").await;
+    t.at("a1").soon(60.0, "GET /v1/agent/health/service/id/web", status(503)).await?;
+    t.at("a1").stays(180.0, "GET /v1/agent/service/web", status(200)).await
 }

@@ -134,7 +134,8 @@ cases! {
     cache: cached_answers cache_without_servers cache_after_a_pause bounds_of_the_cache shared_queries
         shared_queries_end_with_their_rights cache_of_another_datacenter wait_for_an_evicted_answer;
     callers: requests_beside_revocations reused_request_ids repeated_bootstrap;
-    catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower;
+    catch_up: one_snapshot_beside_writes trailing_logs_spare_a_snapshot unreadable_log_for_a_follower
+        snapshot_that_does_not_fit;
     chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;
@@ -146,7 +147,7 @@ cases! {
     forward: requests_leave_a_bad_server lost_responses rolling_restart queries_survive_crashes
         relayed_requests relayed_waits
         streamed_bodies silent_datacenter_after_a_quiet_time;
-    health: alias_of_a_dead_host maintenance_in_a_new_catalog registrations_over_an_outage;
+    health: alias_of_a_dead_host alias_in_an_outage maintenance_in_a_new_catalog registrations_over_an_outage;
     heavy: renewals_beside_a_heavy_entry lease_ends_behind_a_heavy_entry renewal_that_waits_for_a_heavy_entry;
     in_place: moves_that_are_refused move_with_crashes_and_restores;
     lag: server_that_lags revocations_at_a_server_that_lags server_without_a_leader leases_at_a_server_that_lags
@@ -191,7 +192,7 @@ cases! {
     pressure: leader_without_memory leader_that_stays_without_memory stalled_list_under_pressure
         nearly_full_server_takes_no_new_work rising_use_closes_the_newest_connections
         rising_use_spares_a_renewal_on_a_new_connection restore_fills_the_memory_that_is_planned_for_it
-        read_beside_frozen_readers;
+        read_beside_frozen_readers memory_of_a_neighbour restore_that_a_full_leader_refuses;
     protections: protections_follow_copies;
     replicas: copies_follow_their_source beginning_and_end_of_a_copy copy_above_the_quota failback_of_keys
         lost_source;
@@ -218,7 +219,7 @@ cases! {
         server_beside_old_backups_waits_for_a_restore lagging_follower_is_no_rollback stopped_agent_remembers_its_last_response;
     writes: transactions_of_one_verb writes_without_a_change canary_fails_while_a_publish_waits;
     zookeeper: znodes_at_a_server_that_lags sessions_of_zookeeper renewals_of_zookeeper renewals_in_a_sealed_restore
-        events_between_pings watches_before_credentials
+        events_between_pings large_reply_on_a_slow_link watches_before_credentials
         watches_without_the_primary rights_of_open_connections default_token_at_a_server_that_lags;
 }
 

@@ -1,6 +1,7 @@
 //! Servers whose memory is nearly full, as their backstop reads it.
 
 use std::net::SocketAddr;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_model::status;
@@ -226,4 +227,38 @@ pub async fn read_beside_frozen_readers(t: &Testbed) -> Checked {
     ensure!(bytes > 500_000, "the reader gets {bytes} bytes")?;
     let problems = t.at("s1").get("/v1/agent/problems").await?.to_string();
     ensure!(problems.contains("had read nothing"), "the register has {problems}")
+}
+
+pub async fn memory_of_a_neighbour(t: &Testbed) -> Checked {
+    const MIB: u64 = 1 << 20;
+    found(t, &["s1"]).await?;
+    let (client, service) = (t.at("s1"), json!({"Name": "web"}));
+    let leave = async |used: u64, available: u64| {
+        t.set_memory_used("s1", used * MIB);
+        t.machine("s1").memory_available.store(available * MIB, Relaxed);
+        t.sleep(1.5).await;
+    };
+    // A small node works on while a neighbour takes all the rest.
+    let mut holder = open(t, "s1", "GET /v1/kv/lock?index=999999").await?;
+    for available in [450, 300, 150, 20, 7] {
+        leave(6, available).await;
+        client.put("/v1/agent/service/register", service.clone()).await?;
+        ensure!(!receive(t, &mut holder).await.1, "a query has ended with {available} MiB available")?;
+    }
+    // A large one must not take what is no longer there.
+    leave(900, 1000).await;
+    client.refuses("PUT /v1/agent/service/register", service, "uses 900 of the 1000 MiB").await
+}
+
+pub async fn restore_that_a_full_leader_refuses(t: &Testbed) -> Checked {
+    found(t, &THREE).await?;
+    let [leader, follower, _] = t.roles().await?;
+    let backup = t.at(follower).backup().await?;
+    fill(t, leader, 97).await;
+    let began = t.now();
+    let answer = t.at(follower).try_restore(&backup).await;
+    let took = t.now().since(began);
+    ensure!(format!("{answer:?}").contains("nothing was restored") && took.as_secs() < 2, "{answer:?} after {took:?}")?;
+    fill(t, leader, 10).await;
+    t.at(follower).restore(&backup).await
 }

@@ -221,6 +221,22 @@ pub async fn events_between_pings(t: &Testbed) -> Checked {
     ensure!(event.is_some(), "an event waits")
 }
 
+/// kazoo sends no ping while it reads, here for three timeouts.
+pub async fn large_reply_on_a_slow_link(t: &Testbed) -> Checked {
+    const DATA: usize = 1_000_000;
+    t.found(&["s1"], &[PORT]).await?;
+    let mut session = Session::open(t, "s1", None).await?;
+    session.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("x".repeat(DATA)).int(-1)).await?;
+    // The link buffers four such replies.
+    t.set_links(&["s1"], &["c1"], Link::Narrow(DATA as u32));
+    (0..18).for_each(|xid| session.client.queue(xid, opcode::GET_DATA, |out| out.bytes("/").flag(false)));
+    session.client.flush().await.map_err(|error| error.to_string())?;
+    for xid in 0..18 {
+        ensure!(session.next().await.is_some_and(|reply| reply.error == 0), "reply {xid} is missing")?;
+    }
+    Ok(())
+}
+
 /// A client sets its watches again before its token and its digest. Their nodes change before, between and after these.
 pub async fn watches_before_credentials(t: &Testbed) -> Checked {
     const PATHS: [&str; 3] = ["/before", "/between", "/after"];

@@ -41,6 +41,8 @@ pub struct Machine {
     pub clock_offset: AtomicU64,
     /// The bytes that its process seems to use. With 0 at its start, a node has no backstop.
     pub memory_used: AtomicU64,
+    /// What other programs leave to the node. 0 if there are none.
+    pub memory_available: AtomicU64,
     /// Its tasks stand still until this time.
     resumes: Arc<AtomicU64>,
     tasks: Mutex<Vec<AbortHandle>>,
@@ -74,9 +76,10 @@ impl Site {
 
     /// A machine with an empty disk.
     pub fn machine(self: &Arc<Self>, ip: IpAddr) -> (Arc<Machine>, World) {
-        let (clock_offset, memory_used, resumes, tasks, polls, backlog) = Default::default();
+        let (clock_offset, memory_used, memory_available, resumes, tasks, polls, backlog) = Default::default();
         let site = self.clone();
-        let own = Arc::new(Machine { site, ip, clock_offset, memory_used, resumes, tasks, polls, backlog });
+        let own =
+            Arc::new(Machine { site, ip, clock_offset, memory_used, memory_available, resumes, tasks, polls, backlog });
         let (clock, net, entropy, spawn) = (own.clone(), own.clone(), self.entropy.clone(), own.clone());
         (own, World { clock, net, disk: Arc::new(MemoryDisk::default()), entropy, spawn })
     }
@@ -227,6 +230,10 @@ impl Spawn for Machine {
 
     fn memory_used(&self, _limit: u64) -> Option<u64> {
         Some(self.memory_used.load(Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
+    fn memory_available(&self) -> Option<u64> {
+        Some(self.memory_available.load(Relaxed)).filter(|bytes| *bytes > 0)
     }
 }
 

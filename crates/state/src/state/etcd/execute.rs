@@ -93,7 +93,8 @@ impl KeySpace {
         let (mut planned, base) = (Vec::new(), self.revision());
         plan(&self.rows, txn, 0, &mut planned);
         self.check_plan(&planned)?;
-        let (executed, written) = Execution::run(&mut self.rows, base, &planned, MAX_TXN_RESULTS, &|_| None);
+        let (executed, written) =
+            Execution::run(&mut self.rows, base, &planned, Budget::in_log(MAX_TXN_RESULTS), &|_| None);
         self.commit(written, step);
         Ok(executed)
     }
@@ -107,7 +108,7 @@ impl KeySpace {
         let mut planned = Vec::new();
         plan(&self.rows, txn, 0, &mut planned);
         self.check_plan(&planned)?;
-        Ok(Execution::run(&mut self.rows.clone(), self.revision(), &planned, budget, past).0)
+        Ok(Execution::run(&mut self.rows.clone(), self.revision(), &planned, Budget::of(budget), past).0)
     }
 
     /// Whether the comparisons could visit too many keys. The log has no budget for them, so ask before it.
@@ -129,7 +130,7 @@ impl KeySpace {
         let Snapshot(mut rows) = past(base)?;
         plan(&rows, txn, 0, &mut planned);
         let budget = read_budget(&rows, txn);
-        Execution::run(&mut rows, base, &planned, budget, past).0.results
+        Execution::run(&mut rows, base, &planned, Budget::of(budget), past).0.results
     }
 
     /// As in etcd, an error of a put comes before that of a read.
@@ -174,10 +175,10 @@ impl<'a> Execution<'a> {
         rows: &'a mut Table<KeyRow>,
         base: u64,
         planned: &[Planned<'_>],
-        budget: usize,
+        budget: Budget,
         past: Past<'a>,
     ) -> (Executed, Vec<Written>) {
-        let mut this = Execution { rows, base, written: Vec::new(), budget: Budget(budget), past };
+        let mut this = Execution { rows, base, written: Vec::new(), budget, past };
         let mut results = Some(Vec::with_capacity(planned.len()));
         // An operation without a result has written all the same, and so must the others.
         for step in planned {

@@ -126,13 +126,25 @@ pub struct Page {
 }
 
 /// The bytes that reads may still visit.
-pub(super) struct Budget(pub usize);
+pub(super) struct Budget {
+    bytes: usize,
+    /// The end of the budget decides the result of an entry. So every release must visit the same rows.
+    is_in_log: bool,
+}
 
 impl Budget {
+    pub fn of(bytes: usize) -> Budget {
+        Budget { bytes, is_in_log: false }
+    }
+
+    pub fn in_log(bytes: usize) -> Budget {
+        Budget { bytes, is_in_log: true }
+    }
+
     /// `None` once it is used up.
     pub fn spend(&mut self, key: &Key, row: &KeyRow) -> Option<()> {
-        let left = self.0.checked_sub(ETCD_ROW_OVERHEAD + key.as_bytes().len() + row.value.len());
-        self.0 = left.unwrap_or(0);
+        let left = self.bytes.checked_sub(ETCD_ROW_OVERHEAD + key.as_bytes().len() + row.value.len());
+        self.bytes = left.unwrap_or(0);
         left.map(drop)
     }
 }
@@ -144,7 +156,7 @@ pub struct Snapshot(pub(super) Table<KeyRow>);
 impl Snapshot {
     /// Reads these keys, whatever revision the query names.
     pub fn read(&self, query: &Query) -> Page {
-        self.0.read(query, &mut Budget(usize::MAX)).unwrap_or_default()
+        self.0.read(query, &mut Budget::of(usize::MAX)).unwrap_or_default()
     }
 
     /// The same on every server that has these keys, with these values, revisions and leases.
@@ -172,6 +184,18 @@ impl Table<KeyRow> {
         }
     }
 
+    /// The end of its range that a descending query with a limit needs, with one more key to show that others follow.
+    fn last_keys(&self, query: &Query) -> Option<KeyRange> {
+        let has_filter = [query.modified, query.created].iter().any(|(least, most)| *least > 0 || *most < u64::MAX);
+        if query.sort != Sort::Key || !query.descending || has_filter {
+            return None;
+        }
+        let needed = usize::try_from(query.limit?).ok()?.checked_add(1)?;
+        let skipped = self.count_within(&query.range).checked_sub(needed)?;
+        let before = self.len() - self.count_from(query.range.from.as_bytes());
+        Some(KeyRange { from: self.nth_key(before + skipped)?.clone(), end: query.range.end.clone() })
+    }
+
     /// Filters, then sorts, then limits. `None` if that takes more than the budget.
     pub(super) fn read(&self, query: &Query, budget: &mut Budget) -> Option<Page> {
         let count = self.count_within(&query.range) as u64;
@@ -181,7 +205,8 @@ impl Table<KeyRow> {
         let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         let is_sorted = query.sort == Sort::Key && !query.descending;
         let mut found = Vec::new();
-        for (key, row) in self.within(&query.range) {
+        let last_keys = if budget.is_in_log { None } else { self.last_keys(query) };
+        for (key, row) in self.within(last_keys.as_ref().unwrap_or(&query.range)) {
             budget.spend(key, row)?;
             found.extend(query.selects(row).then_some((key, row)));
             if is_sorted && found.len() > limit {

@@ -490,3 +490,20 @@ fn no_lock_of_consul_has_the_key_of_a_delay_of_claims() {
         assert_eq!(crate::codec::seal(&response.encode()).unwrap().last(), Some(&179));
     }
 }
+
+#[test]
+fn the_last_keys_of_a_range_cost_what_they_return() {
+    let mut state = state();
+    for number in 0..=u8::MAX {
+        write(&mut state, put(&[b'a' + number / 128, number], b"", 0));
+    }
+    let all = |range| Query { descending: true, ..Query::all(range) };
+    for range in [KeyRange::prefix(b"a"), KeyRange::new(b"a\x70", b"\0"), KeyRange::new(b"a\x01", b"a\x03")] {
+        let (expected, etcd) = (read(&state, all(range.clone())).unwrap(), state.etcd());
+        let last = Txn::of(Op::Range(Query { limit: Some(2), ..all(range) }));
+        let three_rows = 3 * (crate::limits::ETCD_ROW_OVERHEAD + 2);
+        let page = Page { rows: expected.rows[..2].to_vec(), more: expected.count > 2, count: expected.count };
+        let results = etcd.read(&last, three_rows, &|_| None).unwrap().results.unwrap();
+        assert_eq!(results.last(), Some(&OpResult::Range { revision: etcd.revision(), page }));
+    }
+}

@@ -4,8 +4,8 @@
 
 use super::STATE_FORMAT;
 use crate::limits::{
-    KIB, MAX_DESCRIPTION, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_NAME, MAX_PORTABLE_ENCODING,
-    MAX_VALUE_CEILING, MAX_ZNODE_DATA,
+    KIB, MAX_DESCRIPTION, MAX_ETCD_NESTED_OPERATIONS, MAX_ETCD_OPERATIONS, MAX_KEY, MAX_NAME, MAX_PORTABLE_ENCODING,
+    MAX_VALUE_CEILING, MAX_ZNODE_DATA, MAX_ZNODE_PATH,
 };
 use crate::state::{State, Subject};
 
@@ -142,6 +142,8 @@ rules! {
     restore_keeps_safeguards since 13;
     /// Before, the join tokens with which a server or a datacenter may have joined outlived its revocation.
     revocation_ends_join_tokens since 13;
+    /// Before, the footprint of a large value was its size, although an allocator takes up to a quarter more.
+    counts_size_classes since 13;
 }
 
 impl Semantics {
@@ -169,6 +171,11 @@ impl Semantics {
     /// The most data of a node of ZooKeeper. Before format 10, it had the limit of a value.
     pub fn max_znode_data(self) -> usize {
         if self.version >= 10 { MAX_ZNODE_DATA } else { MAX_VALUE_CEILING }
+    }
+
+    /// The longest path of a node of ZooKeeper. Before format 13, it had the limit of a key.
+    pub fn max_znode_path(self) -> usize {
+        if self.version >= 13 { MAX_ZNODE_PATH } else { MAX_KEY }
     }
 
     /// The newest format of a backup that a restore accepts: that of the cluster. Before format 9, it was 9.

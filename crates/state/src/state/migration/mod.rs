@@ -279,7 +279,7 @@ impl State {
             if !is_inside || record.as_ref().is_some_and(|record| record.protocol() != scope.protocol) {
                 return Err(Refusal::ImportConflict { name: name.clone() });
             }
-            record.iter().try_for_each(|record| record.check(name))?;
+            record.iter().try_for_each(|record| record.check_by(name, self.semantics()))?;
         }
         scope.protocol.check_position(transaction.position())?;
         match scope.protocol {

@@ -6,6 +6,7 @@ use super::Protocol;
 use crate::codec::stored;
 use crate::state::Key;
 use crate::state::etcd::{self, KeyRow};
+use crate::state::formats::Semantics;
 use crate::state::refusal::{Refusal, Result};
 use crate::state::table::{Row, Table};
 use crate::state::zookeeper::{self, Znode};
@@ -45,9 +46,13 @@ impl Record {
     /// # Errors
     /// No cluster can store it under this name.
     pub fn check(&self, name: &Key) -> Result<(), Refusal> {
+        self.check_by(name, Semantics::NEWEST)
+    }
+
+    pub(super) fn check_by(&self, name: &Key, semantics: Semantics) -> Result<(), Refusal> {
         match self {
             Record::Key { row, ttl } => etcd::check_migrated(name, row, *ttl),
-            Record::Node(node) => zookeeper::check_migrated(name, node),
+            Record::Node(node) => zookeeper::check_migrated(name, node, semantics),
         }
     }
 
@@ -64,7 +69,7 @@ impl Record {
         fn of<R: Row + Clone>(name: &Key, row: &R) -> u64 {
             let mut table = Table::<R>::default();
             table.insert(name.clone(), row.clone());
-            table.footprint()
+            table.footprint() + table.rounding()
         }
         match self {
             Record::Key { row, .. } => of(name, row),

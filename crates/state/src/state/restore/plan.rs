@@ -69,10 +69,6 @@ impl Staging {
     fn set_plan(&mut self, plan: Plan) {
         Arc::make_mut(&mut self.plan).insert(Key::from(""), plan);
     }
-
-    fn footprint(&self) -> u64 {
-        self.parts.footprint() + self.plan.footprint() + self.rows().footprint()
-    }
 }
 
 impl State {
@@ -123,13 +119,19 @@ impl State {
             plan.outdated_drafts.extend(outdated.take_while(|position| (*position as usize) < MAX_DRAFTS));
         }
         self.staging.set_plan(plan);
-        self.check_restore_fits(self.staging.footprint())?;
+        self.check_restore_fits(self.staged_footprint())?;
         Ok(table::seal(&rest).into())
+    }
+
+    fn staged_footprint(&self) -> u64 {
+        let (Staging { parts, plan, .. }, rows) = (&self.staging, self.staging.rows());
+        let rounding = parts.rounding() + plan.rounding() + rows.rounding();
+        parts.footprint() + plan.footprint() + rows.footprint() + self.counted_rounding(rounding)
     }
 
     /// The footprint that a backup may have beside this state, on servers with this much memory.
     pub(crate) fn restore_capacity(&self, memory: Option<u64>) -> u64 {
-        let used = self.footprint() - self.staging.footprint();
+        let used = self.footprint() - self.staged_footprint();
         let capacity = |memory| self.two_states(memory).saturating_sub(used - self.evictable_for_restore(memory));
         memory.map_or(MAX_ARCHIVE_DATA, capacity)
     }

@@ -53,7 +53,12 @@ impl Declared for StagedRows {
     }
 
     fn footprint(&self, state: &State) -> u64 {
-        state.staging.rows.as_deref().map_or(0, State::footprint)
+        // The staged state has no cluster version, so it counts no rounding itself.
+        state.staging.rows.as_deref().map_or(0, State::footprint) + state.counted_rounding(self.rounding(state))
+    }
+
+    fn rounding(&self, state: &State) -> u64 {
+        state.staging.rows.as_deref().map_or(0, State::rounding)
     }
 
     fn rows_after<'a>(&self, state: &'a State, key: Option<&'a [u8]>) -> Box<dyn Iterator<Item = StoredRow> + 'a> {

@@ -108,3 +108,22 @@ fn a_small_row_does_not_pin_the_entry_that_wrote_it() {
     state = state.backup();
     assert!(state.kv.len() == 1 && measurement.retained() < 20_000, "{}", measurement.retained());
 }
+
+#[test]
+fn a_value_counts_as_its_size_class_from_version_13_on() {
+    for (size, class) in [(512, 512), (513, 640), (65_536, 65_536), (66_000, 81_920), (520_000, 524_288)] {
+        let growth = |version| {
+            let mut state = State::default();
+            state.upgrade(version, true);
+            must(&mut state, set("k", ""));
+            let before = (state.stored_bytes(), state.footprint());
+            must(&mut state, set("k", &"v".repeat(size)));
+            let stored = state.stored_bytes() - before.0;
+            // Now the history has the value.
+            must(&mut state, set("k", ""));
+            let changes = 2 * (crate::limits::HISTORY_OVERHEAD as u64 + 1);
+            [stored, state.footprint() - before.1 - changes]
+        };
+        assert_eq!([growth(12), growth(13)], [[size as u64; 2], [class; 2]]);
+    }
+}

@@ -62,6 +62,7 @@ fn compare(tree: &Tree<Value>, model: &Model, prefix: &[u8], after: &[u8]) {
     assert!(newer.eq(under().filter(|(_, value)| **value > 25).map(|(key, _)| &key[..])));
     assert_eq!(tree.get(after).map(|value| value.0), model.get(after).copied());
     assert_eq!(tree.len(), model.len());
+    assert!((0..).map_while(|position| tree.nth_key(position)).map(Key::as_bytes).eq(model.keys()));
 }
 
 fn check_split(whole: &Tree<Value>, model: &Model, prefix: &[u8]) {

@@ -21,6 +21,7 @@ impl Import {
         if self.zxid >= MAX_IMPORTED_ZXID {
             return Err(Refusal::ZxidTooHigh);
         }
+        let longest = state.semantics().max_znode_path();
         let namespace = state.zookeeper_mut();
         namespace.nodes.initialize();
         namespace.set_head(Head { zxid: namespace.zxid().max(self.zxid), ..namespace.head() });
@@ -28,15 +29,15 @@ impl Import {
         namespace.write(step, |writer| {
             for (path, node) in &self.nodes {
                 let refuse = |why| Refusal::ZnodeImport { path: path.clone(), why };
-                self.add(writer, path, node).map_err(refuse)?;
+                self.add(writer, path, node, longest).map_err(refuse)?;
             }
             writer.commit();
             Ok(Reply::ZooKeeper(Outcome::Done { zxid: writer.zxid(), has_more: false }))
         })
     }
 
-    fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode) -> Result<(), InvalidZnode> {
-        let parent = path::parent(path).filter(|_| path::is_valid(path)).ok_or(InvalidZnode::Path)?;
+    fn add(&self, writer: &mut Writer<'_>, path: &str, node: &Znode, longest: usize) -> Result<(), InvalidZnode> {
+        let parent = path::parent(path).filter(|_| path::is_valid_up_to(path, longest)).ok_or(InvalidZnode::Path)?;
         let parent = Znode::clone(writer.get(parent).ok_or(InvalidZnode::NoParent)?);
         check_size(node, MAX_VALUE_CEILING).map_err(|_| InvalidZnode::TooLarge)?;
         if node.czxid.max(node.mzxid).max(node.pzxid) > self.zxid || node.created >= MAX_IMPORTED_ZXID {

@@ -5,14 +5,15 @@ use std::borrow::Cow;
 use super::write::{Writer, check_size};
 use super::{Change, Code, Head, Kind, Namespace, Op, Request, Znode, path};
 use crate::limits::{MAX_IMPORTED_ZXID, MAX_MIGRATED_ZNODE};
+use crate::state::formats::Semantics;
 use crate::state::migration::{Protocol, Record, Scope, Transaction};
 use crate::state::refusal::{InvalidZnode, Refusal, Result};
 use crate::state::{Key, State, Step, Subject};
 
-pub(in crate::state) fn check_migrated(name: &Key, node: &Znode) -> Result<()> {
+pub(in crate::state) fn check_migrated(name: &Key, node: &Znode, semantics: Semantics) -> Result<()> {
     let path = name.to_string();
     let why = match () {
-        () if !path::is_valid(&path) => InvalidZnode::Path,
+        () if !path::is_valid_up_to(&path, semantics.max_znode_path()) => InvalidZnode::Path,
         () if check_size(node, MAX_MIGRATED_ZNODE).is_err() => InvalidZnode::TooLarge,
         () if node.created >= MAX_IMPORTED_ZXID => InvalidZnode::NewerThanZxid,
         () => return Ok(()),

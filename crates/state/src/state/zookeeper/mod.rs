@@ -296,7 +296,7 @@ impl State {
             Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
             space => space,
         };
-        let max_data = self.semantics().max_znode_data();
+        let semantics = self.semantics();
         let event_memory = self.server_memory().map(|memory| MemoryPlan::of(memory).clients / 2);
         let namespace = self.zookeeper_mut();
         namespace.events.memory = event_memory;
@@ -304,7 +304,7 @@ impl State {
             Change::Open(..) if is_delayed => Outcome::Delayed,
             Change::Open(handshake, quota) => namespace.open(handshake, quota, step)?,
             Change::Resume(handshake) => namespace.resume(handshake, step)?,
-            Change::Write(batch) => namespace.execute(batch, space, max_data, step)?,
+            Change::Write(batch) => namespace.execute(batch, space, semantics, step)?,
             Change::Expire { timer, term } => match namespace.session(*timer).filter(|_| *term == step.term) {
                 Some(session) => Outcome::Done { zxid: namespace.close(&session.clone(), step), has_more: false },
                 None => Outcome::Expired,

@@ -3,7 +3,7 @@
 //! A key is the path with a zero byte in place of its last slash. So the children of a node are one prefix.
 
 use super::Key;
-use crate::limits::MAX_KEY;
+use crate::limits::MAX_ZNODE_PATH;
 
 pub const ROOT: &str = "/";
 /// It stays empty, because Curator would replace the addresses of its users with those in it.
@@ -14,9 +14,14 @@ pub const SYSTEM: [&str; 4] = [ROOT, "/zookeeper", CONFIG, QUOTA];
 
 /// Whether a node can have this path. The characters are those that ZooKeeper allows.
 pub fn is_valid(path: &str) -> bool {
+    is_valid_up_to(path, MAX_ZNODE_PATH)
+}
+
+/// The same for paths of at most `longest` bytes.
+pub(super) fn is_valid_up_to(path: &str, longest: usize) -> bool {
     let is_allowed = |char| matches!(char, ' '..='~' | '\u{a0}'..='\u{d7ff}' | '\u{f900}'..='\u{ffef}');
     let is_name = |name: &str| !matches!(name, "" | "." | "..") && name.chars().all(is_allowed);
-    path == ROOT || (path.len() <= MAX_KEY && path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_name)))
+    path == ROOT || (path.len() <= longest && path.strip_prefix('/').is_some_and(|rest| rest.split('/').all(is_name)))
 }
 
 /// The path before the last slash. The root is its own parent. `None` unless the path begins with a slash.

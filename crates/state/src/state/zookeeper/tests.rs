@@ -270,10 +270,31 @@ fn a_client_has_a_quota_of_sessions() {
 }
 
 #[test]
+fn a_path_can_be_longer_than_a_key_from_version_13_on() {
+    let path = format!("/{}", "a".repeat(crate::limits::MAX_ZNODE_PATH - 1));
+    for (version, expected) in [(12, Err(Code::BadArguments)), (13, Ok(()))] {
+        let mut cluster = Cluster { state: State::default(), now: LogTime(0) };
+        cluster.state.upgrade(version, true);
+        let session = cluster.open(5);
+        assert_eq!(cluster.write(session, create(&path, Mode::Ephemeral)).map(drop), expected);
+    }
+}
+
+#[test]
 fn bad_paths_and_the_nodes_of_the_system_are_refused() {
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
-    for path in ["", "a", "//a", "/.", "/..", "/a\0b", "/\u{7f}", "/\u{1f600}", &format!("/{}", "a".repeat(8192))] {
+    for path in [
+        "",
+        "a",
+        "//a",
+        "/.",
+        "/..",
+        "/a\0b",
+        "/\u{7f}",
+        "/\u{1f600}",
+        &format!("/{}", "a".repeat(crate::limits::MAX_ZNODE_PATH)),
+    ] {
         for op in [create(path, Mode::Persistent), delete(path), set(path, 0)] {
             assert_eq!(cluster.write(session, op), Err(Code::BadArguments), "{path:?}");
         }

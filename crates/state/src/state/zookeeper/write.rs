@@ -14,6 +14,7 @@ use crate::limits::{
     CONTAINER_RESERVE, EPHEMERALS_ABOVE_QUOTA, LOCK_VALUE_ABOVE_QUOTA, MAX_ENTRY, MAX_ZNODE_ACL, MAX_ZNODE_GRANTS,
 };
 use crate::state::footprint::{Collections, row_overhead};
+use crate::state::formats::Semantics;
 use crate::state::refusal::Refusal;
 use crate::state::table::id;
 use crate::state::{LogTime, Step};
@@ -202,7 +203,7 @@ impl Namespace {
         &mut self,
         batch: &Batch,
         space: Space,
-        max_data: usize,
+        semantics: Semantics,
         step: &mut Step<'_>,
     ) -> Result<Outcome, Refusal> {
         let writes = batch.requests.iter().map_while(|it| if let Request::Ops(ops) = it { Some(ops) } else { None });
@@ -211,7 +212,8 @@ impl Namespace {
             return Err(Refusal::MultiResultsTooLarge);
         }
         let Some(session) = self.session(batch.timer).cloned() else { return Ok(Outcome::Expired) };
-        let author = Author { session: session.id, credentials: &batch.credentials, time: batch.time, space, max_data };
+        let author =
+            Author { session: session.id, credentials: &batch.credentials, time: batch.time, space, semantics };
         let mut written = self.write(step, |writer| Vec::from_iter(writes.map(|ops| writer.transact(&author, ops))));
         if written.len() < batch.requests.len() {
             written.push(Written { zxid: self.close(&session, step), result: Ok(Vec::new()) });
@@ -226,7 +228,13 @@ struct Author<'a> {
     credentials: &'a Credentials,
     time: u64,
     space: Space,
-    max_data: usize,
+    semantics: Semantics,
+}
+
+impl Author<'_> {
+    fn accepts(&self, path: &str) -> bool {
+        path::is_valid_up_to(path, self.semantics.max_znode_path())
+    }
 }
 
 /// Changes nodes, one write after the other.
@@ -322,7 +330,7 @@ impl<'a> Writer<'a> {
     }
 
     fn find(&self, author: &Author<'_>, path: &str, wanted: Permission) -> Result<Arc<Znode>, Code> {
-        let missing = || if path::is_valid(path) { Code::NoNode } else { Code::BadArguments };
+        let missing = || if author.accepts(path) { Code::NoNode } else { Code::BadArguments };
         let node = self.nodes.get(path).ok_or_else(missing)?;
         if node.acl.allows(author.credentials, wanted) { Ok(node.clone()) } else { Err(Code::NoAuth) }
     }
@@ -332,13 +340,13 @@ impl<'a> Writer<'a> {
         let parent = self.find(author, parent_path, Permission::Create)?;
         let path = if is_sequential { format!("{path}{:010}", parent.created) } else { path.into() };
         match () {
-            () if !path::is_valid(&path) => return Err(Code::BadArguments),
+            () if !author.accepts(&path) => return Err(Code::BadArguments),
             () if self.nodes.get(&path).is_some() => return Err(Code::NodeExists),
             () if parent.owner().is_some() => return Err(Code::NoChildrenForEphemerals),
             // Nothing would enforce such a quota.
             () if parent_path == path::QUOTA => return Err(Code::Unimplemented),
             () if author.space != Space::Free && self.owns_many(&node) => return Err(Code::QuotaExceeded),
-            () => check_size(&node, author.max_data).and(author.space.admits(&node))?,
+            () => check_size(&node, author.semantics.max_znode_data()).and(author.space.admits(&node))?,
         }
         // Equal lists share their memory.
         let acl = if node.acl == parent.acl { parent.acl.clone() } else { node.acl.clone() };
@@ -363,7 +371,7 @@ impl<'a> Writer<'a> {
     }
 
     fn delete(&mut self, author: &Author<'_>, path: &str, version: i32) -> Result<Applied, Code> {
-        let parent = path::parent(path).filter(|_| path::is_valid(path) && !path::SYSTEM.contains(&path));
+        let parent = path::parent(path).filter(|_| author.accepts(path) && !path::SYSTEM.contains(&path));
         self.find(author, parent.ok_or(Code::BadArguments)?, Permission::Delete)?;
         let node = self.nodes.get(path).ok_or(Code::NoNode)?;
         next_version(node.version, version)?;
@@ -392,7 +400,7 @@ impl<'a> Writer<'a> {
         if path == path::CONFIG {
             return Err(Code::BadArguments);
         }
-        check_size(&new, author.max_data)?;
+        check_size(&new, author.semantics.max_znode_data())?;
         if new.data_length() + new.acl.bytes() > old.data_length() + old.acl.bytes() {
             author.space.admits(&new)?;
         }

@@ -549,4 +549,10 @@ kinds! {
     ReloadFailed, "reload_failed", Warning, CONDITION,
         "the last reload of the configuration has failed",
         "correct the configuration, and run quorate reload on that host";
+
+    /// A reload has found a changed setting that the agent reads only when it starts, such as `backup.recipients`. The agent
+    /// runs with the old value.
+    RestartNeeded, "restart_needed", Warning, CONDITION,
+        "a changed setting needs a restart",
+        "restart the agent on that host, or undo the change and run quorate reload";
 }

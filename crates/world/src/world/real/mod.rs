@@ -22,6 +22,8 @@ pub mod shell;
 mod stream;
 pub mod supervise;
 mod threads;
+#[doc(hidden)]
+pub mod trim;
 mod wake;
 
 use std::future::Future;
@@ -110,6 +112,14 @@ impl Spawn for RealSpawn {
 
     fn memory_used(&self, limit: u64) -> Option<u64> {
         platform::memory_used(limit)
+    }
+
+    fn memory_available(&self) -> Option<u64> {
+        platform::memory_available()
+    }
+
+    fn trim_memory(&self) {
+        trim::request();
     }
 
     fn usage(&self) -> Option<Usage> {

@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use tokio::runtime::{Builder, Handle, RuntimeFlavor};
 use tokio::sync::oneshot;
 
-use super::{RealSpawn, TokioTask, platform, wake};
+use super::{RealSpawn, TokioTask, platform, trim, wake};
 use crate::world::{Abort, BoxTask, Given, Machine, Pool, Program, Spawn, Usage};
 
 /// How long the end of a pool waits for its threads to drop their tasks.
@@ -71,8 +71,13 @@ impl Spawn for Threads {
             runtime.shutdown_timeout(SHUTDOWN);
         })?;
         let owner = Owner(Some((stop, thread)));
+        let trimming = trim::serve(handle.clone(), threads);
         self.runtime.spawn(async move {
-            let _ = dropped.await;
+            tokio::select! {
+                biased;
+                _ = dropped => {}
+                () = trimming => {}
+            }
             drop(owner);
         });
         Ok(Some(Arc::new(Threads { runtime: handle, pool: Some((pool, alive)) })))
@@ -96,6 +101,14 @@ impl Spawn for Threads {
 
     fn memory_used(&self, limit: u64) -> Option<u64> {
         RealSpawn.memory_used(limit)
+    }
+
+    fn memory_available(&self) -> Option<u64> {
+        RealSpawn.memory_available()
+    }
+
+    fn trim_memory(&self) {
+        RealSpawn.trim_memory();
     }
 
     fn usage(&self) -> Option<Usage> {

@@ -41,6 +41,6 @@ pub use own::signals::{Signals, discard_unused_signals};
 pub use own::supervise::{Supervised, hidden, start};
 pub use own::syslog::Syslog;
 pub use own::{
-    CAVEAT, cpu_of, default_interface, describe, lower_thread_priority, memory_limit, memory_used, reap_orphans,
-    since_boot, systemd, usage,
+    CAVEAT, cpu_of, default_interface, describe, lower_thread_priority, memory_available, memory_limit, memory_used,
+    reap_orphans, since_boot, systemd, usage,
 };

@@ -68,6 +68,10 @@ pub fn memory_limit() -> Option<u64> {
     *LIMIT
 }
 
+pub fn memory_available() -> Option<u64> {
+    None
+}
+
 pub fn reserve_heap(_adopt: fn(crate::world::real::heap::Heap) -> bool) {}
 
 pub fn memory_used(_limit: u64) -> Option<u64> {

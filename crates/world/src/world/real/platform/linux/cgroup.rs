@@ -26,8 +26,21 @@ enum Version {
     Two,
 }
 
+/// In bytes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Charges {
+    pub anonymous: u64,
+    /// Mostly the buffers of sockets.
+    pub kernel: u64,
+}
+
 impl Cgroup {
-    /// A file without a limit says `max`, or a huge number.
+    /// The use above which the kernel slows the processes down, but ends none.
+    pub(super) fn throttling_limit(&self, read: ReadFile<'_>) -> Option<u64> {
+        proc::number(read(&self.dir.join("memory.high"))?.into_iter(), "")
+    }
+
+    /// The use at which the kernel ends a process. A file without a limit says `max`, or a huge number.
     pub(super) fn limit(&self, read: ReadFile<'_>) -> Option<u64> {
         let number = |file, name| proc::number(read(&self.dir.join(file))?.into_iter(), name);
         let limits = match self.version {
@@ -36,7 +49,7 @@ impl Cgroup {
                 [number("memory.limit_in_bytes", ""), number("memory.stat", "hierarchical_memory_limit ")]
             }
             Version::One => [number("memory.limit_in_bytes", ""), None],
-            Version::Two => [number("memory.max", ""), number("memory.high", "")],
+            Version::Two => [number("memory.max", ""), None],
         };
         limits.into_iter().flatten().min()
     }
@@ -44,21 +57,25 @@ impl Cgroup {
     /// The memory that is charged to it and its descendants, without what the kernel can drop at any time.
     ///
     /// This is a sum from one file. The whole charge less the page cache would jump when the cache changes between two reads.
-    pub(super) fn unreclaimable(&self, read: ReadFile<'_>) -> Option<u64> {
+    pub(super) fn unreclaimable(&self, read: ReadFile<'_>) -> Option<Charges> {
         let stat = read(&self.dir.join("memory.stat"))?;
         let number = |name: &str| proc::number(stat.iter().copied(), name);
         let sum = |names: &[&str]| names.iter().filter_map(|name| number(name)).fold(0, u64::saturating_add);
         // The lists of anonymous pages have those of tmpfs too.
         Some(match self.version {
             // It charges sockets elsewhere, and does not tell the kernel's own memory from its caches.
-            Version::One => sum(&["total_active_anon ", "total_inactive_anon ", "total_unevictable "]),
+            Version::One => Charges {
+                anonymous: sum(&["total_active_anon ", "total_inactive_anon ", "total_unevictable "]),
+                kernel: 0,
+            },
             Version::Two => {
                 let kernel = match number("kernel ") {
                     Some(all) => all.saturating_sub(sum(&["slab_reclaimable "])),
                     // Linux before 5.18.
                     None => sum(&["kernel_stack ", "pagetables ", "percpu ", "slab_unreclaimable "]),
                 };
-                sum(&["active_anon ", "inactive_anon ", "unevictable ", "sock "]).saturating_add(kernel)
+                let anonymous = sum(&["active_anon ", "inactive_anon ", "unevictable "]);
+                Charges { anonymous, kernel: kernel.saturating_add(sum(&["sock "])) }
             }
         })
     }
@@ -154,11 +171,14 @@ mod tests {
             inactive_file 5000\nactive_file 3997\nunevictable 3\nslab_reclaimable 800\nslab_unreclaimable 30\nslab 830\n\
             workingset_refault_anon 77\n";
         let older = two.replace("kernel 864\n", "").replace("vmalloc 3\n", "");
-        for (version, stat, expected) in
-            [(Version::One, one, 123), (Version::Two, two, 4187), (Version::Two, &older, 4184)]
+        for (version, stat, kernel) in [(Version::One, one, 0), (Version::Two, two, 4064), (Version::Two, &older, 4061)]
         {
             let cgroup = Cgroup { dir: PathBuf::new(), version, is_own: true };
-            assert_eq!(cgroup.unreclaimable(&|_| Some(stat.into())), Some(expected), "{stat}");
+            assert_eq!(
+                cgroup.unreclaimable(&|_| Some(stat.into())),
+                Some(Charges { anonymous: 123, kernel }),
+                "{stat}"
+            );
         }
     }
 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use super::cgroup::{self, Cgroup, ReadFile};
+use super::cgroup::{self, Cgroup, Charges, ReadFile};
 use super::{heap, proc, since_boot};
 use crate::limits;
 use crate::sync::MutexExt;
@@ -22,8 +22,16 @@ pub fn memory_limit() -> Option<u64> {
     address_space_limits().into_iter().chain([bounds().limit]).flatten().min()
 }
 
+/// The kernel does not say whose sockets a cgroup is charged for. They count for this process, as far as its open files
+/// can hold so much.
+const SOCKET_BUFFER: u64 = 4 << 20;
+
+pub fn memory_available() -> Option<u64> {
+    bounds().share.map(Share::total)
+}
+
 pub fn memory_used(limit: u64) -> Option<u64> {
-    used(&fs::read(STATUS).ok()?, limit, bounds().anonymous, address_space_limits(), heap::fixed_size())
+    used(&fs::read(STATUS).ok()?, limit, bounds().share, address_space_limits(), heap::fixed_size())
 }
 
 /// Those of `ulimit -d` and `ulimit -v`.
@@ -36,15 +44,15 @@ fn anonymous(status: &[u8]) -> Option<u64> {
     proc::size(status.iter().copied(), "RssAnon:")
 }
 
-/// The anonymous and the swapped memory. It is more if less of `limit` is free in a cgroup, or under a limit of the address
-/// space. So those count only where they would end the process before `limit` does.
+/// The anonymous and the swapped memory. Sockets count too in a cgroup, and reserved memory under a limit of the address
+/// space, but only as far as they would end the process before `limit` does. Other processes never count.
 ///
 /// The size of the data falls only with a [`heap`], beside which so many bytes are `fixed`. Without a heap, the stacks stand
 /// for all that is only reserved.
 fn used(
     status: &[u8],
     limit: u64,
-    most_anonymous: Option<u64>,
+    share: Option<Share>,
     address_space_limits: [Option<u64>; 2],
     fixed: Option<u64>,
 ) -> Option<u64> {
@@ -56,17 +64,39 @@ fn used(
         None => proc::number(status.iter().copied(), "Threads:").map(|count| [own + count * THREAD_STACK as u64; 2]),
     };
     let limits = address_space_limits.into_iter().zip(mapped.into_iter().flatten());
-    let free = limits.filter_map(|(most, mapped)| Some(most?.saturating_sub(mapped)));
-    let free = free.chain(most_anonymous.map(|most| most.saturating_sub(resident))).min();
-    Some(own.max(free.map_or(0, |free| limit.saturating_sub(free))))
+    let reserved = limits.filter_map(|(most, mapped)| Some(mapped.saturating_sub(most?.saturating_sub(limit))));
+    let charged = share.map(|share| (resident + share.kernel).saturating_sub(share.total().saturating_sub(limit)));
+    reserved.chain(charged).chain([own]).max()
+}
+
+/// What the other processes of a cgroup leave to this one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Share {
+    /// The anonymous memory with which this process would fill the cgroup.
+    anonymous: u64,
+    /// What the kernel holds for this process.
+    kernel: u64,
+}
+
+impl Share {
+    fn of(limit: u64, all: Charges, status: &[u8]) -> Option<Share> {
+        let others = all.anonymous.saturating_sub(anonymous(status)?);
+        let files = proc::number(status.iter().copied(), "FDSize:")?;
+        let kernel = all.kernel.min(files * SOCKET_BUFFER);
+        Some(Share { anonymous: limit.saturating_sub(others).saturating_sub(all.kernel), kernel })
+    }
+
+    fn total(self) -> u64 {
+        self.anonymous + self.kernel
+    }
 }
 
 /// What the machine and the cgroups allow this process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 struct Bounds {
     limit: Option<u64>,
-    /// The anonymous memory with which this process would fill a cgroup, beside all else that is charged to it.
-    anonymous: Option<u64>,
+    /// That of the fullest cgroup.
+    share: Option<Share>,
 }
 
 /// The bounds, at most [`limits::MEMORY_BOUNDS_AGE`] old.
@@ -112,16 +142,16 @@ impl Reading {
             _ => cgroup::find(&membership, &file("/proc/self/mountinfo")),
         };
         let machine = proc::size(file("/proc/meminfo").into_iter(), "MemTotal:");
-        let mut bounds = Bounds { limit: machine, anonymous: None };
+        let mut bounds = Bounds { limit: machine, share: None };
         for cgroup in &cgroups {
+            bounds.limit = bounds.limit.into_iter().chain(cgroup.throttling_limit(read)).min();
             // A container can show its own limit as the memory of the machine.
             let Some(limit) = cgroup.limit(read).filter(|limit| machine.is_none_or(|all| *limit <= all)) else {
                 continue;
             };
-            let charges = anonymous(&file(STATUS)).zip(cgroup.unreclaimable(read));
-            let room = charges.map(|(own, all)| limit.saturating_sub(all.saturating_sub(own)));
+            let share = cgroup.unreclaimable(read).and_then(|all| Share::of(limit, all, &file(STATUS)));
             bounds.limit = bounds.limit.into_iter().chain([limit]).min();
-            bounds.anonymous = bounds.anonymous.into_iter().chain(room).min();
+            bounds.share = bounds.share.into_iter().chain(share).min_by_key(|share| share.anonymous);
         }
         Reading { membership, cgroups, bounds }
     }
@@ -139,7 +169,7 @@ mod tests {
             ("/proc/self/cgroup", groups),
             ("/proc/self/mountinfo", mounts),
             ("/proc/meminfo", "MemTotal:    16 kB\nMemFree: 1 kB"),
-            (STATUS, "RssAnon:\t 1 kB"),
+            (STATUS, "FDSize:\t64\nRssAnon:\t 1 kB"),
         ];
         let text =
             |path: &Path| files.iter().chain(&of_proc).find(|(name, _)| Path::new(name) == path).map(|file| file.1);
@@ -191,18 +221,38 @@ mod tests {
                 ("/cg/a/b/memory.stat", "sock 500\nactive_anon 1024\nactive_file 6000"),
             ];
             let parent = [("/cg/a/memory.max", parent_limit), ("/cg/a/memory.stat", parent_stat)];
-            reading("0::/a/b", UNIFIED, &[own, parent].concat(), None).bounds.anonymous
+            reading("0::/a/b", UNIFIED, &[own, parent].concat(), None).bounds.share.map(|share| share.anonymous)
         };
         assert_eq!(room("12000", "active_anon 2024"), Some(7500));
         assert_eq!(room("12000", "active_anon 10024"), Some(3000));
         assert_eq!([room("max", "active_anon 16000"), room("17000", "active_anon 16000")], [Some(7500); 2]);
-        assert_eq!(reading("0::/", UNIFIED, &[("/cg/memory.stat", "sock 1")], None).bounds.anonymous, None);
+        assert_eq!(reading("0::/", UNIFIED, &[("/cg/memory.stat", "sock 1")], None).bounds.share, None);
     }
 
     #[test]
-    fn the_charges_of_a_cgroup_count_only_where_it_leaves_less_free() {
-        let used = |most: u64| used(b"Name:\tq\xff\nRssAnon:\t 2 kB\n", 10 << 10, Some(most << 10), [None; 2], None);
-        assert_eq!([50, 10, 7, 1].map(used), [2, 2, 5, 10].map(|used| Some(used << 10)));
+    fn a_limit_that_ends_no_process_leaves_the_neighbours_out() {
+        let files = [("/cg/memory.high", "8000"), ("/cg/memory.stat", "active_anon 7900")];
+        assert_eq!(reading("0::/", UNIFIED, &files, None).bounds, Bounds { limit: Some(8000), share: None });
+    }
+
+    #[test]
+    fn a_neighbour_lowers_what_is_available_and_only_own_sockets_are_used() {
+        const MIB: u64 = 1 << 20;
+        let status = b"Name:\tq\xff\nFDSize:\t64\nRssAnon:\t 6144 kB\n";
+        // In MiB, in a cgroup of 16,000: its charges and the node's limit, and then what is used and what is available.
+        for ([anonymous, kernel, limit], expected) in [
+            ([6, 0, 16_000], [6, 16_000]),
+            ([14_006, 0, 16_000], [6, 2_000]),
+            ([14_006, 200, 16_000], [206, 2_000]),
+            ([6, 14_000, 16_000], [262, 2_256]),
+            ([14_006, 200, 1_000], [6, 2_000]),
+            ([14_006, 200, 1_900], [106, 2_000]),
+        ] {
+            let all = Charges { anonymous: anonymous * MIB, kernel: kernel * MIB };
+            let share = Share::of(16_000 * MIB, all, status).unwrap();
+            let used = used(status, share.total().min(limit * MIB), Some(share), [None; 2], None).unwrap();
+            assert_eq!([used / MIB, share.total() / MIB], expected, "beside {all:?}");
+        }
     }
 
     #[test]

@@ -20,7 +20,8 @@ use crate::world::{Machine, Usage};
 
 pub use children::{Claim, Starting, children};
 pub use portable::{
-    cpu_of, default_interface, lower_thread_priority, memory_limit, memory_used, reap_orphans, systemd,
+    cpu_of, default_interface, lower_thread_priority, memory_available, memory_limit, memory_used, reap_orphans,
+    systemd,
 };
 pub use supervise::{
     CAVEAT, SEND_QUIETLY, Waiter, adopt_orphans, descendants, die_with_parent, own_program, reap_orphans_of,

@@ -15,6 +15,6 @@ use super::linux as os;
 use super::macos as os;
 
 pub use os::{
-    CAVEAT, cpu_of, default_interface, describe, lower_thread_priority, memory_limit, memory_used, reap_orphans,
-    since_boot, systemd, usage,
+    CAVEAT, cpu_of, default_interface, describe, lower_thread_priority, memory_available, memory_limit, memory_used,
+    reap_orphans, since_boot, systemd, usage,
 };

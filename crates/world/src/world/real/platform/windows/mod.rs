@@ -13,7 +13,8 @@ pub mod supervise;
 pub mod syslog;
 
 pub use super::portable::{
-    cpu_of, default_interface, lower_thread_priority, memory_limit, memory_used, reap_orphans, systemd, usage,
+    cpu_of, default_interface, lower_thread_priority, memory_available, memory_limit, memory_used, reap_orphans,
+    systemd, usage,
 };
 pub use calls::since_boot;
 pub use supervise::CAVEAT;
