@@ -45,6 +45,7 @@ fn all_must_agree_on_the_number() {
 #[test]
 fn the_keys_are_as_consuls_clients_know_them() {
     let (agent, log) = (Agent::start(&["-dev"]), Log::new());
+    wait_until("the node", || agent.get("/v1/catalog/nodes").json() != serde_json::json!([]));
     let theirs = agent.put("/v1/session/create", r#"{"TTL": "1h", "Behavior": "delete"}"#).json();
     let theirs = theirs["ID"].as_str().unwrap();
     let flags = 0xe0f6_9a2b_aa41_4de0_u64;

@@ -33,9 +33,9 @@ fn the_quota_warns_refuses_and_lets_data_be_deleted() {
     let set = |bytes: u64| agent.run(&["operator", "cluster", "set", &format!("-quota-bytes={bytes}")]);
     assert!(set(100_000).status.success());
     assert!(stdout(&agent.run(&["operator", "cluster", "status"])).contains("QuotaBytes = 100000"));
-    assert_eq!(agent.put("/v1/kv/large", vec![b'x'; 90_000]).status, 200);
+    assert_eq!(agent.put("/v1/kv/large", vec![b'x'; 80_000]).status, 200);
     wait_until("the warning", || agent.log().contains("a limit is nearly reached (storage quota)"));
-    assert_eq!(agent.put("/v1/kv/last", vec![b'x'; 10_000]).status, 200);
+    assert_eq!(agent.put("/v1/kv/last", vec![b'x'; 20_000]).status, 200);
     let refused = stderr(&agent.run(&["kv", "put", "more", "x"]));
     assert!(refused.contains("Storage quota exceeded") && refused.contains("-quota-bytes"), "{refused}");
     assert_eq!(agent.request("DELETE", "/v1/kv/large", b"").status, 200);

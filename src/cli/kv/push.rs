@@ -197,7 +197,7 @@ pub async fn rollback(cx: &mut Context, mut rollback: Rollback) -> anyhow::Resul
     rollback.submit.run(cx, &client, &rollback.http, &prefix, &now.files, (&new, changes, skipped)).await
 }
 
-/// The keys that the servers have deleted by themselves after a revision. A rollback would bring them back without an end.
+/// The keys whose first change after a revision was that the servers deleted them. A rollback would bring them back without an end.
 async fn expired_since(
     client: &Http,
     prefix: &str,
@@ -210,8 +210,14 @@ async fn expired_since(
         let page = client.folder_log(prefix, PAGE, before, &http.read_options()).await?.data;
         before = page.last().map(|entry| entry.revision).filter(|last| *last > revision);
         for entry in page.into_iter().filter(|entry| entry.revision > revision) {
-            if entry.author.is_empty() && entry.accessor.is_empty() {
-                expired.extend(entry.keys.into_iter().filter(|key| key.deleted).map(|key| key.key));
+            let is_by_servers = entry.author.is_empty() && entry.accessor.is_empty();
+            // The log begins with the newest change, so the oldest one decides.
+            for key in entry.keys {
+                if is_by_servers && key.deleted {
+                    expired.insert(key.key);
+                } else {
+                    expired.remove(&key.key);
+                }
             }
         }
         if before.is_none() {

@@ -113,8 +113,8 @@ fn a_rollback_brings_back_an_expired_key_only_by_name() {
     desk.agent.put("/v1/kv/app/pool", "5");
     desk.agent.put("/v1/kv/app/debug?expire=1s", "on");
     let revision = desk.revision();
-    desk.kv("delete app/pool");
-    wait_until("the expiry", || desk.agent.get("/v1/kv/app/debug").status == 404);
+    desk.agent.put("/v1/kv/app/pool?expire=1s", "6");
+    wait_until("the expiry", || desk.agent.get("/v1/kv/app/?keys").status == 404);
     has(&desk.kv(&format!("rollback -to={revision} app")), "Skipped app/debug, because it has expired");
     assert_eq!(desk.agent.get("/v1/kv/app/?keys").json(), json!(["app/pool"]));
     desk.kv(&format!("rollback -to={revision} -only=debug app"));

@@ -33,7 +33,7 @@ fn the_words_lead_from_a_lock_to_its_holder() {
     assert_eq!(Vec::from_iter(names), ["lresp", "llat", "minlat", "avglat", "maxlat"]);
     assert!(server.word("stat").contains(&format!("Clients:\n{line})\n")));
     assert_eq!(server.word("wchs"), "2 connections watching 1 paths\nTotal watches:2\n");
-    let too_long = "/a".repeat(5_000);
+    let too_long = "/a".repeat(16_000);
     for path in ["/hidden/lock", "/hidden/absent/too", "/absent/too", "/forged\n\t0x1", too_long.as_str()] {
         let _ = other.read(opcode::EXISTS, path, true);
     }

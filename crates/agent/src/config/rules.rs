@@ -1,9 +1,10 @@
 //! Creates the [`Config`] from the combined layers: default values, types, and rules between keys.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
+use std::sync::Mutex;
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -26,6 +27,7 @@ use crate::api::sidecar::Registration;
 use crate::error::{Error, Result};
 use crate::gossip::{Encrypt, GossipLan, Secret};
 use crate::limits;
+use crate::sync::MutexExt;
 use crate::world::Network;
 
 /// Consul's port.
@@ -39,7 +41,7 @@ const MAX_NODE_NAME: usize = 128;
 
 /// Creates the configuration.
 pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<String>) -> Result<Config> {
-    let read = Read { merged, net };
+    let read = Read::new(merged, net);
     durations(&read)?;
     let server = read.flag("server", false);
     let read_replica = read.flag("read_replica", false);
@@ -151,8 +153,9 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         watches: definitions(&read, "watches")?,
         check_rules: check_rules(&read)?,
         warnings,
-        written: merged.values(),
         advertise: read.parsed("advertise_addr", |text| address::one(text, net))?,
+        // Last, because it needs all defaults.
+        written: read.deviations(),
     })
 }
 
@@ -176,7 +179,7 @@ fn content_path(text: &str) -> Result<String, String> {
 
 /// The services in all layers.
 pub fn services(merged: &Merged, net: &dyn Network, warnings: &mut Vec<String>) -> Result<Vec<ServiceDefinition>> {
-    let read = Read { merged, net };
+    let read = Read::new(merged, net);
     let mut tolerated = Vec::new();
     let all = definitions::<Value>(&read, "services")?.into_iter();
     let all = all.map(|service| Registration::read_from_file(service, &mut tolerated));
@@ -512,9 +515,29 @@ pub fn log_level(text: &str) -> Result<LogLevel, String> {
 pub(super) struct Read<'a> {
     pub merged: &'a Merged,
     pub net: &'a dyn Network,
+    /// The keys that have been read, and only spell out their default.
+    redundant: Mutex<BTreeSet<String>>,
 }
 
-impl Read<'_> {
+impl<'a> Read<'a> {
+    pub fn new(merged: &'a Merged, net: &'a dyn Network) -> Self {
+        Read { merged, net, redundant: Mutex::default() }
+    }
+
+    /// The written values that differ from their defaults, as far as those have been asked for.
+    fn deviations(&self) -> BTreeMap<String, Value> {
+        let (mut written, redundant) = (self.merged.values(), self.redundant.locked());
+        written.retain(|key, _| !redundant.contains(key));
+        written
+    }
+
+    fn or_default<T: PartialEq>(&self, key: &str, written: Option<T>, default: T) -> T {
+        if written.as_ref() == Some(&default) {
+            self.redundant.locked().insert(key.into());
+        }
+        written.unwrap_or(default)
+    }
+
     /// The source of a key: `base.json: ports.http`.
     pub fn place(&self, key: &str) -> String {
         let written = self.merged.get(key).map(|Setting { source, written, .. }| format!("{source}: {written}"));
@@ -535,7 +558,7 @@ impl Read<'_> {
     }
 
     pub fn flag(&self, key: &str, default: bool) -> bool {
-        self.value(key).and_then(Value::as_bool).unwrap_or(default)
+        self.or_default(key, self.value(key).and_then(Value::as_bool), default)
     }
 
     pub fn text(&self, key: &str) -> Option<&str> {
@@ -589,7 +612,7 @@ impl Read<'_> {
     }
 
     pub fn number(&self, key: &str, default: i64, least: i64, most: i64) -> Result<i64> {
-        let value = self.value(key).and_then(Value::as_i64).unwrap_or(default);
+        let value = self.or_default(key, self.value(key).and_then(Value::as_i64), default);
         if value < least || value > most {
             return Err(self.wrong(key, format!("{value} is not between {least} and {most}")));
         }
@@ -603,10 +626,10 @@ impl Read<'_> {
     }
 
     pub fn port(&self, key: &str, default: Option<u16>) -> Result<Option<u16>> {
-        match self.value(key).and_then(Value::as_i64) {
-            None => Ok(default),
-            Some(-1) => Ok(None),
-            Some(port) => match u16::try_from(port) {
+        let written = self.value(key).and_then(Value::as_i64);
+        match self.or_default(key, written, default.map_or(-1, i64::from)) {
+            -1 => Ok(None),
+            port => match u16::try_from(port) {
                 Ok(port) => Ok(Some(port)),
                 Err(_) => Err(self.wrong(key, format!("{port} is not a port: use 1 to 65535, or -1 to turn it off"))),
             },
@@ -616,12 +639,12 @@ impl Read<'_> {
     /// A duration above zero.
     pub fn duration(&self, key: &str, default: Duration) -> Result<Duration> {
         let some = |duration: Option<Duration>, text: &str| duration.ok_or_else(|| format!("{text} must be above 0"));
-        Ok(self.parsed(key, |text| some(time(text)?, text))?.unwrap_or(default))
+        Ok(self.or_default(key, self.parsed(key, |text| some(time(text)?, text))?, default))
     }
 
     /// A duration, where zero means the default, as in Consul.
     pub fn duration_or_default(&self, key: &str, default: Duration) -> Result<Duration> {
-        Ok(self.optional_duration(key)?.unwrap_or(default))
+        Ok(self.or_default(key, self.optional_duration(key)?, default))
     }
 
     /// A duration, where zero means that there is none.

@@ -89,6 +89,11 @@ pub async fn has_met_others(world: &World, dir: &Path) -> bool {
     }
 }
 
+/// Whether the host of this data directory has been in a cluster, also as an agent of Consul.
+pub async fn has_been_member(world: &World, dir: &Path) -> bool {
+    has_met_others(world, dir).await || has_run_consul(world, dir).await
+}
+
 async fn has_run_consul(world: &World, dir: &Path) -> bool {
     world.disk.list(&dir.join("serf")).await.is_ok_and(|names| !names.is_empty())
 }
@@ -106,7 +111,7 @@ pub(super) enum Standing {
 pub(super) async fn standing(world: &World, read: &Read<'_>, is_provided: bool) -> Standing {
     match read.text("data_dir").map(Path::new) {
         _ if is_provided => Standing::Provided,
-        Some(dir) if has_met_others(world, dir).await || has_run_consul(world, dir).await => Standing::Member,
+        Some(dir) if has_been_member(world, dir).await => Standing::Member,
         _ => Standing::New,
     }
 }

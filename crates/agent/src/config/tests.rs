@@ -654,6 +654,8 @@ fn a_second_reading_tells_what_changed() {
     old.take_over(&new);
     assert_eq!(old.log_level, LogLevel::Debug);
     assert!(!old.changed_keys(&new).contains("log_level"));
+    let spelled_out = read(r#"{"node_name": "a", "ports": {"http": 8500}, "enable_debug": false}"#);
+    assert!(read(r#"{"node_name": "a"}"#).changed_keys(&spelled_out).is_empty());
 }
 
 #[test]

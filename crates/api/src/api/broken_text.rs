@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use regex::{Captures, Regex};
 use serde_json::Value;
 
-/// The fields whose values describe something, and identify nothing.
+/// The fields whose values describe something. They name no object, so a repair cannot write to another one.
 const FREE_TEXT: [&str; 6] = ["Output", "Notes", "Description", "Meta", "NodeMeta", "Tags"];
 
 /// The first document of a body, with U+FFFD for each broken character. `None` if one is outside of free text, or if the

@@ -8,7 +8,7 @@ use super::server;
 use super::unsafe_settings::denies_by_default;
 use crate::config::Config;
 use crate::config::enrollment::in_place::is_in_place;
-use crate::config::secrets::has_met_others;
+use crate::config::secrets::{has_been_member, has_met_others};
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::gossip::keyring::KEYRING_FILE;
@@ -120,8 +120,8 @@ impl Protection {
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
         let issued = Issued::new(machine, guard.clone(), configured)?;
         let guards = vec![guard.clone(), wan.clone(), Guard::default()];
-        let is_new = !has_met_others(world, dir).await;
-        if is_new {
+        let is_new = !has_been_member(world, dir).await;
+        if !has_met_others(world, dir).await {
             Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
         }
         let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
@@ -259,7 +259,7 @@ pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<R
     let trial = Issued::new(machine, Guard::default(), renewed.configured)?;
     let dir = config.data_dir.as_deref().unwrap_or(Path::new(""));
     let stored = machine.disk.list(dir).await.unwrap_or_default();
-    let is_new = !has_met_others(machine, dir).await;
+    let is_new = !has_been_member(machine, dir).await;
     let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING_FILE);
     let needs_key = has_key && !config.encrypt.accepts_plain;
     Ok(expose(config, is_new, needs_key || trial.guard.is_closed(), needs_key).map(drop))
@@ -288,7 +288,8 @@ fn expose(config: &Config, is_new: bool, servers_closed: bool, gossip_closed: bo
     // A member must be able to restart, because its cluster needs several restarts to get a key.
     if is_new && serves && !servers_closed && denies_by_default(config) && !config.accepts_open_server_port {
         return Err(Error::Operator(format!(
-            "{open}, whatever the ACLs deny. {CURE}. If only agents can reach that port, you can set require_auth = false"
+            "{open}, whatever the ACLs deny. {CURE}. If this server joins a cluster that has no key yet, or only \
+             agents can reach that port, set require_auth = false"
         )));
     }
     Ok(Some(format!("{open}. {CURE}")))

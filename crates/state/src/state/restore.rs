@@ -388,6 +388,9 @@ impl State {
         restored.delay_unknown_locks(&at);
         restored.record_unrestored(backup, step);
         restored.restore_settings(backup);
+        if restored.semantics().counts_size_classes() && !backup.semantics().counts_size_classes() {
+            restored.convert_quota(restored.stored_bytes().saturating_sub(restored.rounding()));
+        }
         for subject in self.semantics().unknown_subjects() {
             restored.indexes.raise(subject, 0);
         }

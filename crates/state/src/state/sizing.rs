@@ -57,7 +57,7 @@ impl State {
         self.store_quota(quota, Sizing { has_default_quota: false, ..self.sizing() });
     }
 
-    /// Follows an upgrade, before which the data counted this much. The quota rises until the data fills no larger part of
+    /// Follows an upgrade or the restore of an older backup, before which the data counted this much. The quota rises until the data fills no larger part of
     /// it than before, or until it is sufficient.
     pub(super) fn convert_quota(&mut self, counted: u64) {
         let Some(quota) = self.storage_quota() else { return };

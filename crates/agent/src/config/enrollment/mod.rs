@@ -87,7 +87,7 @@ pub(super) async fn expand(
     dev: bool,
     warnings: &mut Vec<String>,
 ) -> Result<Option<Managed>> {
-    let read = Read { merged, net: &*world.net };
+    let read = Read::new(merged, &*world.net);
     let path = |key| read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from);
     let init_from = path("init_from");
     if init_from.is_some() && path(INIT_FILE).is_some() {

@@ -173,7 +173,8 @@ refusals! {
     93 BackupPartOutOfOrder { number: u32, staged: u64 } => "part {number} of a backup came after {staged} parts";
     94 BackupTooLarge => "a backup of more than {MAX_RESTORE} bytes";
     191 BackupExceedsMemory { capacity: u64 } => "the backup needs more than the {capacity} bytes that the smallest server \
-        has beside the current data: raise limits.memory, delete data first, or restore into an empty cluster";
+        has beside the current data: raise limits.memory, free memory in its container, delete data first, \
+        or restore into an empty cluster";
     95 BackupIncomplete { parts: u32, staged: u64 } => "a backup of {parts} parts has {staged}";
     96 BackupNotSealed => "a backup is restored only once it is sealed";
     97 BackupExhaustsRevisions => "the backup's indexes leave none below {MAX_REVISION}";

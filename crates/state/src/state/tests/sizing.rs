@@ -1,6 +1,6 @@
 //! The quota across an upgrade, and as the memory of the servers changes.
 
-use super::lifecycle::{empty, must};
+use super::lifecycle::{empty, must, restored};
 use super::*;
 use crate::limits::DEFAULT_QUOTA;
 
@@ -58,4 +58,19 @@ fn an_upgrade_leaves_a_working_cluster_below_its_quota() {
     }
     assert_eq!([0, GIB].map(|quota| upgraded(quota).storage_quota()), [None, Some(GIB)]);
     assert_eq!(quota_with_memory(&mut upgraded(DEFAULT_QUOTA), 24 * GIB), Some(8 * GIB));
+}
+
+#[test]
+fn a_backup_that_fitted_a_quota_before_version_13_still_fits_it() {
+    let [mut old, mut new] = [12, 13].map(|version| {
+        let mut state = State::default();
+        state.upgrade(version, true);
+        state
+    });
+    (0..10).for_each(|number| must(&mut old, set(&number.to_string(), &"v".repeat(66_000))));
+    let quota = old.stored_bytes() + 20_000;
+    set_quota(&mut new, quota);
+    let mut state = restored(new, &old.backup());
+    assert!(state.stored_bytes() > quota);
+    must(&mut state, set("a", "v"));
 }

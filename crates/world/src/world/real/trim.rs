@@ -80,7 +80,7 @@ mod tests {
     fn every_sleeping_thread_of_a_pool_is_reached() {
         static REACHED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
         let pool = tokio::runtime::Builder::new_multi_thread().worker_threads(8).build().unwrap();
-        let note = || drop(REACHED.locked().insert(format!("{:?}", thread::current().id())));
+        let note = || _ = REACHED.locked().insert(format!("{:?}", thread::current().id()));
         on_each_thread(pool.handle(), 8, Duration::from_secs(60), note);
         while pool.metrics().num_alive_tasks() > 0 {
             thread::yield_now();

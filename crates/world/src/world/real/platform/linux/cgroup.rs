@@ -30,8 +30,9 @@ enum Version {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Charges {
     pub anonymous: u64,
-    /// Mostly the buffers of sockets.
+    /// Page tables, stacks and the like.
     pub kernel: u64,
+    pub sockets: u64,
 }
 
 impl Cgroup {
@@ -67,6 +68,7 @@ impl Cgroup {
             Version::One => Charges {
                 anonymous: sum(&["total_active_anon ", "total_inactive_anon ", "total_unevictable "]),
                 kernel: 0,
+                sockets: 0,
             },
             Version::Two => {
                 let kernel = match number("kernel ") {
@@ -75,7 +77,7 @@ impl Cgroup {
                     None => sum(&["kernel_stack ", "pagetables ", "percpu ", "slab_unreclaimable "]),
                 };
                 let anonymous = sum(&["active_anon ", "inactive_anon ", "unevictable "]);
-                Charges { anonymous, kernel: kernel.saturating_add(sum(&["sock "])) }
+                Charges { anonymous, kernel, sockets: sum(&["sock "]) }
             }
         })
     }
@@ -171,12 +173,13 @@ mod tests {
             inactive_file 5000\nactive_file 3997\nunevictable 3\nslab_reclaimable 800\nslab_unreclaimable 30\nslab 830\n\
             workingset_refault_anon 77\n";
         let older = two.replace("kernel 864\n", "").replace("vmalloc 3\n", "");
-        for (version, stat, kernel) in [(Version::One, one, 0), (Version::Two, two, 4064), (Version::Two, &older, 4061)]
+        for (version, stat, kernel, sockets) in
+            [(Version::One, one, 0, 0), (Version::Two, two, 64, 4000), (Version::Two, &older, 61, 4000)]
         {
             let cgroup = Cgroup { dir: PathBuf::new(), version, is_own: true };
             assert_eq!(
                 cgroup.unreclaimable(&|_| Some(stat.into())),
-                Some(Charges { anonymous: 123, kernel }),
+                Some(Charges { anonymous: 123, kernel, sockets }),
                 "{stat}"
             );
         }

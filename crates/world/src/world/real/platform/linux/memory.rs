@@ -22,9 +22,18 @@ pub fn memory_limit() -> Option<u64> {
     address_space_limits().into_iter().chain([bounds().limit]).flatten().min()
 }
 
-/// The kernel does not say whose sockets a cgroup is charged for. They count for this process, as far as its open files
-/// can hold so much.
+/// The most that the buffers of one socket take, with the kernel's default settings for sending.
 const SOCKET_BUFFER: u64 = 4 << 20;
+
+/// The kernel does not say whose sockets a cgroup is `charged` for. They count for this process, as far as its open sockets
+/// can hold so much.
+fn own_socket_buffers(charged: u64) -> u64 {
+    // A process that is out of files has many sockets.
+    let Ok(files) = fs::read_dir("/proc/self/fd") else { return charged };
+    let targets = files.flatten().filter_map(|file| fs::read_link(file.path()).ok());
+    let sockets = targets.filter(|target| target.as_os_str().as_encoded_bytes().starts_with(b"socket:"));
+    charged.min(sockets.take(charged.div_ceil(SOCKET_BUFFER) as usize).count() as u64 * SOCKET_BUFFER)
+}
 
 pub fn memory_available() -> Option<u64> {
     bounds().share.map(Share::total)
@@ -44,6 +53,10 @@ fn anonymous(status: &[u8]) -> Option<u64> {
     proc::size(status.iter().copied(), "RssAnon:")
 }
 
+fn swapped(status: &[u8]) -> u64 {
+    proc::size(status.iter().copied(), "VmSwap:").unwrap_or(0)
+}
+
 /// The anonymous and the swapped memory. Sockets count too in a cgroup, and reserved memory under a limit of the address
 /// space, but only as far as they would end the process before `limit` does. Other processes never count.
 ///
@@ -57,37 +70,35 @@ fn used(
     fixed: Option<u64>,
 ) -> Option<u64> {
     let size = |name| proc::size(status.iter().copied(), name);
-    let resident = anonymous(status)?;
-    let own = resident + size("VmSwap:").unwrap_or(0);
+    let own = anonymous(status)? + swapped(status);
     let mapped = match fixed {
         Some(fixed) => size("VmData:").map(|data| [data, data + fixed]),
         None => proc::number(status.iter().copied(), "Threads:").map(|count| [own + count * THREAD_STACK as u64; 2]),
     };
     let limits = address_space_limits.into_iter().zip(mapped.into_iter().flatten());
     let reserved = limits.filter_map(|(most, mapped)| Some(mapped.saturating_sub(most?.saturating_sub(limit))));
-    let charged = share.map(|share| (resident + share.kernel).saturating_sub(share.total().saturating_sub(limit)));
+    let charged = share.map(|share| (own + share.sockets).saturating_sub(share.total().saturating_sub(limit)));
     reserved.chain(charged).chain([own]).max()
 }
 
 /// What the other processes of a cgroup leave to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Share {
-    /// The anonymous memory with which this process would fill the cgroup.
+    /// The anonymous memory with which this process would fill the cgroup, and what it has in the swap space.
     anonymous: u64,
-    /// What the kernel holds for this process.
-    kernel: u64,
+    /// What the kernel holds for the sockets of this process.
+    sockets: u64,
 }
 
 impl Share {
-    fn of(limit: u64, all: Charges, status: &[u8]) -> Option<Share> {
+    fn of(limit: u64, all: Charges, status: &[u8], own_sockets: u64) -> Option<Share> {
         let others = all.anonymous.saturating_sub(anonymous(status)?);
-        let files = proc::number(status.iter().copied(), "FDSize:")?;
-        let kernel = all.kernel.min(files * SOCKET_BUFFER);
-        Some(Share { anonymous: limit.saturating_sub(others).saturating_sub(all.kernel), kernel })
+        let left = limit.saturating_sub(others).saturating_sub(all.kernel).saturating_sub(all.sockets);
+        Some(Share { anonymous: left + swapped(status), sockets: own_sockets })
     }
 
     fn total(self) -> u64 {
-        self.anonymous + self.kernel
+        self.anonymous + self.sockets
     }
 }
 
@@ -149,7 +160,9 @@ impl Reading {
             let Some(limit) = cgroup.limit(read).filter(|limit| machine.is_none_or(|all| *limit <= all)) else {
                 continue;
             };
-            let share = cgroup.unreclaimable(read).and_then(|all| Share::of(limit, all, &file(STATUS)));
+            let share = cgroup
+                .unreclaimable(read)
+                .and_then(|all| Share::of(limit, all, &file(STATUS), own_socket_buffers(all.sockets)));
             bounds.limit = bounds.limit.into_iter().chain([limit]).min();
             bounds.share = bounds.share.into_iter().chain(share).min_by_key(|share| share.anonymous);
         }
@@ -169,7 +182,7 @@ mod tests {
             ("/proc/self/cgroup", groups),
             ("/proc/self/mountinfo", mounts),
             ("/proc/meminfo", "MemTotal:    16 kB\nMemFree: 1 kB"),
-            (STATUS, "FDSize:\t64\nRssAnon:\t 1 kB"),
+            (STATUS, "RssAnon:\t 1 kB"),
         ];
         let text =
             |path: &Path| files.iter().chain(&of_proc).find(|(name, _)| Path::new(name) == path).map(|file| file.1);
@@ -238,21 +251,30 @@ mod tests {
     #[test]
     fn a_neighbour_lowers_what_is_available_and_only_own_sockets_are_used() {
         const MIB: u64 = 1 << 20;
-        let status = b"Name:\tq\xff\nFDSize:\t64\nRssAnon:\t 6144 kB\n";
-        // In MiB, in a cgroup of 16,000: its charges and the node's limit, and then what is used and what is available.
-        for ([anonymous, kernel, limit], expected) in [
-            ([6, 0, 16_000], [6, 16_000]),
-            ([14_006, 0, 16_000], [6, 2_000]),
-            ([14_006, 200, 16_000], [206, 2_000]),
-            ([6, 14_000, 16_000], [262, 2_256]),
-            ([14_006, 200, 1_000], [6, 2_000]),
-            ([14_006, 200, 1_900], [106, 2_000]),
+        let status = b"Name:\tq\xff\nRssAnon:\t 6144 kB\n";
+        // In MiB, in a cgroup of 16,000: its charges, the node's sockets and its limit, and then what is used and what is available.
+        for ([anonymous, kernel, sockets, own, limit], expected) in [
+            ([6, 0, 0, 0, 16_000], [6, 16_000]),
+            ([14_006, 0, 0, 0, 16_000], [6, 2_000]),
+            ([6, 14_000, 0, 0, 16_000], [6, 2_000]),
+            ([14_006, 0, 200, 200, 16_000], [206, 2_000]),
+            ([6, 0, 14_000, 32, 16_000], [38, 2_032]),
+            ([14_006, 0, 200, 200, 1_000], [6, 2_000]),
+            ([14_006, 0, 200, 200, 1_900], [106, 2_000]),
         ] {
-            let all = Charges { anonymous: anonymous * MIB, kernel: kernel * MIB };
-            let share = Share::of(16_000 * MIB, all, status).unwrap();
+            let all = Charges { anonymous: anonymous * MIB, kernel: kernel * MIB, sockets: sockets * MIB };
+            let share = Share::of(16_000 * MIB, all, status, own * MIB).unwrap();
             let used = used(status, share.total().min(limit * MIB), Some(share), [None; 2], None).unwrap();
             assert_eq!([used / MIB, share.total() / MIB], expected, "beside {all:?}");
         }
+    }
+
+    #[test]
+    fn swapped_pages_take_none_of_the_free_memory() {
+        let status = b"RssAnon:\t 100 kB\nVmSwap:\t 400 kB\n";
+        let share = Share::of(2000 << 10, Charges { anonymous: 1600 << 10, kernel: 0, sockets: 0 }, status, 0).unwrap();
+        let used = used(status, share.total(), Some(share), [None; 2], None);
+        assert_eq!((used, share.total()), (Some(500 << 10), 900 << 10));
     }
 
     #[test]
