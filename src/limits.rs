@@ -67,8 +67,6 @@ pub const LOCK_GONE_POLL: Duration = Duration::from_millis(20);
 pub(crate) const DIRECTORY_ENTRIES: usize = 1_000_000;
 /// Files that `kv push` reads concurrently. Sequential reads would spend most of their time waking threads.
 pub(crate) const DIRECTORY_READS: usize = 16;
-/// Time limit for finding the minimal diff of one value. After that, a longer diff is printed.
-pub(crate) const DIFF_TIME: Duration = Duration::from_secs(1);
 /// How long `-wait` waits by default for hosts to apply a change.
 pub(crate) const ROLLOUT_TIMEOUT: Duration = Duration::from_secs(300);
 /// The pause between two queries of `-wait`.

@@ -767,6 +767,8 @@ pub(crate) const INLINE_VALIDATION: usize = 4 * KIB;
 pub(crate) const VALIDATIONS: usize = 2;
 /// User-facing: A validation gets status 503 after waiting this long behind validations of the same client.
 pub(crate) const VALIDATION_WAIT: Duration = Duration::from_secs(10);
+/// How long the search for the smallest difference of two texts may take.
+pub(crate) const DIFF_TIME: Duration = Duration::from_secs(1);
 /// Memory that one validation may use, and the additional bytes for each byte of the value.
 pub(crate) const VALIDATION_MEMORY: usize = 128 * MIB;
 pub(crate) const VALIDATION_MEMORY_PER_BYTE: usize = 64;

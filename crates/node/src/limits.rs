@@ -91,7 +91,10 @@ pub const SUMMARY_ROWS: usize = 100;
 /// Names in one row of a summary, such as the first waiters of a lock.
 pub const SUMMARY_NAMES: usize = 20;
 /// Characters of a check's output in a summary.
-pub const SUMMARY_OUTPUT: usize = 400;
+pub const SUMMARY_OUTPUT: usize = 1024;
+/// The body of `POST /v1/diff`, and the line breaks in its two texts.
+pub const MAX_DIFF: usize = 16 * MIB;
+pub const MAX_DIFF_LINES: usize = 600_000;
 /// Largest file of the web UI, if the UI is served from a directory.
 pub const PAGE_FILE: usize = 4 * MIB;
 /// How often a node samples its read and write counts for the web UI.

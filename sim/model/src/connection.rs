@@ -92,6 +92,7 @@ impl Connection {
             lease: number("X-Quorate-Lease-Ms").map(Duration::from_millis),
             filtered: header("X-Consul-Results-Filtered-By-ACLs").is_some(),
             cache: header("X-Cache").map(String::from),
+            etag: header("X-Quorate-ETag").map(String::from),
             age: number("Age"),
         };
         Some((answer, bytes))

@@ -194,6 +194,8 @@ pub struct Answer {
     pub filtered: bool,
     /// `X-Cache`
     pub cache: Option<String>,
+    /// `X-Quorate-ETag`
+    pub etag: Option<String>,
     /// `Age`
     pub age: Option<u64>,
 }

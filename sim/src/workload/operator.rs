@@ -144,7 +144,7 @@ impl Operator {
     }
 
     async fn turn_back(&mut self, fault: Fault) {
-        if self.restore(fault.time()).await {
+        if Box::pin(self.restore(fault.time())).await {
             self.shared.errands.done(fault);
         }
     }

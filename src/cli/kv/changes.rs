@@ -5,9 +5,9 @@ use std::io::{self, Write};
 use std::sync::Arc;
 
 use clap::Args;
-use quorate_cluster::validation::display_text;
+use quorate_cluster::validation::{diff_lines, display_text};
 use serde::Serialize;
-use similar::{ChangeTag, TextDiff};
+use similar::ChangeTag;
 
 use super::locks::Skipped;
 use super::{Base64, printable};
@@ -15,7 +15,6 @@ use crate::api::folder::{Content, Entry, ExtendedRule, Push, Set, applying, prot
 use crate::api::rollout::EXECUTABLE_FLAGS;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
-use crate::limits;
 
 #[derive(Clone)]
 pub struct Value {
@@ -194,7 +193,7 @@ fn lines(out: &mut dyn Write, old: &[u8], new: &[u8], encoding: &str) -> io::Res
     // A carriage return is shown only if some line lacks it.
     let is_crlf = |text: &str| text.matches('\n').count() == text.matches("\r\n").count();
     let end = if is_crlf(&before) && is_crlf(&after) { "\r\n" } else { "\n" };
-    let diff = TextDiff::configure().timeout(limits::DIFF_TIME).diff_lines(&*before, &*after);
+    let diff = diff_lines(&before, &after);
     // Most small values end without a line break. It is worth a note only if that has changed.
     let ends_differ = !before.is_empty() && !after.is_empty() && before.ends_with('\n') != after.ends_with('\n');
     for hunk in diff.unified_diff().iter_hunks() {

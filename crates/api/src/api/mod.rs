@@ -16,6 +16,7 @@ pub mod coordinate;
 pub mod datacenter;
 pub mod decode;
 pub mod definition;
+pub mod diff;
 pub mod duration;
 pub mod etcd;
 pub mod event;

@@ -28,6 +28,13 @@ pub struct Health {
     pub warning: usize,
     /// How many are critical.
     pub critical: usize,
+    /// How many of the critical ones are in maintenance. Missing if none is.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub maintenance: usize,
+}
+
+fn is_zero(count: &usize) -> bool {
+    *count == 0
 }
 
 impl std::iter::Sum for Health {
@@ -36,6 +43,7 @@ impl std::iter::Sum for Health {
             passing: sum.passing + one.passing,
             warning: sum.warning + one.warning,
             critical: sum.critical + one.critical,
+            maintenance: sum.maintenance + one.maintenance,
         })
     }
 }
@@ -76,6 +84,9 @@ pub struct Failing {
     pub status: &'static str,
     /// The beginning of the output.
     pub output: String,
+    /// The reason, if the check stands for a maintenance. Missing otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance: Option<String>,
     /// The id of the instance. Empty for a check of the node.
     #[serde(rename = "ServiceID")]
     pub service_id: String,
@@ -102,6 +113,9 @@ pub struct Node {
     pub address: String,
     /// The worst status of the node's own checks.
     pub status: &'static str,
+    /// Missing unless the node is in maintenance.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub maintenance: bool,
     /// The instances on the node.
     pub instances: Health,
 }
@@ -154,6 +168,21 @@ pub struct Lock {
     /// The ended session whose lease must run out before the lock passes on. Absent if there is none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revoked_session: Option<Uuid>,
+    /// Absent unless the key only shows that its session contends for a semaphore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub semaphore: Option<Contention>,
+}
+
+/// The place of a session in a semaphore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Contention {
+    /// The number of slots.
+    pub limit: usize,
+    /// The number of sessions that hold one.
+    pub holders: usize,
+    /// Whether this session is one of them. Otherwise it waits.
+    pub holds: bool,
 }
 
 /// A session with its locks.

@@ -223,6 +223,7 @@ impl Node {
         if let Some(refusal) = self.refusal_of_lost_server(&unjudged, &hello) {
             answer(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
         }
+        let name = unjudged.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
         let (mut stream, server) = match Guard::admit(stream, unjudged, hello.node, server) {
             Ok(admitted) => admitted,
             // This server may only be behind a host that has just joined.
@@ -231,7 +232,8 @@ impl Node {
                 return Ok(None);
             }
             Err(exclusion) => {
-                self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), exclusion);
+                let cause = name.map_or_else(|| exclusion.to_string(), |name| format!("it is {name}, and {exclusion}"));
+                self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), cause);
                 return Ok(None);
             }
         };

@@ -50,7 +50,7 @@ pub use restore::Backup;
 pub use sessions::Alive;
 pub use stream::{Event, Forgotten, Stream};
 pub use watch::{Scope, WatchIndex};
-pub use write_error::WriteError;
+pub use write_error::{MODIFIED, WriteError};
 
 /// The operator's settings for reads and sessions.
 #[derive(Debug, Clone)]

@@ -12,8 +12,13 @@ pub enum WriteError<E = AccessError> {
     Refused(Refusal),
     /// The client's permissions have changed since they were checked, at this revision or before. Nothing was done.
     RightsChanged(u64),
+    /// The object has another [ETag](crate::state::etag) than the client has named. Nothing was done.
+    Modified,
     Failed(E),
 }
+
+/// The sentence of [`WriteError::Modified`].
+pub const MODIFIED: &str = "Nothing was written: somebody has changed this since you read it. Read it again";
 
 impl<E: From<Error>> WriteError<E> {
     /// For a caller that does not decide by the refusal, which becomes [`Error::Request`].
@@ -23,6 +28,7 @@ impl<E: From<Error>> WriteError<E> {
         match self {
             WriteError::Refused(refusal) => Error::from(refusal).into(),
             WriteError::RightsChanged(_) => Error::Retry(RIGHTS_CHANGED.into()).into(),
+            WriteError::Modified => Error::Request(MODIFIED.into()).into(),
             WriteError::Failed(error) => error,
         }
     }
@@ -32,6 +38,7 @@ impl<E: From<Error>> WriteError<E> {
         match self {
             WriteError::Refused(refusal) => WriteError::Refused(refusal),
             WriteError::RightsChanged(revision) => WriteError::RightsChanged(revision),
+            WriteError::Modified => WriteError::Modified,
             WriteError::Failed(error) => WriteError::Failed(error.into()),
         }
     }

@@ -4,6 +4,7 @@
 //! line and the cause, but never quotes a value. Start with [`check`].
 
 mod cost;
+mod diff;
 mod encoding;
 mod formats;
 #[cfg(test)]
@@ -32,6 +33,7 @@ use encoding::Decoded;
 use requirement::{Requirement, Syntax};
 use schema::Schema;
 
+pub use diff::diff_lines;
 pub use encoding::{DisplayText, display_text};
 pub(crate) use schema::SchemaCache;
 

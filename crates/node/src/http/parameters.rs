@@ -65,6 +65,12 @@ pub const WAIT: &[Parameter] = &[
 ];
 
 /// Selects nodes.
+pub const ETAG: &[Parameter] = &[text(
+    "etag",
+    "Writes only if the object is unchanged since the read that had this `X-Quorate-ETag`, or with `0` if it does not exist. \
+     Otherwise the status is 409.",
+)];
+
 pub const NODE_META: Parameter = texts("node-meta", "Only nodes with this metadata, as `key:value`.");
 /// Consul's clients add it to the paths that mean it anyway.
 pub const IN_MESH: Parameter = flag("connect", "Has no effect: this route always lists the instances in the mesh.");

@@ -22,6 +22,7 @@ pub(super) use row::{Answering, Handler, NodeHandler, Owner, ServerHandler};
 static FAMILIES: &[&[Route]] = &[
     v1::kv::ROUTES,
     v1::folder::ROUTES,
+    v1::diff::ROUTES,
     v1::lock::ROUTES,
     v1::stream::ROUTES,
     v1::session::ROUTES,

@@ -112,7 +112,11 @@ impl ServerCall {
     /// The message of a write, and the life of its key.
     pub(super) fn write_options(&self) -> Result<WriteOptions, Failure> {
         let expire = if self.route.declares("expire") { self.query.life("expire")? } else { None };
-        Ok(WriteOptions { message: extract::message(&self.head.headers)?, expire })
+        let etag = self.route.declares("etag").then(|| self.query.text("etag")).flatten().map(String::from);
+        if etag.is_some() && self.caller.fence().is_some() {
+            return Err(Failure::bad_request("A write takes either an etag or a fence: leave one of them out"));
+        }
+        Ok(WriteOptions { message: extract::message(&self.head.headers)?, expire, etag })
     }
 
     /// Answers a read of anything but keys. Its index is that of its whole subject.

@@ -89,6 +89,7 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
         // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.
         Command::Acl(_)
         | Command::Fenced { .. }
+        | Command::Conditional { .. }
         | Command::Annotated(_)
         | Command::ZooKeeper(_)
         | Command::Migration(_)

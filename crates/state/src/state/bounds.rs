@@ -87,7 +87,7 @@ impl State {
             // The capacity of a restore bounds the one, and the quota of the source the other.
             Command::Restore { .. } | Command::Replica { .. } => true,
             // The inner command meets the ceilings, and so does each write of a batch.
-            Command::Annotated(_) | Command::Fenced { .. } => true,
+            Command::Annotated(_) | Command::Fenced { .. } | Command::Conditional { .. } => true,
             Command::ZooKeeper(change) => matches!(**change, zookeeper::Change::Write(_)),
             _ => false,
         }

@@ -47,13 +47,12 @@ impl State {
 
     /// Whether it changes the holders of a semaphore, or begins a maintenance.
     fn is_exempt(&self, command: &Command) -> bool {
-        let is_maintenance = |id: &str| id == "_node_maintenance" || id.starts_with("_service_maintenance:");
         match command {
             Command::KvSet { key, value, cas: Some(_), .. } => self.is_list_of_holders(key, value),
             Command::Register(all) if self.semantics().quota_spares_maintenance() => {
                 let is_known = |id: &str| self.catalog.check(&all.node.name, id).is_some();
                 all.service.as_ref().is_none_or(|service| self.catalog.service(&all.node.name, &service.id).is_some())
-                    && all.checks.iter().all(|check| is_maintenance(&check.id) || is_known(&check.id))
+                    && all.checks.iter().all(|check| check.is_maintenance() || is_known(&check.id))
             }
             _ => false,
         }

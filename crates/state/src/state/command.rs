@@ -252,6 +252,9 @@ pub enum Command {
     Migration(Box<super::migration::Change>),
     /// Another command with its author, if a lock is held with a certain fence at this place in the log (G3).
     Fenced { fence: Fence, inner: Box<Annotated> },
+    /// Another command with its author, if the objects of this kind still have this index. Otherwise the reply is
+    /// [`Reply::RightsChanged`], so its server checks it again.
+    Conditional { kind: super::etag::EditableKind, index: u64, inner: Box<Annotated> },
 }
 
 impl From<FolderChange> for Command {
@@ -271,6 +274,7 @@ impl Command {
     pub fn first_version(&self) -> u8 {
         match self {
             Command::Fenced { .. } => Fence::FIRST_VERSION,
+            Command::Conditional { .. } => super::etag::FIRST_VERSION,
             Command::Cluster(ClusterChange::ChooseLockDelay(_)) => super::RestoreDelay::FIRST_VERSION,
             Command::Cluster(ClusterChange::BeginTimeline { .. } | ClusterChange::LiftFences { .. }) => {
                 super::timeline::FIRST_VERSION

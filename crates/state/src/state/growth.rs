@@ -27,6 +27,7 @@ impl State {
             | Command::Register(_)
             | Command::QuerySet { .. }
             | Command::Fenced { .. }
+            | Command::Conditional { .. }
             | Command::Annotated(_) => true,
             Command::KvRelease { value, .. } => value.len() > LOCK_VALUE_ABOVE_QUOTA,
             Command::KvFenced { verb, .. } => !verb.deletes(),

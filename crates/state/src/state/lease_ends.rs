@@ -100,6 +100,7 @@ impl LeaseEnds {
             | Command::Config(_)
             | Command::Folder(_)
             | Command::Fenced { .. }
+            | Command::Conditional { .. }
             | Command::Annotated(_) => {}
         }
     }

@@ -28,6 +28,7 @@ mod delays;
 mod departed;
 mod digest;
 pub mod enrollment;
+pub mod etag;
 pub mod etcd;
 mod facts;
 mod fence;
@@ -392,6 +393,7 @@ impl State {
             }
             Command::Folder(change) => return self.change_folder(change, step),
             Command::Annotated(annotated) => return self.dispatch_annotated(annotated, step),
+            Command::Conditional { inner, .. } => return self.dispatch_annotated(inner, step),
             Command::Fenced { fence, inner } => return self.dispatch_fenced(fence, inner, step),
             Command::KvFenced { lock, fence, key, verb } => {
                 if let Some(reply) = self.fenced_off(lock, *fence) {

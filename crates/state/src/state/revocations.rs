@@ -60,6 +60,9 @@ impl State {
     /// Whether an entry was checked against permissions or rules that have changed since. Every revocation concerns an
     /// entry without a guard.
     pub(super) fn is_outdated(&self, entry: &Entry) -> bool {
+        if self.fails_condition(&entry.command) {
+            return true;
+        }
         let Some(seen) = entry.rights.filter(|seen| *seen < self.indexes.of(Subject::Revoked)) else { return false };
         let command = LazyCell::new(|| entry.command.without_annotation());
         entry.guard.is_none_or(|guard| self.is_revoked_since(seen, guard.token, &|rule| command.depends_on_rule(rule)))

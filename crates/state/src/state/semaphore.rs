@@ -81,6 +81,18 @@ pub(super) fn ids_in(value: &[u8]) -> BTreeSet<Uuid> {
 }
 
 impl State {
+    /// The key of the list, if a key is held by a session that contends for a semaphore.
+    pub fn semaphore_of(&self, key: &Key) -> Option<Key> {
+        list_of(key, self.kv.get(key.as_bytes())?.holder?.session)
+    }
+
+    /// The number of slots of the semaphore with this list, and the keys of their holders. `None` if the key is no list.
+    pub fn slots(&self, list: &Key) -> Option<(usize, BTreeSet<Key>)> {
+        let limit = Some(limit_of(&self.kv.get(list.as_bytes())?.value)).filter(|limit| *limit > 0)?;
+        let alive = self.listed_in(list).into_iter().filter(|id| self.sessions().get(*id).is_some());
+        Some((limit, alive.map(|id| contender_key(list, id)).collect()))
+    }
+
     /// Whether a key is the list of a semaphore with slots that are delayed or revoked, as of the last entry.
     pub fn is_delayed_semaphore(&self, key: &Key) -> bool {
         self.delays_slots(key, self.log_time)

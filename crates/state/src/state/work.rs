@@ -112,6 +112,7 @@ impl Estimate<'_> {
             | Command::AutopilotSet { .. }
             | Command::Config(_)
             | Command::Fenced { .. }
+            | Command::Conditional { .. }
             | Command::Annotated(_) => 1,
         }
     }

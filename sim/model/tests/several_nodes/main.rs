@@ -17,6 +17,7 @@ mod chunks;
 mod client;
 mod contender;
 mod diversion;
+mod edits;
 mod federation;
 mod fork;
 mod forward;
@@ -139,6 +140,7 @@ cases! {
     chunks: lists_in_chunks;
     diversion: clients_of_a_full_disk clients_of_a_stalled_disk clients_behind_a_cut clients_in_an_election
         clients_without_any_leader;
+    edits: conditional_writes_at_all_servers;
     fork: unfollow_never_leads_to_the_drill
         drill_gets_nobody_until_it_is_declared copy_without_join_tokens_gets_nobody_until_it_is_declared
         old_copy_of_the_first_server_grants_no_lock_and_stops old_copy_without_join_tokens_stops

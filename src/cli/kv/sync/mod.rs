@@ -226,7 +226,10 @@ impl Host {
     async fn apply(&mut self, cx: &mut Context) -> Report {
         let mut report = self.follower.report();
         if let Err(error) = Box::pin(self.try_apply(cx, &report)).await {
-            report.error = format!("{error:#}");
+            report.error = match self.directory.shown().await {
+                Ok(Some((_, kept))) if kept != self.follower.revision() => format!("revision {kept} stays: {error:#}"),
+                _ => format!("{error:#}"),
+            };
             report.error.truncate(report.error.floor_char_boundary(limits::SYNC_ERROR));
         }
         report

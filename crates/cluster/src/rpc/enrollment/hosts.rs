@@ -133,12 +133,18 @@ impl Hosts {
         self.0.known.borrow().datacenters.get(datacenter).map(|row| row.datacenter.roll.recovered_at)
     }
 
+    /// The name of the host with this node id, if an operator has revoked it.
+    pub(in crate::rpc) fn revoked_name(&self, id: Uuid) -> Option<String> {
+        self.0.known.borrow().revoked_hosts.get(&id).map(|host| host.name.clone())
+    }
+
     /// Takes the newest state of this server.
     pub fn set_state(&self, state: &State) {
         self.change(|known| {
             let view = EnrollmentView::of(state);
             known.applied = view.roll().map(|row| row.roll.clone());
             known.before_fork = view.roll().and_then(|row| Some(row.lost.as_ref()?.roll.clone()));
+            known.revoked_hosts = view.roll().map(|row| row.revoked_hosts.clone()).unwrap_or_default();
             (known.keys, known.datacenters) = (Some(view.host_keys()), view.datacenters());
         });
     }

@@ -4,6 +4,7 @@
 //! A revoked server first loses its vote, because the leader removes it from Raft. It then leaves the roll, so its connections
 //! end, and no new one is admitted. Start with [`KnownHosts::judge_at`].
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use uuid::Uuid;
@@ -11,7 +12,7 @@ use uuid::Uuid;
 use super::endorsements::server_in;
 use super::hosts::Invitation;
 use crate::state::enrollment::datacenters::Datacenters;
-use crate::state::enrollment::roll::{HostKeys, Roll};
+use crate::state::enrollment::roll::{HostKeys, RevokedHost, Roll};
 use crate::tls::enrollment::host::Proof;
 
 /// The pool of nodes to which a connection belongs.
@@ -33,6 +34,8 @@ pub(super) struct KnownHosts {
     pub applied: Option<Arc<Roll>>,
     /// The roll of the original, if that state is of a fork.
     pub before_fork: Option<Arc<Roll>>,
+    /// Empty on a client agent.
+    pub revoked_hosts: Arc<BTreeMap<Uuid, RevokedHost>>,
     /// `None` on a client agent.
     pub keys: Option<HostKeys>,
     pub datacenters: Datacenters,

@@ -12,9 +12,10 @@ use bytes::Bytes;
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Bearer;
 use crate::error::Error;
+use crate::state::etag::Editable;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Fence, Key, State, Subject};
-use crate::store::ReadOptions;
+use crate::store::{ReadOptions, WriteError};
 use crate::turns::Turns;
 use crate::{busy, limits, validation};
 
@@ -38,6 +39,8 @@ pub struct WriteOptions {
     pub message: String,
     /// The key is deleted after this time.
     pub expire: Option<Duration>,
+    /// The [ETag](crate::state::etag) that the replaced object must have.
+    pub etag: Option<String>,
 }
 
 /// A command that the rules allow.
@@ -72,6 +75,24 @@ impl AuthorizedStore {
         }
         // Boxed, so that the future of a write without a rule stays small.
         Box::pin(self.validate_ruled(caller, command, options, fence, newest)).await
+    }
+
+    /// Makes a validated command depend on the ETag of the object that it replaces.
+    pub(super) async fn require_etag(
+        &self,
+        caller: &Caller,
+        command: &Command,
+        (etag, message): (&str, &str),
+    ) -> Result<Command, WriteError> {
+        let object = Editable::of(command).ok_or_else(|| Error::Request("only a replacement takes an etag".into()))?;
+        let state = &self.0.store.look(&ReadOptions::default()).await?.view.state;
+        let conditional = state.if_unchanged(&object, command.clone(), self.stamp(caller, state, message))?;
+        self.0.store.raft().require_version(conditional.first_version()).await?;
+        if state.etag(&object).is_some_and(|current| current == etag) {
+            Ok(conditional)
+        } else {
+            Err(WriteError::Modified)
+        }
     }
 
     async fn validate_ruled(

@@ -52,7 +52,7 @@ pub struct Writer<'a> {
 impl AuthorizedStore {
     /// Writes with the rights and the fence of this caller, without a request id and without options.
     pub fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
-        static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None };
+        static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None, etag: None };
         Writer { store: self, caller, request: None, fence: caller.fence(), options: &NO_OPTIONS }
     }
 }
@@ -153,7 +153,16 @@ impl<'a> Writer<'a> {
                 let authorizer = store.authorizer(caller, state)?;
                 authorizer.demand(Resource::Key, lock.as_bytes(), Access::Read).map_err(AccessError::from)?;
             }
-            let Validated { annotated, index } = match store.validate(caller, command, options, fence, newest).await {
+            let validated = async {
+                let mut validated = store.validate(caller, command, options, fence, newest).await?;
+                if let Some(etag) = &options.etag {
+                    debug_assert!(fence.is_none(), "G3: a conditional write would drop its fence");
+                    validated.annotated =
+                        Some(Box::pin(store.require_etag(caller, command, (etag, &options.message))).await?);
+                }
+                Ok::<_, WriteError>(validated)
+            };
+            let Validated { annotated, index } = match validated.await {
                 Ok(validated) => validated,
                 // A retry gets the first response, also if a newer rule would refuse its values (R3).
                 Err(invalid) => {

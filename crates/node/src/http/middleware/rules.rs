@@ -7,6 +7,7 @@ use percent_encoding::percent_decode_str;
 
 use crate::http::Settings;
 use crate::http::server::reply::Failure;
+use crate::http::v1::diff;
 
 /// Refuses blocked paths, and writes from networks that may only read.
 pub fn refused(config: &Settings, method: &Method, path: &str, client: IpAddr) -> Option<Failure> {
@@ -19,7 +20,8 @@ pub fn refused(config: &Settings, method: &Method, path: &str, client: IpAddr) -
         }
     }
     let client = client.to_canonical();
-    if !config.writers.is_empty() && !method.is_safe() && !config.writers.iter().any(|net| net.contains(&client)) {
+    let writes = !method.is_safe() && path != diff::PATH;
+    if !config.writers.is_empty() && writes && !config.writers.iter().any(|net| net.contains(&client)) {
         return forbidden("Clients in your network may only read (http_config.allow_write_http_from)");
     }
     None

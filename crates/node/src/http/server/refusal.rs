@@ -44,6 +44,7 @@ impl Failure {
     pub(crate) fn of_write(error: WriteError, invalid: fn(String) -> Failure) -> Failure {
         match error {
             WriteError::Refused(refusal) => Failure::refused(&refusal, invalid),
+            WriteError::Modified => Failure::new(StatusCode::CONFLICT, crate::store::MODIFIED),
             error => error.untyped().into(),
         }
     }

@@ -52,6 +52,14 @@ pub const LEASE: HeaderName = HeaderName::from_static("x-quorate-lease-ms");
 pub const EPOCH: HeaderName = HeaderName::from_static("x-quorate-epoch");
 /// The oldest index that a client can ask for, after it has asked for an older one (R5).
 pub const OLDEST: HeaderName = HeaderName::from_static("x-quorate-oldest");
+/// See [`crate::state::etag`].
+const ETAG: HeaderName = HeaderName::from_static("x-quorate-etag");
+
+/// The headers with the ETag of an object, if it has one.
+pub(crate) fn with_etag(mut headers: HeaderMap, etag: Option<&str>) -> HeaderMap {
+    headers.extend(etag.and_then(|etag| HeaderValue::from_str(etag).ok()).map(|etag| (ETAG, etag)));
+    headers
+}
 
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");

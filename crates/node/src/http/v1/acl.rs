@@ -1,5 +1,6 @@
 //! `/v1/acl`: tokens, policies and roles. `login.rs` has auth methods and binding rules.
 
+mod expiration;
 pub mod login;
 mod lookup;
 pub(crate) mod oidc;
@@ -16,14 +17,15 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
+use self::expiration::{check_same_expiration, life};
 use self::lookup::{made, resolve, stored};
 use self::shown::{behind, policy_of, role_of, token_of};
 use crate::acl::templates::is_identity_name;
 use crate::acl::{Access, Authorizer, Purpose, Resource, Rules};
 use crate::api::decode::Unknown;
 use crate::api::login::Extended;
-use crate::api::{acl as api, json, phrase, time};
-use crate::http::parameters::{FRESH, Parameter, WAIT, flag, text};
+use crate::api::{acl as api, json, phrase};
+use crate::http::parameters::{ETAG, FRESH, Parameter, WAIT, flag, text};
 use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
@@ -36,6 +38,7 @@ use crate::state::acl::{
     ANONYMOUS, Change, Extension, Grants, Identity, IdentityChange, Link, NodeIdentity, Owner, Policy, Role,
     ServiceIdentity, Token, TokenRow,
 };
+use crate::state::etag::Editable;
 use crate::state::{Acl, Command, Origin, Reply, Response, State, Subject};
 use crate::store::{Found, Scope};
 use crate::world::WallTime;
@@ -91,14 +94,14 @@ pub static ROUTES: &[Route] = &[
         |call, _| boxed(token(call)),
     )
     .in_primary(primary::token_read),
-    write_route(
+    conditional(write_route(
         "/v1/acl/token/{*accessor}",
         "Replaces a token or, if the path ends in `/clone`, creates a token with the same permissions.",
         Content::Json("The whole token."),
         |call, body| boxed(set_token(call, body)),
-    )
+    ))
     .in_primary(primary::token_change),
-    delete_route("/v1/acl/token/{*accessor}", "Deletes a token.", |call, _| boxed(delete_token(call)))
+    conditional(delete_route("/v1/acl/token/{*accessor}", "Deletes a token.", |call, _| boxed(delete_token(call))))
         .in_primary(primary::token_change),
     read_route(
         "/v1/acl/policies",
@@ -121,11 +124,14 @@ pub static ROUTES: &[Route] = &[
         &[Right::Acl(Access::Read)],
         |call, _| boxed(policy(call)),
     ),
-    write_route("/v1/acl/policy/{*id}", "Replaces a policy.", Content::Json("The whole policy."), |call, body| {
-        boxed(set_policy(call, body))
-    })
+    conditional(write_route(
+        "/v1/acl/policy/{*id}",
+        "Replaces a policy.",
+        Content::Json("The whole policy."),
+        |call, body| boxed(set_policy(call, body)),
+    ))
     .in_primary(primary::always),
-    delete_route("/v1/acl/policy/{*id}", "Deletes a policy.", |call, _| boxed(delete_policy(call)))
+    conditional(delete_route("/v1/acl/policy/{*id}", "Deletes a policy.", |call, _| boxed(delete_policy(call))))
         .in_primary(primary::always),
     read_route(
         "/v1/acl/roles",
@@ -145,11 +151,14 @@ pub static ROUTES: &[Route] = &[
         &[Right::Acl(Access::Read)],
         |call, _| boxed(role(call)),
     ),
-    write_route("/v1/acl/role/{*id}", "Replaces a role.", Content::Json("The whole role."), |call, body| {
-        boxed(set_role(call, body))
-    })
+    conditional(write_route(
+        "/v1/acl/role/{*id}",
+        "Replaces a role.",
+        Content::Json("The whole role."),
+        |call, body| boxed(set_role(call, body)),
+    ))
     .in_primary(primary::always),
-    delete_route("/v1/acl/role/{*id}", "Deletes a role.", |call, _| boxed(delete_role(call)))
+    conditional(delete_route("/v1/acl/role/{*id}", "Deletes a role.", |call, _| boxed(delete_role(call))))
         .in_primary(primary::always),
     Route {
         method: Method::PUT,
@@ -193,6 +202,12 @@ const fn write_route(path: &'static str, docs: &'static str, body: Content, hand
         by: By::Server,
         handler: Handler::Server(handler),
     }
+}
+
+/// The same route with the parameter `etag`.
+const fn conditional(mut route: Route) -> Route {
+    route.parameters = &[ETAG];
+    route
 }
 
 const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHandler) -> Route {
@@ -327,10 +342,11 @@ pub async fn token(call: ServerCall) -> Outcome {
             acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(sight));
         let shown = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
-        Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
+        Ok(Found { value: Some((shown, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    call.send(reply::indexed(&answer), answer.value.ok_or_else(no_token)?).await
+    let (headers, (shown, etag)) = (reply::indexed(&answer), answer.value.ok_or_else(no_token)?);
+    call.send(reply::with_etag(headers, etag.as_deref()), shown).await
 }
 
 /// `PUT /v1/acl/token`, also with an accessor at the end.
@@ -462,7 +478,7 @@ pub async fn policy(call: ServerCall) -> Outcome {
     one(&call, |acl| {
         let id =
             asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.policy_named(name))?;
-        Some(policy_of(id, acl.policy(id)?))
+        Some((policy_of(id, acl.policy(id)?), Some(Editable::Policy(id))))
     })
     .await
 }
@@ -528,7 +544,7 @@ pub async fn role(call: ServerCall) -> Outcome {
     one(&call, |acl| {
         let id =
             asked.strip_prefix("name/").map_or_else(|| Uuid::try_parse(&asked).ok(), |name| acl.role_named(name))?;
-        Some(role_of(acl, id, acl.role(id)?))
+        Some((role_of(acl, id, acl.role(id)?), Some(Editable::Role(id))))
     })
     .await
 }
@@ -625,15 +641,21 @@ async fn read_extended<T: DeserializeOwned>(call: &Call, body: Body) -> Result<(
     Ok((base, extension))
 }
 
-/// One policy or role, or 404.
-async fn one<T: Serialize + Send + 'static>(call: &ServerCall, find: impl Fn(&Acl) -> Option<T> + Sync) -> Outcome {
-    let look =
-        |state: &State, _: &Authorizer| Ok(Found { value: find(state.acl()), index: state.index_of(Subject::Acl) });
+/// One object with its ETag, if it has one, or 404.
+async fn one<T: Serialize + Send + 'static>(
+    call: &ServerCall,
+    find: impl Fn(&Acl) -> Option<(T, Option<Editable>)> + Sync,
+) -> Outcome {
+    let look = |state: &State, _: &Authorizer| {
+        let value = find(state.acl()).map(|(shown, object)| (shown, object.and_then(|object| state.etag(&object))));
+        Ok(Found { value, index: state.index_of(Subject::Acl) })
+    };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    let Some(found) = &answer.value else {
+    let Some((found, etag)) = &answer.value else {
         return Err(Failure::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
     };
-    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(found, call.style())))
+    let headers = reply::with_etag(reply::indexed(&answer), etag.as_deref());
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(found, call.style())))
 }
 
 async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failure> {
@@ -704,43 +726,6 @@ fn fine_name(what: &str, name: &str, also: &str) -> Result<(), Failure> {
         "The name of a {what} has 1 to {} letters, digits and any of {also:?}; found {name:?}",
         limits::MAX_ACL_NAME
     )))
-}
-
-/// In milliseconds since 1970.
-const YEAR_10000: u64 = 253_402_300_800_000;
-
-/// The time until a new token expires.
-fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> {
-    let wrong = |why: &str| Failure::internal(format!("Invalid expiration of the token: {why}"));
-    let written = Some(&*asked.expiration_time).filter(|time| *time != super::datacenters::NEVER);
-    let life = match (&asked.expiration_ttl, written.unwrap_or_default()) {
-        (Some(ttl), "") => ttl.to_std().ok_or_else(|| wrong("ExpirationTTL must be above 0"))?,
-        (None, "") => return Ok(None),
-        (Some(_), _) => return Err(wrong("ExpirationTTL and ExpirationTime exclude each other")),
-        (None, written) => {
-            let ends =
-                time::unix_millis(written).ok_or_else(|| wrong("ExpirationTime is written as 2030-01-31T12:00:00Z"))?;
-            // Go's clients could read no list with this token.
-            if ends >= YEAR_10000 {
-                return Err(wrong("it must be before the year 10000"));
-            }
-            Duration::from_millis(ends.saturating_sub(now.0))
-        }
-    };
-    match life {
-        Duration::ZERO if asked.expiration_ttl.is_some() => Ok(None),
-        life if life < limits::TOKEN_LIFE_MIN => Err(wrong("it must live for a minute at least")),
-        life => Ok(Some(life)),
-    }
-}
-
-/// An update cannot change when a token expires. Clients send back the time that they have read, some in whole seconds.
-fn check_same_expiration(written: &str, ends: Option<u64>) -> Result<(), Failure> {
-    let same = time::unix_millis(written).zip(ends).is_some_and(|(written, ends)| written.abs_diff(ends) < 1000);
-    if same || written.is_empty() || written == super::datacenters::NEVER {
-        return Ok(());
-    }
-    Err(Failure::internal("The ExpirationTime of a token cannot change: leave it out, or make a new token"))
 }
 
 /// The links of a token, with the ids that belong to the names.

@@ -24,13 +24,14 @@ use crate::api::json;
 use crate::api::phrase;
 use crate::api::time::date;
 use crate::client::path::Path;
-use crate::http::parameters::{CACHED, FILTER, FRESH, Parameter, WAIT, text, texts};
+use crate::http::parameters::{CACHED, ETAG, FILTER, FRESH, Parameter, WAIT, text, texts};
 use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, no_state, seen};
 use crate::http::{Call, Edge, Outcome, ServerCall, extract};
 use crate::state::config::{self, ConfigChange, Selector};
+use crate::state::etag::Editable;
 use crate::state::replica::Dataset;
 use crate::state::{AclMode, State, Subject};
 use crate::store::{Found, ReadOptions, Scope};
@@ -96,7 +97,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: EXACT,
         docs: "Creates or replaces the intention from `source` to `destination`.",
-        parameters: &[PAIR],
+        parameters: &[PAIR, ETAG],
         body: INTENTION,
         needs: WRITE,
         by: By::Server,
@@ -107,7 +108,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::DELETE,
         path: EXACT,
         docs: "Deletes the intention from `source` to `destination`.",
-        parameters: &[PAIR],
+        parameters: &[PAIR, ETAG],
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
@@ -119,7 +120,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::PUT,
         path: BY_ID,
         docs: "Replaces the intention with this id.",
-        parameters: &[],
+        parameters: &[ETAG],
         body: INTENTION,
         needs: WRITE,
         by: By::Server,
@@ -130,7 +131,7 @@ pub static ROUTES: &[Route] = &[
         method: Method::DELETE,
         path: BY_ID,
         docs: "Deletes the intention with this id.",
-        parameters: &[],
+        parameters: &[ETAG],
         body: Content::Nothing,
         needs: WRITE,
         by: By::Server,
@@ -281,8 +282,8 @@ async fn check(call: ServerCall) -> Outcome {
     answer(&call, &json!({"Allowed": call.glance(&call.query.freshness()?, allowed).await?.value == Some(true)}))
 }
 
-/// The intention that the path or the parameters name.
-async fn find(call: &ServerCall, options: &ReadOptions) -> Result<Intention, Failure> {
+/// The intention that the path or the parameters name, with its ETag.
+async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Option<String>), Failure> {
     call.require_mesh()?;
     let names = (call.route.path == EXACT).then(|| pair(call)).transpose()?;
     let id = extract::rest(&call.head.uri, "/v1/connect/intentions/")?;
@@ -298,14 +299,17 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<Intention, Fai
         if !authorizer.intention(found) {
             authorizer.demand(Resource::Intention, &found.destination_name, Access::Read)?;
         }
-        Ok(shown(found))
+        let object = Editable::Intention(found.destination_name.clone(), Selector::Source(found.source_name.clone()));
+        Ok((shown(found), state.etag(&object)))
     };
     call.glance(options, find).await?.value.ok_or_else(missing)
 }
 
 /// `GET /v1/connect/intentions/exact` and `GET /v1/connect/intentions/:id`
 async fn get(call: ServerCall) -> Outcome {
-    answer(&call, &find(&call, &call.query.freshness()?).await?)
+    let (intention, etag) = find(&call, &call.query.freshness()?).await?;
+    let headers = reply::with_etag(HeaderMap::new(), etag.as_deref());
+    Ok(reply::json(&call.head.headers, headers, json::to_vec(&intention, call.style())))
 }
 
 /// Puts an intention in the place of another, or adds it.
@@ -345,7 +349,7 @@ async fn set(call: ServerCall, body: Body) -> Outcome {
 
 /// `PUT /v1/connect/intentions/:id`
 async fn update(call: ServerCall, body: Body) -> Outcome {
-    let (mut new, old) = (read::<Intention>(&call, body).await?, find(&call, &ReadOptions::default()).await?);
+    let (mut new, old) = (read::<Intention>(&call, body).await?, find(&call, &ReadOptions::default()).await?.0);
     if new.destination_name != old.destination_name {
         return Err(Failure::internal("Cannot modify DestinationName: delete the intention, and create another"));
     }
@@ -364,7 +368,7 @@ async fn delete(call: ServerCall) -> Outcome {
 
 /// `DELETE /v1/connect/intentions/:id`
 async fn delete_by_id(call: ServerCall) -> Outcome {
-    let Intention { id, destination_name: destination, .. } = find(&call, &ReadOptions::default()).await?;
+    let Intention { id, destination_name: destination, .. } = find(&call, &ReadOptions::default()).await?.0;
     write(&call, ConfigChange::Intention { destination, old: Some(Selector::Id(id)), new: None }).await.map(reply::done)
 }
 

@@ -10,6 +10,7 @@ pub(super) mod cluster;
 pub(super) mod config;
 pub(super) mod coordinate;
 pub(super) mod datacenters;
+pub(super) mod diff;
 pub(super) mod enrollment;
 pub(super) mod etcd;
 pub(super) mod event;

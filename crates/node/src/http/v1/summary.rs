@@ -3,21 +3,22 @@
 //! People look at fifty of a hundred thousand rows, want to know the total, and search for a part of a name. So each
 //! answer counts all rows and has a part of them. This takes time in proportion to the list, so another thread does it.
 
+mod health;
+
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use http::HeaderMap;
 use serde::Serialize;
 use uuid::Uuid;
 
+use self::health::{Condition, Offer, condition_of, failing_check, health, offers};
 use super::listing::{Selection, Shape};
-use super::visible::Visible;
 use super::{folder, kv};
 use crate::acl::{Access, Authorizer, Resource};
 use crate::api::folder::KeyVersion;
-use crate::api::summary::{self as api, Health, List};
+use crate::api::summary::{self as api, List};
 use crate::budget::Account;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
@@ -28,9 +29,9 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
 use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::limits;
-use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
+use crate::state::catalog::{NodeRow, Status};
 use crate::state::folder::Content;
-use crate::state::{Catalog, Key, KvRow, State, Subject};
+use crate::state::{Key, KvRow, State, Subject};
 use crate::store::{Answer, Found, Scope};
 
 pub static ROUTES: &[Route] = &[
@@ -113,10 +114,10 @@ pub async fn overview(call: ServerCall) -> Outcome {
         let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(sight, key));
         let waiters = state.queues().locks().filter(|key| listing.shows(sight, key));
         let overview = api::Overview {
-            services: health(offers.values().map(Offer::status)),
+            services: health(offers.values().map(Offer::condition)),
             instances: offers.values().map(|offer| offer.instances).sum(),
-            nodes: health(nodes.map(|row| status_of(catalog, &row.node.name, ""))),
-            checks: health(catalog.checks().filter(|row| sight.check(row)).map(|row| row.check.status)),
+            nodes: health(nodes.map(|row| condition_of(catalog, &row.node.name, ""))),
+            checks: health(catalog.checks().filter(|row| sight.check(row)).map(|row| Condition::of(&row.check))),
             keys: if sight.is_open() { state.kv().len() } else { keys.count() },
             sessions: state.sessions().iter().filter(|(_, row)| sight.session(row)).count(),
             locks: state.kv().holds().filter(|(_, key)| listing.shows(sight, key)).count(),
@@ -139,14 +140,16 @@ pub async fn services(call: ServerCall) -> Outcome {
         let found = offers(catalog, sight, selector(&filter, catalog));
         let wanted =
             found.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
-        part.judged(only_failing, wanted.map(|(name, offer)| (offer.status(), (name, offer))), |(name, offer)| {
-            api::Service {
+        part.judged(
+            only_failing,
+            wanted.map(|(name, offer)| (offer.condition().status(), (name, offer))),
+            |(name, offer)| api::Service {
                 name: (*name).into(),
-                status: to_api::status(offer.status()),
+                status: to_api::status(offer.condition().status()),
                 instances: offer.instances,
                 tags: offer.tags.iter().copied().map(String::from).collect(),
-            }
-        })
+            },
+        )
     };
     look(&call, &[whole(Subject::Service)], Reuse::Watchers, services).await
 }
@@ -160,16 +163,17 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         let wanted = catalog.nodes().filter(|row| {
             sight.node(&row.node.name) && (part.has(&row.node.name) || part.has(&row.node.address)) && filter.wants(row)
         });
-        let judged = wanted.map(|row| (status_of(catalog, &row.node.name, ""), row));
+        let judged = wanted.map(|row| (condition_of(catalog, &row.node.name, "").status(), row));
         part.judged(only_failing, judged, |row| {
             let name = &row.node.name;
             let services = catalog.services_on(name).filter(|row| sight.service(&row.service.name));
-            let status = status_of(catalog, name, "");
-            let instances = health(services.map(|row| status.max(status_of(catalog, name, &row.service.id))));
+            let own = condition_of(catalog, name, "");
+            let instances = health(services.map(|row| own.max(condition_of(catalog, name, &row.service.id))));
             api::Node {
                 node: name.clone(),
                 address: row.node.address.clone(),
-                status: to_api::status(status),
+                status: to_api::status(own.status()),
+                maintenance: own == Condition::Maintenance,
                 instances,
             }
         })
@@ -237,7 +241,16 @@ pub async fn locks(call: ServerCall) -> Outcome {
     let leases = Box::pin(leases(&call, holds.keys().copied().collect())).await;
     let locks = move |state: &State, sight: &Authorizer| {
         let session = |id| session(state, sight, (holds.get(&id)?, &leases), id);
+        // Each list is read once, however many of its contenders the page has.
+        let lists = BTreeSet::from_iter(page.rows.iter().filter_map(|key| state.semaphore_of(key)));
+        let readable = lists.into_iter().filter(|list| sight.key(list.as_bytes()));
+        let semaphores = BTreeMap::from_iter(readable.filter_map(|list| state.slots(&list).map(|slots| (list, slots))));
+        let contention = |key: &Key| {
+            let (limit, holders) = semaphores.get(&state.semaphore_of(key)?)?;
+            Some(api::Contention { limit: *limit, holders: holders.len(), holds: holders.contains(key) })
+        };
         part.document(&page, |key| api::Lock {
+            semaphore: contention(key),
             key: key.to_string(),
             fence: state.kv().get(key.as_bytes()).and_then(|row| row.holder).map_or(0, |holder| holder.fence),
             holder: holder(state, key).and_then(session),
@@ -303,39 +316,50 @@ pub async fn versions(call: ServerCall) -> Outcome {
             let accessor = stamp.accessor.map_or(String::new(), |accessor| accessor.to_string());
             KeyVersion { version, time, estimated, author: stamp.author, accessor, message: stamp.message, erased }
         };
-        let kept = Vec::from_iter(state.versions().of(key.as_bytes()));
         // The key of a lock has no versions, or only those of a file that had its name.
         let is_lock_key = state.kv().get(key.as_bytes()).is_some_and(|row| state.is_lock_key(row));
-        if !kept.is_empty() && !is_lock_key {
-            return part.list(kept.into_iter().rev(), |kept| {
-                let (index, size) = (kept.revision, kept.value().map_or(0, |value| value.bytes.len()));
-                let exists = kept.content != Content::Deleted;
-                dated(
-                    api::Version { index, modify_index: index, exists, size, session: None },
-                    kept.content == Content::Erased,
-                )
-            });
-        }
-        let history = state.kv().history();
-        let mut changes = history.after(history.floor()).filter(|change| change.key == key).peekable();
-        let first = match changes.peek() {
-            Some(change) => change.before.as_ref(),
-            None => state.kv().get(key.as_bytes()),
+        let kept = Vec::from_iter(state.versions().of(key.as_bytes()).filter(|_| !is_lock_key));
+        let earlier = match kept.first() {
+            None => remembered(state, &key),
+            // The rule has begun with the value of its time. The history may still have those before it.
+            Some(oldest) if state.rules().versioned_since(key.as_bytes()) == Some(oldest.revision) => {
+                let mut earlier = remembered(state, &key);
+                earlier.retain(|version| version.modify_index < oldest.revision);
+                earlier.pop();
+                earlier
+            }
+            Some(_) => Vec::new(),
         };
-        let version = |row: Option<&KvRow>, changed: u64| api::Version {
-            index: changed.max(history.floor()),
-            modify_index: changed,
-            exists: row.is_some(),
-            size: row.map_or(0, |row| row.value.len()),
-            session: row.and_then(|row| row.holder).map(|holder| holder.session),
-        };
-        // If a revision changed the key twice, only the last version counts.
-        let mut found: BTreeMap<u64, api::Version> =
-            first.map(|row| (row.modify_index, version(Some(row), row.modify_index))).into_iter().collect();
-        found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
-        part.list(found.into_values().rev(), |version| dated(version.clone(), false))
+        let kept = kept.into_iter().rev().map(|kept| {
+            let (index, size) = (kept.revision, kept.value().map_or(0, |value| value.bytes.len()));
+            let exists = kept.content != Content::Deleted;
+            (api::Version { index, modify_index: index, exists, size, session: None }, kept.content == Content::Erased)
+        });
+        let all = kept.chain(earlier.into_iter().rev().map(|version| (version, false)));
+        part.list(all, |(version, erased)| dated(version.clone(), *erased))
     };
     look(&call, &[scope, whole(Subject::Folder)], Reuse::Never, versions).await
+}
+
+/// The versions of a key that the history of recent changes has, oldest first.
+fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
+    let history = state.kv().history();
+    let mut changes = history.after(history.floor()).filter(|change| change.key == *key).peekable();
+    let first = match changes.peek() {
+        Some(change) => change.before.as_ref(),
+        None => state.kv().get(key.as_bytes()),
+    };
+    let version = |row: Option<&KvRow>, changed: u64| api::Version {
+        index: changed.max(history.floor()),
+        modify_index: changed,
+        exists: row.is_some(),
+        size: row.map_or(0, |row| row.value.len()),
+        session: row.and_then(|row| row.holder).map(|holder| holder.session),
+    };
+    // If a revision changed the key twice, only the last version counts.
+    let mut found = BTreeMap::from_iter(first.map(|row| (row.modify_index, version(Some(row), row.modify_index))));
+    found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
+    found.into_values().collect()
 }
 
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
@@ -467,78 +491,6 @@ impl Part {
     }
 }
 
-/// The instances of a service taken together.
-#[derive(Default)]
-struct Offer<'a> {
-    instances: Health,
-    tags: BTreeSet<&'a str>,
-}
-
-impl Offer<'_> {
-    /// A service is critical only if all its instances are.
-    fn status(&self) -> Status {
-        match self.instances {
-            Health { warning: 0, critical: 0, .. } => Status::Passing,
-            Health { passing: 0, warning: 0, .. } => Status::Critical,
-            _ => Status::Warning,
-        }
-    }
-}
-
-/// The services with wanted instances that the client may see, by name.
-fn offers<'a>(
-    catalog: &'a Catalog,
-    authorizer: &Authorizer,
-    wanted: impl FnMut(&&Arc<ServiceRow>) -> bool,
-) -> BTreeMap<&'a str, Offer<'a>> {
-    let mut visible = Visible::new(authorizer);
-    let mut found: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
-    // The instances of a node follow each other, so its checks are visited once.
-    let (mut node, mut node_status) = ("", Status::Passing);
-    for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
-        if node != row.node_name {
-            (node, node_status) = (&row.node_name, status_of(catalog, &row.node_name, ""));
-        }
-        let offer = found.entry(&row.service.name).or_default();
-        count(&mut offer.instances, node_status.max(status_of(catalog, node, &row.service.id)));
-        offer.tags.extend(row.service.tags.iter().map(String::as_str));
-    }
-    found
-}
-
-/// The worst status of an instance's own checks, or of a node's if the id is empty.
-fn status_of(catalog: &Catalog, node: &str, service_id: &str) -> Status {
-    catalog.own_checks(node, service_id).map(|row| row.check.status).max().unwrap_or(Status::Passing)
-}
-
-fn health(all: impl Iterator<Item = Status>) -> Health {
-    let mut health = Health::default();
-    all.for_each(|status| count(&mut health, status));
-    health
-}
-
-fn count(health: &mut Health, status: Status) {
-    *match status {
-        Status::Passing => &mut health.passing,
-        Status::Warning => &mut health.warning,
-        Status::Critical => &mut health.critical,
-    } += 1;
-}
-
-fn failing_check(row: &CheckRow) -> api::Failing {
-    let check = &row.check;
-    api::Failing {
-        node: row.node_name.clone(),
-        check_id: check.id.clone(),
-        name: check.name.clone(),
-        status: to_api::status(check.status),
-        output: check.output.chars().take(limits::SUMMARY_OUTPUT).collect(),
-        service_id: check.service_id.clone(),
-        service_name: check.service_name.clone(),
-        modify_index: row.modify_index,
-    }
-}
-
 /// The locks of a session that the client may see.
 struct Holds {
     count: usize,
@@ -570,35 +522,4 @@ async fn leases(call: &ServerCall, sessions: BTreeSet<Uuid>) -> BTreeMap<Uuid, u
     let left = call.store.unchecked().leases(sessions.iter().copied().collect()).await;
     let millis = |left: Duration| u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
     sessions.into_iter().zip(left).filter_map(|(id, left)| Some((id, millis(left?)))).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_base::visits;
-
-    use super::*;
-    use crate::state::catalog::{Check, Node, Service};
-    use crate::state::{Command, Entry, Registration};
-
-    #[test]
-    #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits")]
-    fn the_checks_of_a_node_are_visited_once_for_all_its_instances() {
-        let mut state = State::default();
-        for number in 0..100 {
-            let (id, name) = (number.to_string(), "web".to_owned());
-            let status = if number == 50 { Status::Warning } else { Status::Passing };
-            let registration = Registration {
-                node: Node { name: "rack".into(), address: "10.0.0.1".into(), ..Node::default() },
-                service: Some(Service { id: id.clone(), name: name.clone(), ..Service::default() }),
-                checks: vec![Check { id, name, status, ..Check::default() }],
-                skip_node: false,
-            };
-            let command = Command::Register(registration.into());
-            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
-        }
-        let before = visits::total();
-        let found = offers(state.catalog(), &Authorizer::open(), |_| true);
-        assert_eq!(found["web"].instances, Health { passing: 0, warning: 100, critical: 0 });
-        assert!(visits::total() - before < 1_000, "{} visits", visits::total() - before);
-    }
 }

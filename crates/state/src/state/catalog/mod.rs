@@ -275,6 +275,13 @@ pub struct Counts {
     pub checks: usize,
 }
 
+impl Check {
+    /// Whether it stands for the planned maintenance of its node or its instance.
+    pub fn is_maintenance(&self) -> bool {
+        self.id == "_node_maintenance" || self.id.starts_with("_service_maintenance:")
+    }
+}
+
 impl Catalog {
     /// A catalog with only this node, from rows that were read elsewhere.
     pub fn of_node(node: NodeRow, services: Vec<ServiceRow>, checks: Vec<CheckRow>) -> Catalog {

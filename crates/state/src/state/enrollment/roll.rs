@@ -77,6 +77,16 @@ pub struct RollRow {
     pub older_tokens: Vec<SecretHash>,
     /// From a recovery until the next rotation of all secrets.
     pub lost: Option<LostRoll>,
+    /// The hosts that an operator has revoked, by node id, for as long as the roll has that id.
+    #[serde(default)]
+    pub revoked_hosts: Arc<BTreeMap<Uuid, RevokedHost>>,
+}
+
+/// What people know a revoked host by.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RevokedHost {
+    pub name: String,
+    pub server: bool,
 }
 
 impl RollRow {
@@ -313,6 +323,13 @@ impl State {
         } else if by_operator {
             self.edit_roll(|_, roll| roll.revoke(Revoked { id: host.id, by_operator }));
         }
+        if by_operator && self.semantics().names_revoked_hosts() {
+            self.edit_roll(|row, roll| {
+                let hosts = Arc::make_mut(&mut row.revoked_hosts);
+                hosts.insert(host.id, RevokedHost { name: host.name.clone(), server: host.server });
+                hosts.retain(|id, _| row.leaving.contains_key(id) || roll.revocation(*id).is_some());
+            });
+        }
         row?.former_token
     }
 
@@ -402,7 +419,6 @@ impl State {
     }
 }
 
-stored!(RollRow, "roll row", version 11);
 stored!(HostKeyRow, "host key", version 11);
 
 impl Row for RollRow {

@@ -304,7 +304,7 @@ impl Rules {
     }
 
     /// The revision from which on all keys with this prefix have versions, if they all do.
-    pub(super) fn versioned_since(&self, prefix: &[u8]) -> Option<u64> {
+    pub fn versioned_since(&self, prefix: &[u8]) -> Option<u64> {
         let mut all = [self.row_of(prefix)?].into_iter().chain(self.rows.prefix(prefix, None));
         all.try_fold(0, |since, (ruled, row)| {
             let gaps = row.gaps_of(prefix).map(|(_, own)| *own);

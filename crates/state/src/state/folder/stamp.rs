@@ -66,7 +66,9 @@ impl Command {
     /// The inner command with its stamp, if this command wraps one.
     pub fn annotation(&self) -> Option<&Annotated> {
         match self {
-            Command::Annotated(inner) | Command::Fenced { inner, .. } => Some(inner),
+            Command::Annotated(inner) | Command::Fenced { inner, .. } | Command::Conditional { inner, .. } => {
+                Some(inner)
+            }
             _ => None,
         }
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, CodecError, Grown, Stored};
+use crate::state::enrollment::roll::RollRow;
 use crate::state::facts::Facts;
 use crate::state::folder::{Incident, ReportRow, RuleRow};
 use crate::state::stored::Header;
@@ -76,6 +77,13 @@ impl Stored for RuleRow {
     const OLDEST: u8 = 9;
     const GROWN: &'static [Grown] =
         &[Grown { name: "RuleRow", until: 9, fields: 3 }, Grown { name: "RuleRow", until: 12, fields: 5 }];
+}
+
+impl Stored for RollRow {
+    const NAME: &'static str = "roll row";
+    const VERSION: u8 = 13;
+    const OLDEST: u8 = 11;
+    const GROWN: &'static [Grown] = &[Grown { name: "RollRow", until: 12, fields: 6 }];
 }
 
 impl Stored for ReportRow {

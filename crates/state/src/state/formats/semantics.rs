@@ -144,6 +144,8 @@ rules! {
     revocation_ends_join_tokens since 13;
     /// Before, the footprint of a large value was its size, although an allocator takes up to a quarter more.
     counts_size_classes since 13;
+    /// Before, only the node id of a revoked host was kept.
+    names_revoked_hosts since 13;
 }
 
 impl Semantics {

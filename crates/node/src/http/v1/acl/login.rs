@@ -277,7 +277,7 @@ async fn methods(call: ServerCall) -> Outcome {
 async fn method(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let name = named(&call, METHOD, "auth method name")?;
-    one(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await
+    one(&call, |acl| acl.auth_method(&name).map(|row| (auth_method(row), None))).await
 }
 
 async fn set_method(call: ServerCall, body: Body) -> Outcome {
@@ -376,7 +376,7 @@ async fn rules(call: ServerCall) -> Outcome {
 async fn rule(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = Uuid::try_parse(&named(&call, RULE, "binding rule ID")?).unwrap_or_default();
-    one(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await
+    one(&call, |acl| acl.binding_rule(id).map(|row| (binding_rule(id, row), None))).await
 }
 
 async fn set_rule(call: ServerCall, body: Body) -> Outcome {

@@ -1,5 +1,6 @@
 //! `/v1/operator/join-token`, `host` and `datacenter`: the tokens that add hosts, and what they have added.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
 use axum::body::Body;
@@ -18,7 +19,7 @@ use crate::config::enrollment::join_token::with_primary;
 use crate::config::rules::datacenter_name;
 use crate::error::Error;
 use crate::http::middleware::datacenter::InSecondary;
-use crate::http::parameters::{FRESH, text};
+use crate::http::parameters::{FRESH, flag, text};
 use crate::http::routes::{Access, By, Content, Handler, Owner, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
@@ -76,7 +77,13 @@ pub static ROUTES: &[Route] = &[
     Route::summary(
         "/v1/operator/hosts",
         "Lists the hosts that have enrolled with a join token.",
-        &[FRESH],
+        &[
+            FRESH,
+            &[flag(
+                "revoked",
+                "Lists instead the last 256 hosts that an operator has revoked, unless they have joined again.",
+            )],
+        ],
         READ,
         |call, _| boxed(list_hosts(call)),
     ),
@@ -235,6 +242,9 @@ async fn list_tokens(call: ServerCall) -> Outcome {
 }
 
 async fn list_hosts(call: ServerCall) -> Outcome {
+    if call.query.has("revoked") {
+        return list(&call, |state, account| Document::built(account, revoked_hosts(state))).await;
+    }
     let describe = |row: &HostRow| EnrolledHost {
         node: row.name.clone(),
         server: row.server,
@@ -242,6 +252,16 @@ async fn list_hosts(call: ServerCall) -> Outcome {
         accessor_id: row.accessor,
     };
     list(&call, move |state, account| Document::built(account, state.enrolled_hosts().map(describe))).await
+}
+
+/// By name. They have neither a time of joining nor a token.
+fn revoked_hosts(state: &State) -> Vec<EnrolledHost> {
+    let enrolled = BTreeSet::from_iter(state.enrolled_hosts().map(|row| row.name.to_ascii_lowercase()));
+    let revoked = EnrollmentView::of(state).roll().into_iter().flat_map(|row| row.revoked_hosts.values());
+    let revoked = revoked.filter(|host| !enrolled.contains(&host.name.to_ascii_lowercase()));
+    let describe =
+        |(node, server)| EnrolledHost { node, server, join_time: String::new(), accessor_id: uuid::Uuid::nil() };
+    BTreeMap::from_iter(revoked.map(|host| (host.name.clone(), host.server))).into_iter().map(describe).collect()
 }
 
 async fn list(

@@ -16,7 +16,7 @@ use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
 use crate::http::server_call::Seen;
 use crate::http::{Outcome, ServerCall};
-use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Value};
+use crate::state::folder::{Commit, Draft, Edit, FolderChange, NewDraft, Stamp, Value};
 use crate::state::{Key, State};
 use crate::store::ReadOptions;
 use crate::{codec, limits};
@@ -187,8 +187,8 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
 
 /// `PUT /v1/folder/amend/:prefix`
 pub async fn amend(call: ServerCall, body: Body) -> Outcome {
-    let (mut commit, message, is_dry) = read_change(&call, body).await?;
-    let (Some(NewDraft { name, cas: Some(cas), .. }), Some(base)) = (&commit.draft, commit.base) else {
+    let (mut commit, mut message, is_dry) = read_change(&call, body).await?;
+    let (Some(NewDraft { name, canary, cas: Some(cas) }), Some(base)) = (&commit.draft, commit.base) else {
         return Err(Failure::bad_request(
             "Missing Draft, Base or ?cas=: name the draft, and the revisions that you have read",
         ));
@@ -200,6 +200,14 @@ pub async fn amend(call: ServerCall, body: Body) -> Outcome {
     }
     // The state refuses any other draft.
     if let Some(draft) = seen.0.draft(&commit.prefix, name).filter(|draft| draft.revision == *cas).cloned() {
+        let own = if message.is_empty() { call.write_options()?.message } else { message };
+        let stamp = call.store.stamp(&call.caller, &seen.0, &own);
+        let earlier = (&draft.stamp, seen.0.edits_of(&draft).count());
+        message = combined_message(earlier, (&stamp, commit.edits.len()), *canary != draft.canary);
+        if message.len() > limits::MAX_MESSAGE {
+            let why = format!("The messages of draft {name:?} would have more than {} bytes", limits::MAX_MESSAGE);
+            return Err(refuse(&why, "publish the draft, or begin another"));
+        }
         let merges = merge(&call, seen.clone(), draft.clone(), State::skips_in_draft).await?;
         let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
         let (added, overwrites) = (commit.edits, call.query.has("overwrite"));
@@ -207,6 +215,26 @@ pub async fn amend(call: ServerCall, body: Body) -> Outcome {
         commit.edits = call.store.run_parser(&call.caller, usize::MAX, combine).await??;
     }
     submit(&call, (commit, message, is_dry)).await
+}
+
+/// The message of an amended draft. It keeps the earlier ones, and names their author when somebody else takes over, because
+/// the log shows only the last author. Each stamp comes with the number of its keys.
+fn combined_message((old, old_keys): (&Stamp, usize), (new, new_keys): (&Stamp, usize), sets_canaries: bool) -> String {
+    let is_same_author = (&old.author, old.accessor) == (&new.author, new.accessor);
+    // A client that has nothing to add can send back what it has read.
+    let added = if new.message == old.message { "" } else { &new.message };
+    if is_same_author {
+        return Vec::from_iter([&*old.message, added].into_iter().filter(|part| !part.is_empty())).join("; ");
+    }
+    let changed = |keys: usize| format!("changed {keys} {}", if keys == 1 { "key" } else { "keys" });
+    let earlier = if old.message.is_empty() { changed(old_keys) } else { old.message.clone() };
+    let author = old.accessor.filter(|_| old.author.is_empty()).map_or_else(|| old.author.clone(), |id| id.to_string());
+    let added = match added {
+        "" if new_keys == 0 && sets_canaries => "chose the canaries".into(),
+        "" => changed(new_keys),
+        added => added.into(),
+    };
+    format!("{earlier} (by {author}); {added}")
 }
 
 /// The edits of a draft together with more changes of the published keys. The draft then begins at today's values, so
@@ -252,4 +280,25 @@ fn amended(
         return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
     }
     Ok(edits)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_draft_keeps_each_message_with_its_author() {
+        let stamp =
+            |author: &str, message: &str| Stamp { author: author.into(), message: message.into(), ..Stamp::default() };
+        for (old, (author, message, keys), expected) in [
+            ("host", ("ops", "port", 1), "host; port"),
+            ("host", ("ops", "host", 1), "host"),
+            ("", ("ops", "", 1), ""),
+            ("host", ("dev", "port", 1), "host (by ops); port"),
+            ("", ("dev", "", 1), "changed 2 keys (by ops); changed 1 key"),
+            ("host", ("dev", "host", 0), "host (by ops); chose the canaries"),
+        ] {
+            assert_eq!(combined_message((&stamp("ops", old), 2), (&stamp(author, message), keys), true), expected);
+        }
+    }
 }

@@ -15,7 +15,7 @@ mod write;
 use http::{Method, StatusCode};
 
 use crate::api::time;
-use crate::http::parameters::{FRESH, Parameter, UNDER, WAIT, flag, number, text, texts};
+use crate::http::parameters::{ETAG, FRESH, Parameter, UNDER, WAIT, flag, number, text, texts};
 use crate::http::routes::{Access, By, Content, Handler, Right, Route, ServerHandler, boxed};
 use crate::http::server::reply::Failure;
 use crate::http::{ServerCall, extract};
@@ -39,7 +39,14 @@ pub static ROUTES: &[Route] = &[
     Route::summary(
         "/v1/folder/rules",
         "Lists the rules of folders (blocking).",
-        &[FRESH, WAIT, &[flag("extended", "Adds the fields `Inherit`, `Publisher`, `Files` and `ProtectedBy`.")]],
+        &[
+            FRESH,
+            WAIT,
+            &[
+                flag("extended", "Adds the fields `Inherit`, `Publisher`, `Files` and `ProtectedBy`."),
+                text("prefix", "Only the rule with exactly this prefix. The response has its `X-Quorate-ETag`."),
+            ],
+        ],
         READ,
         |call, _| boxed(read::rules(call)),
     ),
@@ -54,14 +61,14 @@ pub static ROUTES: &[Route] = &[
         Method::PUT,
         ("/v1/folder/rule/{*prefix}", OPERATE),
         "Sets the rule of a folder: versions, a format, a schema, secrecy, review.",
-        (&[UNDER], Content::Json("A rule.")),
+        (&[UNDER, ETAG], Content::Json("A rule.")),
         |call, body| boxed(write::set_rule(call, body)),
     ),
     change(
         Method::DELETE,
         ("/v1/folder/rule/{*prefix}", OPERATE),
         "Removes the rule of a folder, and the versions that no other rule keeps.",
-        (&[UNDER], Content::Nothing),
+        (&[UNDER, ETAG], Content::Nothing),
         |call, _| boxed(write::delete_rule(call)),
     ),
     Route::summary(
@@ -166,8 +173,8 @@ pub static ROUTES: &[Route] = &[
     change(
         Method::DELETE,
         ("/v1/folder/draft/{*prefix}", WRITE),
-        "Discards a draft.",
-        (&[UNDER, &[DRAFT]], Content::Nothing),
+        "Discards a draft, whose ETag is its `Revision`.",
+        (&[UNDER, ETAG, &[DRAFT]], Content::Nothing),
         |call, _| boxed(write::discard(call)),
     ),
     change(

@@ -13,8 +13,9 @@ use crate::api::folder as api;
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen};
-use crate::http::{Outcome, ServerCall};
+use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
+use crate::state::etag::Editable;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
 use crate::state::{Key, KvRow, State, Subject};
 use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
@@ -107,8 +108,14 @@ pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
 pub async fn rules(call: ServerCall) -> Outcome {
     // A client that reads a plain `Rule` refuses a field that it does not know.
     let is_extended = call.query.has("extended");
+    let only = call.query.bytes("prefix").map(extract::bounded).transpose()?;
+    let (answer, headers) = wait_for_rules(&call).await?;
+    let (state, sight) = answer.value.as_deref().ok_or_else(no_state)?;
+    let tagged = only.clone().filter(|prefix| may_read_rule(sight, prefix));
+    let headers = reply::with_etag(headers, tagged.and_then(|prefix| state.etag(&Editable::Rule(prefix))).as_deref());
     let rules = move |state: &State, sight: &Authorizer| {
-        let readable = state.rules().under(b"").filter(|(prefix, _)| may_read_rule(sight, prefix));
+        let wanted = state.rules().under(b"").filter(|(prefix, _)| only.as_ref().is_none_or(|only| only == *prefix));
+        let readable = wanted.filter(|(prefix, _)| may_read_rule(sight, prefix));
         let rules = state.rules().clone();
         Ok(Document::filter_list(readable.map(|(prefix, _)| prefix.clone()), move |prefix| {
             let mut shown = api::ExtendedRule::from(shown_rule(rules.of(prefix.as_bytes())?));
@@ -121,7 +128,7 @@ pub async fn rules(call: ServerCall) -> Outcome {
             Some(shown)
         }))
     };
-    call.show(wait_for_rules(&call).await?, true, Reuse::Watchers, rules).await
+    call.show((answer, headers), true, Reuse::Watchers, rules).await
 }
 
 async fn wait_for_rules(call: &ServerCall) -> Result<(Answer<Seen>, HeaderMap), Failure> {

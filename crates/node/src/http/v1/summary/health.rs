@@ -1,0 +1,143 @@
+//! The health of instances, services and nodes, as people count it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::acl::Authorizer;
+use crate::api::summary::{self as api, Health};
+use crate::convert::to_api;
+use crate::http::v1::visible::Visible;
+use crate::limits;
+use crate::state::Catalog;
+use crate::state::catalog::{Check, CheckRow, ServiceRow, Status};
+
+/// A status that tells a planned maintenance from a failure. It is the worst one, because it explains any other.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Condition {
+    Checked(Status),
+    Maintenance,
+}
+
+impl Condition {
+    const PASSING: Condition = Condition::Checked(Status::Passing);
+
+    pub fn of(check: &Check) -> Condition {
+        let is_planned = check.is_maintenance() && check.status == Status::Critical;
+        if is_planned { Condition::Maintenance } else { Condition::Checked(check.status) }
+    }
+
+    pub fn status(self) -> Status {
+        match self {
+            Condition::Checked(status) => status,
+            Condition::Maintenance => Status::Critical,
+        }
+    }
+}
+
+/// The instances of a service taken together.
+#[derive(Default)]
+pub(super) struct Offer<'a> {
+    pub instances: Health,
+    pub tags: BTreeSet<&'a str>,
+}
+
+impl Offer<'_> {
+    /// A service is critical only if all its instances are.
+    pub fn condition(&self) -> Condition {
+        match self.instances {
+            Health { warning: 0, critical: 0, .. } => Condition::PASSING,
+            Health { passing: 0, warning: 0, critical, maintenance } if maintenance == critical => {
+                Condition::Maintenance
+            }
+            Health { passing: 0, warning: 0, .. } => Condition::Checked(Status::Critical),
+            _ => Condition::Checked(Status::Warning),
+        }
+    }
+}
+
+/// The services with wanted instances that the client may see, by name.
+pub(super) fn offers<'a>(
+    catalog: &'a Catalog,
+    authorizer: &Authorizer,
+    wanted: impl FnMut(&&Arc<ServiceRow>) -> bool,
+) -> BTreeMap<&'a str, Offer<'a>> {
+    let mut visible = Visible::new(authorizer);
+    let mut found: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
+    // The instances of a node follow each other, so its checks are visited once.
+    let (mut node, mut of_node) = ("", Condition::PASSING);
+    for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
+        if node != row.node_name {
+            (node, of_node) = (&row.node_name, condition_of(catalog, &row.node_name, ""));
+        }
+        let offer = found.entry(&row.service.name).or_default();
+        count(&mut offer.instances, of_node.max(condition_of(catalog, node, &row.service.id)));
+        offer.tags.extend(row.service.tags.iter().map(String::as_str));
+    }
+    found
+}
+
+/// The worst status of an instance's own checks, or of a node's if the id is empty.
+pub(super) fn condition_of(catalog: &Catalog, node: &str, service_id: &str) -> Condition {
+    catalog.own_checks(node, service_id).map(|row| Condition::of(&row.check)).max().unwrap_or(Condition::PASSING)
+}
+
+pub(super) fn health(all: impl Iterator<Item = Condition>) -> Health {
+    let mut health = Health::default();
+    all.for_each(|condition| count(&mut health, condition));
+    health
+}
+
+fn count(health: &mut Health, condition: Condition) {
+    health.maintenance += usize::from(condition == Condition::Maintenance);
+    *match condition.status() {
+        Status::Passing => &mut health.passing,
+        Status::Warning => &mut health.warning,
+        Status::Critical => &mut health.critical,
+    } += 1;
+}
+
+pub(super) fn failing_check(row: &CheckRow) -> api::Failing {
+    let check = &row.check;
+    api::Failing {
+        node: row.node_name.clone(),
+        check_id: check.id.clone(),
+        name: check.name.clone(),
+        status: to_api::status(check.status),
+        output: check.output.chars().take(limits::SUMMARY_OUTPUT).collect(),
+        maintenance: check.is_maintenance().then(|| check.notes.chars().take(limits::SUMMARY_OUTPUT).collect()),
+        service_id: check.service_id.clone(),
+        service_name: check.service_name.clone(),
+        modify_index: row.modify_index,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_base::visits;
+
+    use super::*;
+    use crate::state::catalog::{Node, Service};
+    use crate::state::{Command, Entry, Registration, State};
+
+    #[test]
+    #[cfg_attr(not(debug_assertions), ignore = "only a build with debug assertions counts visits")]
+    fn the_checks_of_a_node_are_visited_once_for_all_its_instances() {
+        let mut state = State::default();
+        for number in 0..100 {
+            let (id, name) = (number.to_string(), "web".to_owned());
+            let status = if number == 50 { Status::Warning } else { Status::Passing };
+            let registration = Registration {
+                node: Node { name: "rack".into(), address: "10.0.0.1".into(), ..Node::default() },
+                service: Some(Service { id: id.clone(), name: name.clone(), ..Service::default() }),
+                checks: vec![Check { id, name, status, ..Check::default() }],
+                skip_node: false,
+            };
+            let command = Command::Register(registration.into());
+            state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
+        }
+        let before = visits::total();
+        let found = offers(state.catalog(), &Authorizer::open(), |_| true);
+        assert_eq!(found["web"].instances, Health { passing: 0, warning: 100, critical: 0, maintenance: 0 });
+        assert!(visits::total() - before < 1_000, "{} visits", visits::total() - before);
+    }
+}
