@@ -75,9 +75,10 @@ export class Browser {
     return new Promise((resolve, reject) => this.#calls.set(id, { resolve, reject, asked: method }));
   }
 
-  /** Opens a tab. */
-  async open(url, { width = 1280, height = 860, phone = false, dark = false, language } = {}) {
-    const { targetId } = await this.call('Target.createTarget', { url: 'about:blank' });
+  /** Opens a tab. With a `token`, it is signed in, and has its own window and connections, so that many can be open. */
+  async open(url, { width = 1280, height = 860, phone = false, dark = false, language, token } = {}) {
+    const context = token === undefined ? {} : await this.call('Target.createBrowserContext');
+    const { targetId } = await this.call('Target.createTarget', { url: 'about:blank', ...context });
     const { sessionId } = await this.call('Target.attachToTarget', { targetId, flatten: true });
     const page = new Page(this, sessionId, targetId);
     this.#pages.set(sessionId, page);
@@ -92,6 +93,7 @@ export class Browser {
       features: [{ name: 'prefers-color-scheme', value: dark ? 'dark' : 'light' }],
     });
     if (language) await page.call('Emulation.setUserAgentOverride', { userAgent: 'test', acceptLanguage: language });
+    if (token) await page.call('Page.addScriptToEvaluateOnNewDocument', { source: `sessionStorage.token ??= '${token}'` });
     await page.go(url);
     return page;
   }
@@ -152,7 +154,7 @@ class Page {
       const send = fetch;
       window.release = undefined;
       window.fetch = async (path, request) => {
-        if ((request.method ?? 'GET') !== 'GET') {
+        if ((request.method ?? 'GET') !== 'GET' && !path.startsWith('/v1/diff')) {
           window.fetch = send;
           await new Promise((resolve) => (window.release = resolve));
         }

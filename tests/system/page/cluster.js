@@ -5,7 +5,7 @@ import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 
-import { Agent } from './agent.js';
+import { Agent, freePort } from './agent.js';
 import { Browser, until } from './browser.js';
 import { after, before } from './hooks.js';
 
@@ -73,7 +73,9 @@ test('quick: a join token from the page adds a host, and the page revokes both',
       await page.press('Enter');
       await page.sees('web7 is revoked.');
       assert.deepEqual(await enrolled(), ['s1']);
-      await page.seesNo('client agent');
+      await page.sees('revoked web7 client agent');
+      await page.call('Page.reload');
+      await page.sees('revoked web7 client agent');
     } finally {
       await host.stop();
     }
@@ -88,6 +90,28 @@ test('quick: a join token from the page adds a host, and the page revokes both',
     await page.sees('No join token is valid.');
     assert.deepEqual(await server.get('/v1/operator/join-tokens'), []);
   }));
+
+test('the advice for a dead server is that of doctor, and a join token that gets no response is unknown', async () => {
+  const first = await Agent.init();
+  const others = [];
+  try {
+    const { Token } = await first.put('/v1/operator/join-token', { Server: true, TTL: '1h' });
+    for (const name of ['s2', 's3']) others.push(await Agent.enrolled(name, first, ['-join-token', Token, `-server-port=${await freePort()}`, '-hcl=ports { etcd = -1 zookeeper = -1 }']));
+    await until('three voters', async () => (await first.get('/v1/operator/raft/configuration')).Servers.filter(({ Voter }) => Voter).length === 3);
+    await others[1].kill();
+    await at(`${first.url}/ui/#/overview`, first.token, async (page) => {
+      assert.equal(await offer(page, 'revoke'), 'quorate join-token revoke -host s3');
+      assert.doesNotMatch(await page.text(), /remove-peer/);
+      await page.visit('cluster?show=joining');
+      await page.click('New join token');
+      await first.kill();
+      await page.click('Create');
+      await page.sees('It is unknown whether this was applied.');
+    });
+  } finally {
+    await Promise.all([first, ...others].map((agent) => agent.stop()));
+  }
+});
 
 test('quick: the hosts are asked once for their certificates and backups', () =>
   at(`${server.url}/ui/#/cluster`, server.token, async (page) => {

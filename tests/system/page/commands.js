@@ -65,7 +65,7 @@ const locks = async (agent) => (await agent.get('/v1/summary/locks')).Rows;
 async function showLock(page, key) {
   await page.run(`location.hash = ${JSON.stringify(`#/locks/${encodeURIComponent(key)}`)}`);
   await until(key, () => page.run(`document.querySelector('.pair-detail h1')?.textContent === ${JSON.stringify(key)}`));
-  await page.sees('Next in line');
+  await page.sees('See the value of this key');
 }
 
 /** Holds a lock with `quorate lock` until the result is called. */
@@ -83,7 +83,7 @@ test('quick: the page has no command that these tests do not run', () => {
       const commands = code.matchAll(/(?:(?<=[`'"]|[:}] )quorate |commandLine\([`'])([a-z][a-z -]*[a-z])|[`'"](curl|dig) /g);
       return [...commands].map(([, own, other]) => own ?? other);
     });
-  assert.deepEqual(found.sort(), ['agent -data-dir', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan', 'operator raft remove-peer']);
+  assert.deepEqual(found.sort(), ['agent -data-dir', 'curl', 'dig', 'kv get', 'kv rule set -versions', 'lock', 'lock -n', 'maint', 'members -wan']);
 });
 
 test('quick: "Acquire this lock" waits for the lock that is shown, whatever its name and datacenter', async () => {
@@ -205,7 +205,7 @@ test('quick: the commands for an instance of another agent start and end its mai
     await page.sees('1 passing');
     await page.run('document.querySelector(".instance").click()');
     await run(await offer(page, '-enable'), west);
-    await page.sees('1 critical');
+    await page.sees('1 in maintenance');
     await run(await offer(page, '-disable'), west);
     await page.sees('1 passing');
   });

@@ -228,9 +228,9 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
     for (const value of ['one', 'two']) await developer.put(`/v1/kv/${folder}motd`, value);
     const look = async (page, w) => {
       for (const [place, text] of [
-        ['overview', w('This is what your token may see', '以下是你的令牌有权查看的内容')],
-        ['services', w('Your token has no permission to read any service.', '你的令牌无权查看任何服务。')],
-        ['nodes', w('Your token has no permission to read any node.', '你的令牌无权查看任何节点。')],
+        ['overview', w('The state of the servers needs a token', '查看服务器状态需要')],
+        ['services', w('Your token may see nothing here.', '此处没有你的令牌有权查看的内容。')],
+        ['nodes', 'node:read'],
         ['etcd', 'etcd_key_prefix'],
         ['tokens', 'acl:read'],
         [`keys/${folder}`, w('This folder keeps no versions', '此文件夹不保留版本')],
@@ -259,7 +259,7 @@ test('without a token the page begins with the sign-in, and a wrong token stays 
     await page.press('Enter');
     await page.sees('ACL token secret', 'ACL not found');
     await page.click('Continue without a token');
-    await page.sees('This is what your token may see');
+    await page.sees('The state of the servers needs a token');
     await page.click('Sign in');
     await page.signIn(operator.token);
     await page.sees('One server, n1.');
@@ -559,7 +559,7 @@ test('an instance of this agent, and one of a node without an agent, go into mai
       await page.click('Start maintenance');
       await enter(page, '[name=reason]', `new disk ${EVIL}`);
       await page.press('Enter');
-      await page.sees('1 critical', `new disk ${EVIL}`);
+      await page.sees('1 in maintenance', `new disk ${EVIL}`);
       await picture(page, 'maintenance');
       assert.equal(await passing(), 0);
       await page.click('End maintenance');

@@ -64,7 +64,7 @@ test('quick: the overview says what is wrong, as it happens', () =>
       Address: '10.0.2.21',
       Check: { CheckID: 'disk', Name: 'Disk', Status: 'critical', Output: '98 % full' },
     });
-    await page.sees(/critical shop .* critical Disk db-1 .* 98 % full warning mailer/);
+    await page.sees(/critical shop .* critical Disk db-1 .* 98 % full .* warning mailer/);
     await agent.put('/v1/catalog/deregister', { Node: 'db-1', CheckID: 'disk' });
     await page.seesNo('98 % full');
   }));
@@ -74,12 +74,12 @@ test('quick: the headline names the greatest harm, and a service that is down co
   try {
     await own.put('/v1/agent/service/register', { Name: 'api' });
     await own.put('/v1/agent/service/register', { Name: 'web', Check: { TTL: '1h' } });
-    await own.put('/v1/kv/large', 'x'.repeat(90_000));
+    await own.put('/v1/kv/large', 'x'.repeat(80_000));
     const look = async (page) => {
       await own.put('/v1/operator/cluster', { QuotaBytes: 100_000 });
       await page.sees(/One service is down .* critical web .* A limit is nearly reached/);
-      await own.put('/v1/kv/last', 'x'.repeat(90_000));
-      await assert.rejects(own.put('/v1/kv/refused', 'x'.repeat(90_000)));
+      await own.put('/v1/kv/last', 'x'.repeat(80_000));
+      await assert.rejects(own.put('/v1/kv/refused', 'x'.repeat(80_000)));
       await page.sees(/A limit is reached .* storage quota.* critical web/);
       assert.equal(await page.run('document.querySelector("h1").textContent'), 'A limit is reached');
       await page.visit('services');
@@ -116,7 +116,7 @@ test('quick: who signs in sees what the token may see, and nothing after signing
 test('quick: who manages access makes a policy and a token that may do no more', async () => {
   const token = '10000000-0000-4000-8000-000000000001';
   const closed = await Agent.closed(token);
-  const sure = (page) => page.run('document.querySelector("dialog[open] .danger").click()');
+  const sure = (page) => until('a question', () => page.run('{ const yes = document.querySelector("dialog[open] .danger:enabled"); yes?.click(); Boolean(yes) }'));
   try {
     await closed.put('/v1/kv/web/a', 'for the shop');
     await closed.put('/v1/kv/secret', 'for nobody');
@@ -897,7 +897,7 @@ test('a server dies while one looks, and so does the agent itself', async () => 
       async (page) => {
         await page.sees('Everything works', '3 servers agree', 'The quorum survives one server failure');
         await third.kill();
-        await page.sees('n3 does not respond', 'cannot lose another server', 'quorate operator raft remove-peer -id=');
+        await page.sees('n3 does not respond', 'cannot lose another server', /quorate operator raft remove-peer -address=127\.0\.0\.1:\d+/);
         await until('the problem', async () => (await first.get('/v1/agent/problems')).Problems.length > 0);
         // The page asks for the problems every 5 s.
         await sleep(6000);
@@ -911,10 +911,10 @@ test('a server dies while one looks, and so does the agent itself', async () => 
         await page.go(`${first.url}/ui/#/key/here`);
         await until('the value', () => page.run('document.querySelector("textarea")?.value === "before"'));
         await first.kill();
-        await page.sees('This agent has not responded since');
+        await page.sees('This agent does not respond.');
         await second.put('/v1/kv/here', 'after');
         await first.start();
-        await page.seesNo('This agent has not responded');
+        await page.seesNo('This agent does not respond');
         await until('the new value', () => page.run('document.querySelector("textarea")?.value === "after"'));
       },
       { agent: first },

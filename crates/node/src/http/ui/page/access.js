@@ -3,7 +3,7 @@
 import { KINDS, idOf, nameOf, sources, useAll } from './acl.js';
 import { Grant } from './grant.js';
 import { html } from './html.js';
-import { State, Trouble } from './parts.js';
+import { State } from './parts.js';
 import { beside, link } from './place.js';
 import { Filter, Table, matching } from './table.js';
 import { t } from './texts.js';
@@ -12,10 +12,8 @@ import { dated, number, span } from './time.js';
 export function Access({ view, name, search }) {
   const all = useAll();
   if (!all.policies) {
-    // 401 is the answer of an agent that asks for no tokens.
-    const off = all.error?.status === 401;
     return html`<h1 tabindex="-1">${t('access')}</h1>
-      ${off ? html`<p class="empty">${t('access.off')}</p>` : html`<${Trouble} error=${all.error} />`}`;
+      ${all.tokens === null && html`<p class="empty">${t('access.off')}</p>`}`;
   }
   const open = name || search.new;
   return html`
@@ -40,7 +38,6 @@ function List({ kind, all, current, contains }) {
       ${all.changes && html`<a class="button" href=${link(kind, '', { contains, new: 'yes' })}>${t(`new.${kind}`)}</a>`}
       <span class="end faint">${found.length > 0 && t('here', { n: number(found.length) })}</span>
     </p>
-    <${Trouble} error=${all.error} />
     <${Table}
       label=${t(kind)}
       rows=${found}

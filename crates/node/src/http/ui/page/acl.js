@@ -1,8 +1,7 @@
 // Tokens, policies and roles as the API gives them and takes them.
 
-import { get, leaderless, query } from './api.js';
-import { useEffect, useState } from './html.js';
-import { useLive } from './live.js';
+import { get } from './api.js';
+import { useLive, useTask } from './live.js';
 
 /** What can be changed in each, as it is in a new one. */
 const BLANK = {
@@ -66,20 +65,15 @@ export function isBuiltIn(id) {
  * may change anything. All lists have the same index, so waiting for one is enough.
  */
 export function useAll() {
-  const { data: tokens, error } = useLive('/v1/acl/tokens');
-  const [rest, setRest] = useState({});
-  useEffect(() => {
+  // 401 is the answer of an agent that asks for no tokens.
+  const { data: tokens } = useLive('/v1/acl/tokens', { isAbsent: ({ status }) => status === 401 });
+  const rest = async (signal) => {
     if (!tokens) return undefined;
-    const leave = new AbortController();
-    const list = async (path) => (await get(query(path, { stale: leaderless.value }), leave.signal)).data;
-    Promise.all([list('/v1/acl/policies'), list('/v1/acl/roles')]).then(
-      ([policies, roles]) => setRest({ policies, roles, users: usersIn({ tokens, roles }) }),
-      (error) => leave.signal.aborted || setRest((old) => ({ ...old, error })),
-    );
-    return () => leave.abort();
-  }, [tokens]);
-  const changes = tokens?.some((token) => token.SecretID !== HIDDEN);
-  return { tokens, changes, ...rest, error: error ?? rest.error };
+    const [policies, roles] = await Promise.all(['policies', 'roles'].map(async (kind) => (await get(`/v1/acl/${kind}`, signal)).data));
+    return { policies, roles, users: usersIn({ tokens, roles }) };
+  };
+  const { data } = useTask(rest, [tokens], { keeps: true });
+  return { tokens, changes: tokens?.some((token) => token.SecretID !== HIDDEN), ...(tokens && data) };
 }
 
 function usersIn(lists) {

@@ -8,25 +8,36 @@ import { datacenter } from './place.js';
 import { remembered, shared } from './shared.js';
 import { t } from './texts.js';
 
-/** When the agent stopped answering. Null while it answers. */
-export const lost = shared(null);
+/** The time for a request and its whole answer, besides the wait of a blocking query. In seconds. */
+const DEADLINE = 30;
 
-/** Whether the cluster has no leader. Then reads return the agent's own data. */
-export const leaderless = shared(false);
+/** Why nothing is current: `{ cause, error }`, as contact.js has found it. Null while the cluster answers. */
+export const outage = shared(null);
+
+/** When the agent has last answered anything. */
+export let heard = Date.now();
 
 /** The secret of the token that all requests send. Only this tab knows it, until it is closed. */
 export const token = remembered('token', '', () => sessionStorage);
 
-/** Nobody has answered. The page shows this once for all requests. */
+/** Whether the page waits for a token. Meanwhile it reads no data. */
+export const signedOut = shared(false);
+
+/** The last refusal that can mean that the token has ended. */
+export const doubt = shared(null);
+
+/** No whole answer has come in time. */
 export class Unanswered extends Error {}
+
+/** A write may have been applied, or not. */
+export class Uncertain extends Error {}
 
 /** The agent has answered with an error. */
 export class Refused extends Error {
-  constructor(response, text, method = 'GET') {
+  constructor(response, text) {
     super(text || `${response.status} ${response.statusText}`);
     this.status = response.status;
     this.headers = response.headers;
-    this.method = method;
   }
 }
 
@@ -35,24 +46,37 @@ export function parse(text) {
   return JSON.parse(text.replaceAll(/([{,]\s*"[Ff]lags"\s*:\s*)(\d{16,})/g, '$1"$2"'));
 }
 
-/**
- * Reads an answer: its JSON, its headers, the index for the next wait, and whether it lacks something that the token may
- * not see. A missing key has an index, too.
- */
-export async function read(response) {
-  const index = Number(response.headers.get('X-Consul-Index'));
-  const filtered = response.headers.has('X-Consul-Results-Filtered-By-ACLs');
-  return { data: response.status === 404 ? null : parse(await response.text()), headers: response.headers, index, filtered };
+/** Whether an answer lacks something that the token may not see. Without a token, it says only that this is possible. */
+function isFiltered({ headers }) {
+  return headers.has('X-Consul-Results-Filtered-By-ACLs') || headers.has('X-Quorate-Anonymous');
 }
 
-/** Sends a short request. */
-export async function get(path, signal) {
-  return read(await send(path, { signal }));
+/** Reads an answer: its JSON, its headers, and the index for the next wait. A missing key has an index, too. */
+async function read(response) {
+  const { headers, status } = response;
+  const text = await response.text();
+  const data = status === 404 || !text ? null : parse(text);
+  return { data, headers, index: Number(headers.get('X-Consul-Index')), filtered: isFiltered(response) };
 }
 
-/** Sends a short request about the agent itself, whichever datacenter is chosen. */
-export async function getLocal(path) {
-  return read(await send(path, { dc: '' }));
+/** Sends a short request. In an outage it takes the agent's own data. */
+export function get(path, signal) {
+  return send(tolerant(path), { signal });
+}
+
+/** The same about the agent itself, whichever datacenter is chosen. */
+export function getLocal(path, signal) {
+  return send(tolerant(path), { signal, dc: '' });
+}
+
+/** Has the server compute something that changes nothing. */
+export function compute(path, body, signal) {
+  return send(path, { method: 'POST', body: JSON.stringify(body), signal });
+}
+
+/** The address of the leader. Empty if there is none. It needs no token, so that an ended one changes nothing. */
+export async function getLeader() {
+  return (await send('/v1/status/leader', { secret: '' })).data;
 }
 
 /** Sends a request for an action of the user. It cancels all waiting requests first. `message` says why a key changes. */
@@ -61,19 +85,22 @@ export async function act(method, path, body, message) {
   waits.forEach((wait) => wait.abort());
   try {
     return await send(path, { method, body, message });
+  } catch (error) {
+    // 502 comes from a proxy that has lost the agent.
+    const isOpen = error instanceof Unanswered || error.status === 502 || error.status === 504;
+    throw method !== 'GET' && isOpen ? new Uncertain(error.message) : error;
   } finally {
     acting -= 1;
     settle();
   }
 }
 
-/** Sends a request that may wait. Returns null if an action has cancelled it. Then the caller repeats it. */
-export async function hold(path, signal, take = read) {
-  await calm(signal);
+/** Sends a request that may wait for `wait` seconds. Returns null if an action has cancelled it. Then the caller repeats it. */
+export async function hold(path, wait, signal, take = read) {
   const own = new AbortController();
   waits.add(own);
   try {
-    return await take(await send(path, { signal: AbortSignal.any([signal, own.signal]) }));
+    return await send(tolerant(path), { signal: AbortSignal.any([signal, own.signal]), wait }, take);
   } catch (error) {
     if (own.signal.aborted && !signal.aborted) return null;
     throw error;
@@ -86,15 +113,16 @@ const waits = new Set();
 let acting = 0;
 let calmed = [];
 
-const isCalm = () => acting === 0 && document.visibilityState === 'visible';
+const isCalm = () => acting === 0 && !signedOut.value && document.visibilityState === 'visible';
 
-/** Waits until no action is running and the tab is visible. */
-export function calm(signal) {
-  if (isCalm() || signal?.aborted) return Promise.resolve();
-  return new Promise((resolve) => {
-    calmed.push(resolve);
-    signal?.addEventListener('abort', resolve, { once: true });
-  });
+/** Waits until no action is running, somebody is signed in, and the tab is visible. */
+export async function calm(signal) {
+  while (!isCalm() && !signal.aborted) {
+    await new Promise((resolve) => {
+      calmed.push(resolve);
+      signal.addEventListener('abort', resolve, { once: true });
+    });
+  }
 }
 
 function settle() {
@@ -104,28 +132,33 @@ function settle() {
   waiting.forEach((resolve) => resolve());
 }
 
+signedOut.listeners.add(settle);
 document.addEventListener('visibilitychange', () => {
   if (document.visibilityState === 'visible') settle();
   else waits.forEach((wait) => wait.abort());
 });
 
-async function send(path, { signal, dc = datacenter, message, ...request }) {
+const tolerant = (path) => query(path, { stale: outage.value !== null });
+
+async function send(path, { signal, dc = datacenter, secret = token.value, message, wait = 0, ...request }, take = read) {
   // A browser removes `.` and `..` from a path, even if they are escaped. The request would be about something else.
   if (/^[^?]*\/\.\.?([/?]|$)/.test(path)) throw new Error(t('unnameable'));
   // With other characters `fetch` can fail as if nobody answered. This way the agent refuses the token.
-  const headers = token.value ? { 'X-Consul-Token': token.value.replaceAll(/[^ -~]/g, '?') } : {};
+  const headers = secret ? { 'X-Consul-Token': secret.replaceAll(/[^ -~]/g, '?') } : { 'X-Quorate-Anonymous': 'true' };
   if (message) headers['X-Quorate-Message'] = encodeURIComponent(message);
-  let response;
+  const signals = [AbortSignal.timeout((wait + DEADLINE) * 1000), signal].filter(Boolean);
+  let refusal;
   try {
-    response = await fetch(query(path, { dc }), { ...request, headers, signal, cache: 'no-store' });
+    const response = await fetch(query(path, { dc }), { ...request, headers, signal: AbortSignal.any(signals), cache: 'no-store' });
+    heard = Date.now();
+    if (response.ok || (response.status === 404 && response.headers.has('X-Consul-Index'))) return await take(response);
+    refusal = new Refused(response, (await response.text()).trim());
   } catch (error) {
-    if (signal?.aborted) throw error;
-    lost.value ??= Date.now();
-    throw new Unanswered(error.message);
+    throw signal?.aborted ? error : new Unanswered(t('unanswered'), { cause: error });
   }
-  lost.value = null;
-  if (response.ok || (response.status === 404 && response.headers.has('X-Consul-Index'))) return response;
-  throw new Refused(response, (await response.text()).trim(), request.method);
+  // Consul's clients know these words, so they do not change.
+  if (secret && refusal.status === 403 && refusal.message.includes('ACL not found')) doubt.value = refusal;
+  throw refusal;
 }
 
 /** The path of a key. Slashes are escaped, because a browser would turn `a/../b` into `b`. */

@@ -1,13 +1,15 @@
 // The page: the menu, the messages, and the view for the current address. Start reading here.
 //
-//   place.js  the current view        api.js      all requests              texts.js  all texts, in all languages
-//   live.js   current data            cluster.js  the servers               parts.js  small components
-//   table.js  all lists
+//   place.js    the current view          api.js       all requests           texts.js   all texts, in all languages
+//   live.js     how a view reads          reading.js   the state of its data  standing.js  draws that state
+//   action.js   how the user writes       table.js     all lists              parts.js   small components
 
 import { Access } from './access.js';
-import { leaderless, lost } from './api.js';
+import { Said } from './action.js';
+import { signedOut } from './api.js';
 import { Changes } from './changes.js';
-import { agent, cluster, datacenters, unknown, unreachable, useDatacenter, watchCluster } from './cluster.js';
+import { agent, cluster, datacenters, useDatacenter, useServers } from './cluster.js';
+import { watchContact } from './contact.js';
 import { Etcd } from './etcd.js';
 import { Cluster } from './hosts.js';
 import { html, render, useEffect, useErrorBoundary, useRef } from './html.js';
@@ -16,17 +18,15 @@ import { Keys } from './keys.js';
 import { Locks } from './locks.js';
 import { Node, Nodes } from './nodes.js';
 import { Overview } from './overview.js';
-import { Said, State } from './parts.js';
 import { datacenter, link, linkIn, place } from './place.js';
-import { watchRules } from './rules.js';
 import { Service, Services } from './services.js';
 import { remembered, useShared } from './shared.js';
+import { Standing } from './standing.js';
 import { LANGUAGES, language, t } from './texts.js';
-import { clock, watchTime } from './time.js';
-import { SignIn, Token, bearer, useSignIn } from './token.js';
+import { SignIn, Token, bearer } from './token.js';
 import { ZooKeeper } from './zookeeper.js';
 
-const VIEWS = {
+export const VIEWS = {
   overview: Overview,
   services: (at) => (at.name ? html`<${Service} key=${at.name} ...${at} />` : html`<${Services} ...${at} />`),
   nodes: (at) => (at.name ? html`<${Node} key=${at.name} ...${at} />` : html`<${Nodes} ...${at} />`),
@@ -67,7 +67,7 @@ function Page() {
   const at = useShared(place);
   const tongue = useShared(language);
   const main = useRef();
-  const signingIn = useSignIn();
+  const signingIn = useShared(signedOut);
   const View = signingIn ? SignIn : VIEWS[at.view];
   const group = Object.keys(MENU).find((name) => MENU[name].includes(at.view));
 
@@ -85,7 +85,7 @@ function Page() {
     <a class="skip" href="#main" onClick=${(event) => (event.preventDefault(), main.current.focus())}>${t('skip')}</a>
     <${Aside} view=${at.view} />
     <main id="main" ref=${main} tabindex="-1">
-      <${Lost} view=${at.view} />
+      <${Standing} />
       <${Guard} key=${group}>
         ${View
           ? html`<${View} ...${at} />`
@@ -98,14 +98,14 @@ function Page() {
 }
 
 function Aside({ view }) {
-  const servers = useShared(cluster);
+  const servers = useServers(useShared(cluster));
   const self = useShared(agent);
   const colours = useShared(theme);
   const tongue = useShared(language);
   const closed = useShared(bearer) !== undefined;
   const { shown, home } = useDatacenter();
   // The chosen one can be unknown. The order by distance would change under the pointer.
-  const names = [...new Set([home, ...[...datacenters.value, shown].sort()])].filter(Boolean);
+  const names = [...new Set([home, ...[...(datacenters.value.data ?? []), shown].sort()])].filter(Boolean);
   const nav = useRef();
   // On a phone the menu is wider than the window.
   useEffect(() => {
@@ -173,27 +173,6 @@ function Quorum({ of }) {
   </svg>`;
 }
 
-/** Warns that the shown data can be old: the agent or the chosen datacenter does not answer, or there is no leader. */
-function Lost({ view }) {
-  const since = useShared(lost);
-  const stale = useShared(leaderless);
-  const cut = useShared(unreachable);
-  const { shown, home } = useDatacenter();
-  // Consul's clients know these words, so they do not change.
-  const title = cut?.message.includes('No path to datacenter') ? 'datacenter.unknown' : 'datacenter.unreachable';
-  return html`<div role="alert">
-    ${since === null &&
-    cut &&
-    html`<p class="lost">
-      <${State} of="critical" hidden /> <strong>${t(title, { name: shown })}</strong> ${t('datacenter.advice')}
-      ${' '}${home && html`<a href=${linkIn(home, place.value)}>${t('datacenter.back', { name: home })}</a>`}
-    </p>`}
-    ${since === null && stale && view !== 'overview' && html`<p class="lost"><${State} of="critical" hidden /> ${t('leaderless')}</p>`}
-    ${since !== null &&
-    html`<p class="lost"><${State} of="critical" hidden /> <strong>${t('lost', { time: clock(new Date(since)) })}</strong> ${t('lost.advice')}</p>`}
-  </div>`;
-}
-
 /** Shows an error in one view. The rest of the page continues to work. */
 function Guard({ children }) {
   const [error] = useErrorBoundary();
@@ -221,11 +200,9 @@ addEventListener('keydown', (event) => {
 });
 
 // A token that may not see the cluster begins with the keys.
-for (const { listeners } of [unknown, bearer]) {
-  listeners.add(() => unknown.value?.status === 403 && bearer.value && /^#?\/?$/.test(location.hash) && location.replace(link('keys')));
+for (const { listeners } of [cluster, bearer]) {
+  listeners.add(() => cluster.value.state === 'hidden' && bearer.value && /^#?\/?$/.test(location.hash) && location.replace(link('keys')));
 }
 
-watchCluster();
-watchTime();
-watchRules();
+watchContact();
 render(html`<${Page} />`, document.body);

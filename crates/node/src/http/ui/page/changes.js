@@ -1,10 +1,9 @@
 // A list of the changes of keys, as they happen. It reads the event stream.
 
-import { get, hold, leaderless, query } from './api.js';
-import { html, useEffect, useState } from './html.js';
-import { sleep } from './live.js';
-import { Trouble } from './parts.js';
+import { get, hold, query } from './api.js';
+import { html } from './html.js';
 import { link } from './place.js';
+import { useReading } from './reading.js';
 import { MASK, useMasked } from './rules.js';
 import { Filter, Table, changedColumn } from './table.js';
 import { t } from './texts.js';
@@ -16,18 +15,16 @@ const MOST = 300;
 const SHOWN = 120;
 /** The pause before a stream that has ended is opened again, in milliseconds. */
 const PAUSE = 500;
+/** A stream says nothing while no key changes. So it is opened again after this time, in seconds, to have a deadline. */
+const LIFE = 60;
+/** The number of bytes to show before the first one that differs. A multiple of three, as base64 needs. */
+const LEAD = 12;
 /** The shortest time between two updates of the list, in milliseconds. */
 const DRAWN = 200;
 
 export function Changes({ search }) {
   const prefix = search.prefix ?? '';
-  const [{ changes, missed, error, begun }, set] = useState({ changes: [] });
-  useEffect(() => {
-    const leave = new AbortController();
-    set({ changes: [] });
-    follow(prefix, leave.signal, (change) => set((old) => change(old)));
-    return () => leave.abort();
-  }, [prefix]);
+  const { data } = useReading(() => reader(prefix), [prefix]);
   const kind = ({ was, is }) => (!is ? t('change.deleted') : was ? t('change.set') : t('change.created'));
   const values = ({ key, before, after, was, is }) =>
     html`<${Values} name=${key}>${was && html`<del>${before}</del>`} ${is && html`<ins>${after}</ins>`}<//>`;
@@ -41,16 +38,15 @@ export function Changes({ search }) {
     <h1 tabindex="-1">${t('changes')}</h1>
     <p class="lead">${t('changes.lead')}</p>
     <${Filter} name="prefix" label=${t('changes.search')} />
-    <${Trouble} error=${error} />
-    ${missed && html`<p class="trouble" role="alert">${t('changes.missed')}</p>`}
+    ${data?.missed && html`<p class="trouble" role="alert">${t('changes.missed')}</p>`}
     <${Table}
       label=${t('changes')}
-      rows=${changes}
+      rows=${data?.changes ?? []}
       columns=${columns}
       order="-changed"
       keyOf=${({ index, key }) => `${index} ${key}`}
       to=${({ index, key }) => link('key', key, { history: 'yes', version: String(index) })}
-      empty=${begun && t('changes.none')}
+      empty=${data && t('changes.none')}
     />
   `;
 }
@@ -59,66 +55,56 @@ function Values({ name, children }) {
   return html`<span class="mono change-value">${useMasked(name) ? MASK : children}</span>`;
 }
 
-/** Reads the stream. If it ends, continues after the last change. */
-async function follow(prefix, signal, change) {
-  let since;
-  let news = [];
-  const draw = () => {
-    const fresh = news;
-    news = [];
-    change((old) => ({ ...old, changes: [...fresh, ...old.changes].slice(0, MOST) }));
-  };
-  const take = async (response) => {
-    change((old) => ({ ...old, begun: true, error: undefined }));
-    for await (const { Index, Changes, Oldest } of lines(response.body)) {
-      since = Index;
-      if (Changes) {
-        if (!news.length) setTimeout(draw, DRAWN);
-        news = [...Changes.map(shown(Index)), ...news].slice(0, MOST);
+/** The step that reads the stream. If it ends, the next one continues after the last change. */
+function reader(prefix) {
+  let [since, filtered, changes, missed] = [undefined, false, [], false];
+  return async (signal, tell) => {
+    let timer;
+    const draw = () => ((timer = undefined), tell({ data: { changes, missed }, filtered }));
+    const take = async (response) => {
+      draw();
+      for await (const { Index, Changes = [], Oldest } of lines(response.body)) {
+        // The server no longer has the changes in between. The stream ends, and the next one starts with the oldest
+        // change.
+        [since, missed] = [Oldest ?? Index, missed || Oldest !== undefined];
+        changes = [...Changes.map(shown(Index)), ...changes].slice(0, MOST);
+        timer ??= setTimeout(draw, DRAWN);
       }
-      // The server no longer has the changes in between. The stream ends, and the next one starts with the oldest
-      // change.
-      if (Oldest !== undefined) {
-        since = Oldest;
-        change((old) => ({ ...old, missed: true }));
-      }
-    }
-  };
-  while (!signal.aborted) {
-    const stale = leaderless.value;
+    };
     try {
-      // Starts a little before the newest change, so that the list is not empty.
-      since ??= Math.max(1, (await get(query('/v1/summary/keys', { prefix, limit: 1, stale }), signal)).index - MOST);
-      await hold(query('/v1/watch?prev', { prefix, since, stale }), signal, take);
+      if (since === undefined) {
+        // Starts a little before the newest change, so that the list is not empty.
+        const keys = await get(query('/v1/summary/keys', { prefix, limit: 1 }), signal);
+        [since, filtered] = [Math.max(1, keys.index - MOST), keys.filtered];
+      }
+      await hold(query('/v1/watch?prev', { prefix, since }), LIFE, signal, take);
     } catch (error) {
-      if (signal.aborted) return;
-      const oldest = error.headers?.get('X-Quorate-Oldest');
-      if (error.status === 410 && oldest) since = Number(oldest);
-      else change((old) => ({ ...old, error }));
+      clearTimeout(timer);
+      if (error.status !== 410) throw error;
+      [since, missed] = [Number(error.headers.get('X-Quorate-Oldest')), missed || changes.length > 0];
     }
-    await sleep(PAUSE, signal);
-  }
+    return PAUSE;
+  };
 }
 
-/** Converts a change for the list. Keeps only the beginning of each value. */
+/** Converts a change for the list. Keeps only the part of each value where they begin to differ. */
 function shown(index) {
-  return ({ Key, Entry, Prev }) => ({
-    index,
-    key: Key,
-    was: Boolean(Prev),
-    is: Boolean(Entry),
-    before: begin(Prev),
-    after: begin(Entry),
-  });
+  return ({ Key, Entry, Prev }) => {
+    const [old, now] = [Prev?.Value ?? '', Entry?.Value ?? ''];
+    let same = 0;
+    while (same < old.length && old[same] === now[same]) same += 1;
+    const from = old === now ? 0 : Math.max(0, 4 * Math.floor(same / 4 - LEAD / 3));
+    return { index, key: Key, was: Boolean(Prev), is: Boolean(Entry), before: excerpt(old, from), after: excerpt(now, from) };
+  };
 }
 
-function begin(entry) {
-  const value = entry?.Value ?? '';
-  const bytes = Uint8Array.from(atob(value.slice(0, 4 * SHOWN)), (char) => char.charCodeAt(0));
+/** The text of a value in base64 from a position on. */
+function excerpt(value, from) {
+  // Leaves out the characters that were cut in half.
+  const raw = atob(value.slice(from, from + 4 * SHOWN)).replace(from ? /^[\x80-\xbf]{1,3}/ : /^/, '');
   try {
-    // Leaves out a character that was cut in half.
-    const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes, { stream: true });
-    if (!text.includes('\0')) return text.slice(0, SHOWN);
+    const text = new TextDecoder('utf-8', { fatal: true }).decode(Uint8Array.from(raw, (char) => char.charCodeAt(0)), { stream: true });
+    if (!text.includes('\0')) return (from ? '…' : '') + text.slice(0, SHOWN);
   } catch {
     // The value is not text.
   }
@@ -128,6 +114,7 @@ function begin(entry) {
 /** The records of a stream. Each one is a line of JSON. */
 async function* lines(body) {
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
+  setTimeout(() => reader.cancel().catch(() => {}), LIFE * 1000);
   let rest = '';
   for (;;) {
     const { done, value } = await reader.read();

@@ -1,33 +1,47 @@
 // The servers of the chosen datacenter, its links to the others, and the agent that serves this page. They have no
 // blocking queries, so the page asks for them again and again.
 
-import { Refused, get, getLocal, leaderless, query } from './api.js';
-import { repeat } from './live.js';
+import { get, getLeader, getLocal, outage, query } from './api.js';
 import { datacenter } from './place.js';
+import { useWatched, watched } from './reading.js';
 import { shared, useShared } from './shared.js';
 
 const PAUSE = 2500;
 
 /** The agent's description of itself. */
 export const agent = shared(null);
-/** The servers: `{ servers, voters, alive, spare, leader, conflicts }`. Null until the first answer. */
-export const cluster = shared(null);
-
-/** The error if the servers are not known. */
-export const unknown = shared(undefined);
 
 /** The names of all datacenters. That of the agent is the first. */
-export const datacenters = shared([]);
-/** The error if the chosen datacenter is another one and does not answer. */
-export const unreachable = shared(undefined);
-/** The `Links` and `Replicas` of the chosen datacenter. Null if they are not known. */
-export const federation = shared(null);
+export const datacenters = watched(PAUSE, async (signal) => (await getLocal('/v1/catalog/datacenters', signal)).data);
 
-/** Whether the token has a right of operators. Undefined until it is known. */
-export const operates = shared(undefined);
+/** The `Links` and `Replicas` of the chosen datacenter. They are hidden unless the token has `operator:read`. */
+export const federation = watched(PAUSE, async (signal) => (await get('/v1/operator/datacenters', signal)).data);
+
+/** The servers: `{ servers, voters, alive, spare, leader, conflicts }`. */
+export const cluster = watched(PAUSE, async (signal) => {
+  if (!agent.value) await describeAgent();
+  const leader = await getLeader();
+  const elsewhere = datacenter !== '' && datacenter !== home();
+  // Without a leader, the agent lists the servers that it knows.
+  const [here, health, { data: raft }] = await Promise.all([
+    elsewhere ? undefined : membersHere(),
+    leader ? serverHealth(elsewhere) : undefined,
+    get(query('/v1/operator/raft/configuration', { stale: !leader }), signal),
+  ]);
+  return { ...together(here ?? membersElsewhere(health), raft, leader), conflicts: health?.SettingConflicts ?? [] };
+});
+
+/** The servers of a reading, if they are current. Otherwise only their names count, and `isKnown` is false. */
+export function useServers({ state, data }) {
+  const cut = useShared(outage);
+  // Without a leader, gossip still tells which servers are alive.
+  const isKnown = state === 'fresh' && (!cut || (cut.cause === 'leaderless' && !data.leader));
+  if (isKnown || !data) return data && { ...data, isKnown };
+  return { servers: data.servers.map((server) => ({ ...server, state: 'unknown', leader: false })), isKnown };
+}
 
 /** The datacenter of the agent. A token may lack the right to ask the agent, and the list needs a server. */
-const home = () => datacenters.value[0] ?? agent.value?.Config.Datacenter;
+const home = () => datacenters.value.data?.[0] ?? agent.value?.Config.Datacenter;
 
 /** The name of the datacenter that the page shows, and that of the agent. */
 export function useDatacenter() {
@@ -38,48 +52,8 @@ export function useDatacenter() {
 
 /** The replica that a key or a folder belongs to, once it has begun. */
 export function useReplica(key) {
-  return useShared(federation)?.Replicas.find(({ Kind, Prefix, ReadOnly }) => Kind === 'keys' && ReadOnly && key.startsWith(Prefix));
-}
-
-export function watchCluster() {
-  repeat(PAUSE, async () => {
-    datacenters.value = (await getLocal('/v1/catalog/datacenters')).data;
-  });
-  repeat(PAUSE, async () => {
-    try {
-      federation.value = (await get('/v1/operator/datacenters')).data;
-      operates.value = true;
-    } catch (error) {
-      // Without `operator:read`, the page shows no links.
-      if (error instanceof Refused) federation.value = null;
-      if (error.status === 403) operates.value = false;
-    }
-  });
-  repeat(PAUSE, async () => {
-    try {
-      const [self, asked] = await Promise.allSettled([agent.value ?? describeAgent(), get('/v1/status/leader')]);
-      const elsewhere = datacenter !== '' && datacenter !== home();
-      if (asked.status === 'fulfilled') unreachable.value = undefined;
-      else if (elsewhere && asked.reason.status >= 500) {
-        // The old state of its servers would say that everything works.
-        [unreachable.value, cluster.value, leaderless.value] = [asked.reason, null, false];
-      }
-      // A token that may not see the servers needs to know this, too.
-      if (asked.status === 'fulfilled') leaderless.value = !asked.value.data;
-      for (const { status, reason } of [asked, self]) if (status === 'rejected') throw reason;
-      const leader = asked.value.data;
-      // Without a leader, the agent lists the servers that it knows.
-      const [here, health, { data: raft }] = await Promise.all([
-        elsewhere ? undefined : membersHere(),
-        leader ? serverHealth(elsewhere) : undefined,
-        get(query('/v1/operator/raft/configuration', { stale: !leader })),
-      ]);
-      cluster.value = { ...together(here ?? membersElsewhere(health), raft, leader), conflicts: health?.SettingConflicts ?? [] };
-      unknown.value = undefined;
-    } catch (error) {
-      unknown.value = error;
-    }
-  });
+  const replicas = useWatched(federation, { hidden: false }).data?.Replicas;
+  return replicas?.find(({ Kind, Prefix, ReadOnly }) => Kind === 'keys' && ReadOnly && key.startsWith(Prefix));
 }
 
 async function describeAgent() {

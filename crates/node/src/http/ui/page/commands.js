@@ -34,12 +34,12 @@ export function commandLine(command, datacenter, ...operands) {
 }
 
 /**
- * The command that starts or ends the maintenance of an instance, on its node.
- * @param {string} id
+ * The command that starts or ends the maintenance of an instance, on its node. Without an id, that of the node.
+ * @param {string | undefined} id
  * @param {boolean} enable
  */
 export function maintenanceCommand(id, enable) {
-  return `quorate maint ${enable ? '-enable' : '-disable'} -service=${quoted(id)}`;
+  return `quorate maint ${enable ? '-enable' : '-disable'}${id ? ` -service=${quoted(id)}` : ''}`;
 }
 
 /**

@@ -1,9 +1,10 @@
 // Two folders side by side, such as two environments. The chosen files of one become a draft of the other.
 
+import { query } from './api.js';
 import { changesToWrite, content, locksOf } from './folder.js';
 import { html, useState } from './html.js';
-import { useTask } from './live.js';
-import { Field, Tick, Trouble } from './parts.js';
+import { useLive, useTask } from './live.js';
+import { Field, Tick } from './parts.js';
 import { refine } from './place.js';
 import { Differences, Proposal, Skipped } from './proposal.js';
 import { effective, useRules } from './rules.js';
@@ -22,19 +23,23 @@ async function differences(source, target) {
   const moved = from.Keys.map((one) => ({ ...one, Key: target + one.Key.slice(source.length) }));
   // An empty key that ends with a slash only shows an empty folder.
   const isFile = (/** @type {import('./folder.js').Entry} */ { Key, Value }) => Value || !Key.endsWith('/');
-  const changes = changesToWrite(to.Keys.filter(isFile), moved.filter(isFile));
+  // A key that the source seems to lack can be hidden there.
+  const changes = changesToWrite(to.Keys.filter(isFile), moved.filter(isFile)).filter(({ after }) => after || !from.filtered);
   const skipped = [...locksOf(from), ...locksOf(to)].filter((lock) => !changes.some(({ key }) => key === lock));
-  return { revision: from.Revision, changes, skipped };
+  return { revision: from.Revision, changes, skipped, filtered: from.filtered || to.filtered };
 }
 
 /** @param {{ folder: string, target?: string }} properties */
 export function Compare({ folder, target }) {
   const [typed, setTyped] = useState(target ?? '');
   const [chosen, setChosen] = useState([]);
-  const [asking, setAsking] = useState(false);
+  // What the question shows does not follow later changes.
+  const [asking, setAsking] = useState();
   const [reads, setReads] = useState(0);
   const rules = useRules() ?? [];
-  const { data, error } = useTask(async () => target && differences(folder, target), [reads]);
+  const indexOf = (/** @type {string} */ prefix) => target && query('/v1/summary/keys', { prefix, limit: 1 });
+  const indexes = [useLive(indexOf(folder)).index, useLive(indexOf(target)).index];
+  const { data } = useTask(async () => target && differences(folder, target), [reads, ...indexes], { keeps: true });
   const submit = (/** @type {Event} */ event) => {
     event.preventDefault();
     setReads(reads + 1);
@@ -56,20 +61,19 @@ export function Compare({ folder, target }) {
         <button type="submit">${t('promote.compare')}</button>
         ${allowed.length > 0 &&
         html`<button type="button" onClick=${() => setChosen(allowed.map(({ key }) => key))}>${t('promote.all')}</button>
-          <button type="button" class="first" disabled=${!changes.length} onClick=${() => setAsking(true)}>${t('promote', { n: changes.length })}</button>`}
+          <button type="button" class="first" disabled=${!changes.length} onClick=${() => setAsking({ changes, revision: data.revision })}>${t('promote', { n: changes.length })}</button>`}
       </p>
     </form>
-    <${Trouble} error=${error} />
     <${Skipped} keys=${data?.skipped ?? []} />
     ${data && html`<${Differences} changes=${data.changes} titles=${[target, folder]} tools=${tools} />`}
     ${asking &&
     html`<${Proposal}
       title=${t('promote.title', { target })}
       folder=${target}
-      changes=${changes}
-      draft=${`promote-${data.revision}`}
-      message=${t('promote.message', { n: data.revision, folder })}
-      onEnd=${() => setAsking(false)}
+      changes=${asking.changes}
+      draft=${`promote-${asking.revision}`}
+      message=${t('promote.message', { n: asking.revision, folder })}
+      onEnd=${() => setAsking(undefined)}
     />`}
   `;
 }

@@ -1,82 +1,58 @@
 // Shows two texts side by side, with their differences.
 
+import { compute } from './api.js';
 import { html, useMemo, useState } from './html.js';
+import { useTask } from './live.js';
+import { Secret } from './rules.js';
 import { t } from './texts.js';
+import { number } from './time.js';
 
-/** The largest product of both numbers of lines. Above it, everything counts as replaced. */
-const MOST = 4_000_000;
-/** The largest number of rows to draw. */
+/** The number of rows to draw at a time. */
 const DRAWN = 2000;
 /** The number of equal lines to show around a difference. */
 const AROUND = 3;
 
+/** The runs of `POST /v1/diff`, if every line counts as replaced. An undefined text has no lines. */
+function replaced(before, after) {
+  const lines = (text) => text?.match(/[^\n]*\n|[^\n]+/g) ?? [];
+  return [before === after ? { Equal: lines(before), Deleted: [], Inserted: [] } : { Equal: [], Deleted: lines(before), Inserted: lines(after) }];
+}
+
 /**
  * Pairs the lines of both texts: `{ left, right }`, each with its number from 1. A line without a partner has undefined
- * on the other side. An undefined text has no lines.
+ * on the other side. Removed lines are next to the lines that replace them.
  */
-export function compare(before, after) {
-  const [a, b] = [before?.split('\n') ?? [], after?.split('\n') ?? []];
-  let start = 0;
-  while (start < a.length && start < b.length && a[start] === b[start]) start += 1;
-  let end = 0;
-  while (end < a.length - start && end < b.length - start && a.at(-1 - end) === b.at(-1 - end)) end += 1;
-
-  const pairs = [];
-  const pair = (i, j) =>
-    pairs.push({ left: i === null ? undefined : [i + 1, a[i]], right: j === null ? undefined : [j + 1, b[j]] });
-  for (let i = 0; i < start; i += 1) pair(i, i);
-  // Removed lines are next to the lines that replace them.
-  let [gone, come] = [[], []];
-  const flush = () => {
-    for (let k = 0; k < Math.max(gone.length, come.length); k += 1) pair(gone[k] ?? null, come[k] ?? null);
-    [gone, come] = [[], []];
-  };
-  for (const [i, j] of steps(a.slice(start, a.length - end), b.slice(start, b.length - end))) {
-    if (i !== null && j !== null) {
-      flush();
-      pair(start + i, start + j);
-    } else if (i !== null) gone.push(start + i);
-    else come.push(start + j);
-  }
-  flush();
-  for (let k = end; k > 0; k -= 1) pair(a.length - k, b.length - k);
-  return pairs;
+function paired(runs) {
+  let [left, right] = [0, 0];
+  return runs.flatMap(({ Equal, Deleted, Inserted }) => {
+    const [gone, come] = Equal.length ? [Equal, Equal] : [Deleted, Inserted];
+    return Array.from({ length: Math.max(gone.length, come.length) }, (_, at) => ({
+      left: at < gone.length ? [(left += 1), gone[at]] : undefined,
+      right: at < come.length ? [(right += 1), come[at]] : undefined,
+    }));
+  });
 }
 
-/** The steps from one list of lines to the other that keep the most lines. */
-function steps(a, b) {
-  const way = [];
-  const width = b.length + 1;
-  if (a.length * b.length > MOST) {
-    return [...a.map((_, i) => [i, null]), ...b.map((_, j) => [null, j])];
-  }
-  // The number of lines that the rests of both lists share.
-  const common = new Uint32Array((a.length + 1) * width);
-  for (let i = a.length - 1; i >= 0; i -= 1) {
-    for (let j = b.length - 1; j >= 0; j -= 1) {
-      const at = i * width + j;
-      common[at] = a[i] === b[j] ? common[at + width + 1] + 1 : Math.max(common[at + width], common[at + 1]);
-    }
-  }
-  let [i, j] = [0, 0];
-  while (i < a.length || j < b.length) {
-    if (i < a.length && j < b.length && a[i] === b[j]) way.push([i++, j++]);
-    else if (j === b.length || (i < a.length && common[(i + 1) * width + j] >= common[i * width + j + 1]))
-      way.push([i++, null]);
-    else way.push([null, j++]);
-  }
-  return way;
-}
-
-export function Difference({ before, after, titles }) {
+/** The server finds the differences, as it does for the command line. With `keeps`, the last ones stay meanwhile. */
+export function Difference({ before, after, titles, keeps }) {
   const [open, setOpen] = useState(false);
-  const pairs = useMemo(() => compare(before, after), [before, after]);
+  const [most, setMost] = useState(DRAWN);
+  const isPlain = !before || !after || before === after;
+  const ask = async (signal) => (isPlain ? undefined : (await compute('/v1/diff', { Before: before, After: after }, signal)).data);
+  const { data, state } = useTask(ask, [before, after], { keeps });
+  // If the server cannot compare, both texts are shown whole.
+  const isWhole = isPlain || (state !== 'loading' && state !== 'fresh');
+  const pairs = useMemo(() => paired(isWhole ? replaced(before, after) : (data ?? [])), [data, isWhole, before, after]);
+  if (!isWhole && !data) return html`<p class="empty" aria-busy="true">${t('more')}</p>`;
   const differs = pairs.map(({ left, right }) => left?.[1] !== right?.[1]);
   const near = differs.map((_, at) => open || differs.slice(Math.max(0, at - AROUND), at + AROUND + 1).some(Boolean));
   const rows = [];
   for (let at = 0; at < pairs.length; at += 1) {
-    if (rows.length === DRAWN) {
-      rows.push(html`<tr key=${at} class="fold"><td colspan="4">${t('lines.more', { n: pairs.length - at })}</td></tr>`);
+    if (rows.length >= most) {
+      const counts = { n: number(pairs.length - at), changed: number(differs.slice(at).filter(Boolean).length) };
+      rows.push(html`<tr key="more" class="fold">
+        <td colspan="4"><button type="button" onClick=${() => setMost(2 * most)}>${t('lines.more', counts)}</button></td>
+      </tr>`);
       break;
     }
     if (near[at]) {
@@ -101,11 +77,12 @@ export function Difference({ before, after, titles }) {
   </div>`;
 }
 
-/** Somebody else was faster: both versions, and the choice between them. `theirs` is undefined if it is no text. */
-export function Conflict({ title, theirs, yours, onTake, onOverwrite }) {
+/** Somebody else was faster: both versions, and the choice between them. `theirs` is undefined if it is no text. `name` is their key. */
+export function Conflict({ title, name, theirs, yours, onTake, onOverwrite }) {
+  const both = html`<${Difference} keeps before=${theirs} after=${yours} titles=${[t('conflict.theirs'), t('conflict.yours')]} />`;
   return html`<section class="conflict" role="alert">
     <h2>${title}</h2>
-    ${theirs !== undefined && html`<${Difference} before=${theirs} after=${yours} titles=${[t('conflict.theirs'), t('conflict.yours')]} />`}
+    ${theirs !== undefined && (name === undefined ? both : html`<${Secret} name=${name}>${both}<//>`)}
     <p class="buttons">
       <button type="button" onClick=${onTake}>${t('conflict.take')}</button>
       <button type="button" class="danger" onClick=${onOverwrite}>${t('conflict.overwrite')}</button>
@@ -134,5 +111,5 @@ function edges(a, b) {
 
 function marked(line, start, end) {
   const middle = line.slice(start, line.length - end);
-  return [line.slice(0, start), middle && html`<mark>${middle}</mark>`, line.slice(line.length - end)];
+  return [line.slice(0, start), middle && html`<mark>${middle === '\n' ? '↵' : middle}</mark>`, line.slice(line.length - end)];
 }

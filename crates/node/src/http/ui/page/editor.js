@@ -15,7 +15,7 @@ export function Editor({ text, language, label, refused, onType, onSave }) {
   const field = useRef();
   const [view, setView] = useState({ top: 0, left: 0 });
   const lines = text.split('\n');
-  const found = useMistake(language, text);
+  const found = useMistake(onType && language, text);
   const wrong = refused ?? found;
   const plain = lines.some((line) => line.length > LONGEST);
   const first = Math.max(0, Math.floor(view.top / LINE) - 2);

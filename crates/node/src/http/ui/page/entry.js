@@ -34,8 +34,7 @@ export function bodyOf(text, entry) {
  * Writes a value if the key still has this index. 0 means that the key must not exist. Returns whether it was written.
  */
 export async function write(key, body, cas, flags = 0, message = '') {
-  const answer = await act('PUT', query(keyPath('/v1/kv/', key), { cas, flags: flags || undefined }), body, message);
-  return answer.json();
+  return (await act('PUT', query(keyPath('/v1/kv/', key), { cas, flags: flags || undefined }), body, message)).data;
 }
 
 /**
@@ -48,6 +47,8 @@ export async function replace(key, text, { index, base }, entry, message) {
     if (await write(key, bodyOf(text, now), at, now?.Flags, message)) return true;
     now = named(key, await get(keyPath('/v1/kv/', key)));
     const theirs = opened(now);
+    // An attempt whose answer was lost has written it.
+    if (now && theirs.text === text) return true;
     if (!now || now.ModifyIndex === at || theirs.text !== base) return false;
     // Equal texts say nothing about bytes that a field cannot hold.
     if ((base === undefined || theirs.mixed) && now.Value !== entry?.Value) return false;
@@ -55,13 +56,9 @@ export async function replace(key, text, { index, base }, entry, message) {
   }
 }
 
-/** The message about restoring an old value. */
-export async function restored(writing) {
-  try {
-    return (await writing) ? t('restored') : t('key.changed');
-  } catch (error) {
-    return error.message;
-  }
+/** Fails unless a conditional write was made. */
+export async function demand(writing) {
+  if (!(await writing)) throw new Error(t('key.changed'));
 }
 
 /** The folder of a key: everything up to its last slash. */

@@ -10,8 +10,9 @@ import { folderOf, opened } from './entry.js';
 import { html, useMemo } from './html.js';
 import { Path } from './keys.js';
 import { useLive } from './live.js';
-import { Copy, Search, Trouble } from './parts.js';
+import { Copy, Search } from './parts.js';
 import { beside, link, refine } from './place.js';
+import { Empty } from './standing.js';
 import { Table } from './table.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
@@ -26,12 +27,12 @@ import { Hex, download } from './value.js';
 
 /** The number of keys on a page. */
 const PAGE = 100;
-/** A change outside of the list does not end its query. The store's revision appears after at most this time. */
-const WAIT = '5s';
+/** A change outside of the list does not end its query. The store's revision appears after at most this many seconds. */
+const WAIT = 5;
 
 /** @param {{ name: string, search: Part }} place */
 export function Etcd({ name, search: { prefix = '', after = '' } }) {
-  const { data, error, isOld } = useKeys({ prefix, after }, { limit: PAGE }, WAIT);
+  const { data, state, isOld } = useKeys({ prefix, after }, { limit: PAGE }, WAIT);
   return html`<div class="pair ${name ? 'open' : ''}">
     <div class="pair-list">
       ${name ? html`<p class="title">${t('etcd')}</p>` : html`<h1 tabindex="-1">${t('etcd')}</h1>`}
@@ -41,8 +42,7 @@ export function Etcd({ name, search: { prefix = '', after = '' } }) {
           <span>${data.Compacted ? t('etcd.compacted', { n: data.Compacted }) : t('etcd.whole')}</span>`}
       </p>
       <${Search} value=${prefix} label=${t('changes.search')} onSearch=${(text) => refine({ prefix: text, after: '' })} />
-      <${Trouble} error=${error} />
-      ${error?.status === 403 &&
+      ${state === 'hidden' &&
       html`<p class="empty">${t('etcd.right')}</p>
         <${Copy} text=${'etcd_key_prefix "" { policy = "read" }'} />`}
       ${data && html`<${List} answer=${data} isOld=${isOld} part=${{ prefix, after }} current=${name} />`}
@@ -52,19 +52,19 @@ export function Etcd({ name, search: { prefix = '', after = '' } }) {
 }
 
 /**
- * The live answer. `isOld` says that it is still that of other keys. There is none while the agent refuses.
+ * The live answer. `isOld` says that it is still that of other keys.
  *
  * @param {Record<string, string>} keys The parameters that are spellings of keys.
  * @param {Record<string, number>} [others]
- * @param {string} [wait]
- * @returns {{ data?: Answer, isOld: boolean, error?: Error & { status?: number } }}
+ * @param {number} [wait]
+ * @returns {{ data?: Answer, isOld: boolean, state: string }}
  */
 function useKeys(keys, others = {}, wait = undefined) {
   const filled = Object.entries(keys).filter(([, spelling]) => spelling);
   const text = filled.map(([name, spelling]) => `${name}=${inAddress(spelling)}`).join('&');
   const asked = query(`/v1/etcd/keys${text && `?${text}`}`, others);
-  const { data, error, path } = useLive(asked, wait);
-  return { data: error?.status ? undefined : data, isOld: !path?.startsWith(asked), error };
+  const { data, state, path } = useLive(asked, { wait, keeps: true });
+  return { data, state, isOld: path !== asked };
 }
 
 /** @param {{ answer: Answer, isOld: boolean, part: Part, current: string }} properties */
@@ -72,7 +72,7 @@ function List({ answer: { Count, Keys }, isOld, part, current }) {
   const { prefix, after } = part;
   if (!Count && isOld) return null;
   if (!Count && !prefix && !after) {
-    return html`<p class="empty">${t('etcd.none')}</p>
+    return html`<${Empty} text=${t('etcd.none')} />
       <${Copy} text="ports { etcd = 2379 }" />`;
   }
   const folder = folderOf(prefix);
@@ -107,7 +107,7 @@ function List({ answer: { Count, Keys }, isOld, part, current }) {
 
 /** @param {{ name: string, part: Part }} properties */
 function Key({ name, part }) {
-  const { data, error } = useKeys({ key: name });
+  const { data } = useKeys({ key: name });
   const entry = data?.Keys[0];
   return html`
     <header class="detail-head">
@@ -115,8 +115,7 @@ function Key({ name, part }) {
       <a class="close" href=${beside('etcd', '', part)} aria-label=${t('close')}>×</a>
     </header>
     <${Path} folder=${folderOf(name)} named to=${(prefix) => link('etcd', '', { prefix })} />
-    <${Trouble} error=${error} />
-    ${data && (entry ? html`<${Content} name=${name} entry=${entry} />` : html`<p class="empty">${t('key.none')}</p>`)}
+    ${data && (entry ? html`<${Content} name=${name} entry=${entry} />` : html`<${Empty} text=${t('key.none')} />`)}
   `;
 }
 

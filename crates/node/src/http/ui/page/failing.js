@@ -1,15 +1,15 @@
 // The checks that are not passing, for the overview. The worst come first, and equal failures share a row.
 
+import { Output, stateOf, useCurrentOutput } from './checks.js';
 import { html } from './html.js';
 import { useLive } from './live.js';
-import { Trouble } from './parts.js';
 import { link } from './place.js';
 import { Table, changedColumn, healthColumn } from './table.js';
 import { t } from './texts.js';
 import { number } from './time.js';
 
 /**
- * @typedef {{ Node: string, Name: string, Status: string, Output: string, ServiceName: string, ModifyIndex: number }} Check
+ * @typedef {import('./checks.js').Check & { ServiceName: string, Maintenance?: string }} Check
  * @typedef {Check & { key: string, nodes: Set<string> }} Group The newest of its checks, with the nodes of all.
  */
 
@@ -20,6 +20,9 @@ const CRITICAL = 5000;
 /** The rows on a page. The servers follow them in a narrow window. */
 const PAGE = 15;
 
+/** @type {(check: Check) => string | undefined} The reason of a maintenance. */
+const reasonOf = (check) => (stateOf(check) === 'maintenance' ? (check.Maintenance ?? check.Notes) : undefined);
+
 /**
  * Failures are equal if they have the same status, service and name. The output does not count, because it usually has
  * the address of the instance.
@@ -29,7 +32,7 @@ const PAGE = 15;
 function grouped(checks) {
   const groups = new Map();
   for (const check of checks.toSorted((a, b) => b.ModifyIndex - a.ModifyIndex)) {
-    const key = JSON.stringify([check.Status, check.ServiceName, check.Name]);
+    const key = JSON.stringify([check.Status, check.ServiceName, check.Name, reasonOf(check)]);
     if (!groups.has(key)) groups.set(key, { ...check, key, nodes: new Set() });
     groups.get(key).nodes.add(check.Node);
   }
@@ -42,7 +45,7 @@ export function Failing({ summary: { Failing: newest, Checks } }) {
   const others = newest.filter((check) => check.Status !== 'critical');
   const lacks = newest.length - others.length < Checks.Critical && Checks.Critical <= CRITICAL;
   const critical = useLive(lacks && '/v1/health/state/critical');
-  const checks = lacks && critical.data ? [...critical.data, ...others] : newest;
+  const checks = (critical.data ? [...critical.data, ...others] : newest).map(useCurrentOutput());
   const all = Checks.Warning + Checks.Critical;
   const where = (/** @type {Group} */ { nodes, Node }) => (nodes.size === 1 ? Node : t('nodes.n', { n: number(nodes.size) }));
   const what = (/** @type {Group} */ { ServiceName, Name }) =>
@@ -50,13 +53,12 @@ export function Failing({ summary: { Failing: newest, Checks } }) {
   const to = (/** @type {Group} */ { ServiceName, Node, nodes }) =>
     ServiceName ? link('services', ServiceName) : nodes.size === 1 ? link('nodes', Node) : link('nodes', '', { failing: 'yes', sort: 'health' });
   const columns = [
-    healthColumn((group) => group.Status),
+    healthColumn(stateOf),
     { id: 'check', title: t('column.check'), main: true, look: 'whole double', cell: what, by: (group) => `${group.ServiceName} ${group.Name}`.trim() },
     { id: 'nodes', title: t('nodes'), cell: where, by: (group) => group.nodes.size, descending: true },
     { ...changedColumn((group) => group.ModifyIndex), width: 108 },
   ];
   return html`
-    <${Trouble} error=${lacks && critical.error} />
     <${Table}
       label=${t('failing')}
       rows=${grouped(checks)}
@@ -65,7 +67,7 @@ export function Failing({ summary: { Failing: newest, Checks } }) {
       size=${PAGE}
       keyOf=${(group) => group.key}
       to=${to}
-      below=${({ Output }) => Output && html`<p class="mono faint name">${Output.trim().split('\n', 1)[0]}</p>`}
+      below=${(group) => (reasonOf(group) ? html`<p>${reasonOf(group)}</p>` : group.Output && html`<${Output} of=${group} />`)}
       words=${(group) => [group.ServiceName, group.Name, group.Output, ...group.nodes]}
       empty=${t('failing.none', { n: Checks.Passing })}
     />

@@ -6,7 +6,7 @@ import { t } from './texts.js';
 
 /**
  * @typedef {{ Key: string, Value: string | null, Flags: number | string, Secret?: boolean }} Entry `Value` is in base64.
- * @typedef {{ Revision: number, Keys: Entry[], Locks?: { Key: string }[] }} Content `Keys` lacks the keys of locks.
+ * @typedef {{ Revision: number, Keys: Entry[], Locks?: { Key: string }[], filtered?: boolean }} Content `Keys` lacks the keys of locks.
  * @typedef {{ Revision: number, Skipped?: string[] }} Written
  * @typedef {{ key: string, before?: Entry, after?: Entry }} Change A side is missing where the key does not exist.
  * @typedef {Change & { merged: boolean, conflict: string, marked: string | null, skipped: boolean }} Previewed A key of a draft.
@@ -30,7 +30,20 @@ export function folderPath(route, folder, parameters = {}) {
  * @returns {Promise<Content>}
  */
 export async function content(folder, parameters) {
-  return (await get(folderPath('content', folder, parameters))).data;
+  const { data, filtered } = await get(folderPath('content', folder, parameters));
+  return { ...data, filtered };
+}
+
+/**
+ * The same for an action that a part of the folder would spoil: it fails if keys are hidden, or if the data can be old.
+ * @param {string} folder
+ * @param {{ at?: number }} [parameters]
+ * @returns {Promise<Content>}
+ */
+export async function wholeContent(folder, parameters) {
+  const { data, filtered } = await act('GET', folderPath('content', folder, parameters));
+  if (filtered) throw new Error(t('folder.partial'));
+  return data;
 }
 
 /**
@@ -124,16 +137,16 @@ export async function push(folder, changes, head, draft) {
   const set = changes.flatMap(({ key, after }) => (after ? [{ Key: key, Value: after.Value ?? '', Flags: after.Flags }] : []));
   const gone = changes.filter(({ after }) => !after).map(({ key }) => key);
   const path = draft?.cas ? folderPath('amend', folder, draft) : folderPath('content', folder, { cas: draft?.cas });
-  return (await act('PUT', path, stringify({ ...head, Set: set, Delete: gone }))).json();
+  return (await act('PUT', path, stringify({ ...head, Set: set, Delete: gone }))).data;
 }
 
 /**
  * What publishing a draft would do now. `merge` is the digest that approves this result.
  * @param {Draft} draft
- * @returns {Promise<{ changes: Previewed[], conflicts: Previewed[], merge: string, contributed: boolean }>}
+ * @returns {Promise<{ changes: Previewed[], conflicts: Previewed[], merge: string, contributed: boolean, filtered: boolean }>}
  */
 export async function preview(draft) {
-  const { data } = await get(folderPath('draft', draft.Prefix, { name: draft.Name }));
+  const { data, filtered } = await get(folderPath('draft', draft.Prefix, { name: draft.Name }));
   if (data?.DraftRevision !== draft.Revision) throw new Error(t('folder.changed'));
   const all = data.Keys.map(({ Key, Before, After, Merged, Conflict, Marked, Skipped }) => ({
     key: Key,
@@ -149,6 +162,7 @@ export async function preview(draft) {
     conflicts: all.filter((one) => one.conflict),
     merge: data.Merge,
     contributed: data.Contributed,
+    filtered,
   };
 }
 
@@ -164,7 +178,8 @@ export async function addToDraft(folder, changes, head, draft) {
   const [now, { data: drafts }] = await Promise.all([content(folder), get(folderPath('drafts', folder))]);
   const current = new Map(now.Keys.map((one) => [one.Key, one]));
   const locks = new Set(locksOf(now));
-  if (changes.some(({ key, before }) => !locks.has(key) && !same(before, current.get(key)))) throw new Error(t('folder.changed'));
+  const overtaken = changes.find(({ key, before }) => !locks.has(key) && !same(before, current.get(key)));
+  if (overtaken) throw new Error(changes.length === 1 && !overtaken.before ? t('new.taken') : t('folder.changed'));
   const old = drafts.find((/** @type {Draft} */ one) => one.Prefix === folder && one.Name === head.Draft);
   if ((old?.Revision ?? 0) !== draft.cas) throw new Error(t('draft.changed', { name: head.Draft }));
   return push(folder, changes, { ...head, Message: head.Message || (old?.Message ?? ''), Base: now.Revision }, draft);

@@ -4,7 +4,6 @@ import { opened } from './entry.js';
 import { folderPath } from './folder.js';
 import { html } from './html.js';
 import { useLive } from './live.js';
-import { Trouble } from './parts.js';
 import { beside } from './place.js';
 import { MASK } from './rules.js';
 import { Table } from './table.js';
@@ -17,12 +16,11 @@ const [BEFORE, AFTER] = [24, 160];
 
 /** @param {{ folder: string, found: { contains: string }, current: string }} properties `found` is the search, for links. */
 export function Found({ folder, found, current }) {
-  const { data, error } = useLive(folderPath('content', folder, { contains: found.contains }));
+  const { data } = useLive(folderPath('content', folder, { contains: found.contains }), { keeps: true });
   const columns = [{ id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key.slice(folder.length) || Key, by: ({ Key }) => Key }];
   const line = (/** @type {Entry} */ entry) =>
     html`<p class="mono faint name found">${entry.Secret ? MASK : excerpt(opened(entry).text ?? '', found.contains)}</p>`;
   return html`
-    <${Trouble} error=${error} />
     ${data &&
     html`<${Table}
       label=${t('keys')}

@@ -1,16 +1,18 @@
 // One token, policy or role: to see, to make, to change and to delete.
 
 import { HIDDEN, changeable, idOf, isBuiltIn, mistakeIn, nameOf, route, sources, templateOf } from './acl.js';
-import { act, query } from './api.js';
-import { Conflict } from './difference.js';
-import { useDraft } from './drafts.js';
+import { Outcome, Question, say } from './action.js';
+import { query } from './api.js';
+import { Overtaken, Unsaved, readNewest, useEdit } from './edit.js';
 import { Editor, saves } from './editor.js';
-import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { useLive } from './live.js';
-import { Copy, Question, Trouble, say } from './parts.js';
+import { html, useEffect, useRef, useState } from './html.js';
+import { useLive, useTask } from './live.js';
+import { agentsWith, locksOut } from './lockout.js';
+import { Copy } from './parts.js';
 import { beside, goLater, link } from './place.js';
 import { useShared } from './shared.js';
 import { Sources } from './sources.js';
+import { Empty } from './standing.js';
 import { t } from './texts.js';
 import { When, clock, number, span } from './time.js';
 import { bearer } from './token.js';
@@ -24,24 +26,26 @@ const LIVES = [1, 7, 30, 90, 365];
 let made;
 
 export function Grant({ kind, id, all, contains }) {
-  const live = useLive(id && query(route(kind, id), { expanded: kind === 'tokens' }));
-  const [known, setKnown] = useState({ one: made });
-  const [fresh] = useState(Boolean(made));
+  // A token that does not exist gets the same refusal as a request that is made with one.
+  const isAbsent = ({ status, message }) => status === 404 || (status === 403 && message.includes('ACL not found'));
+  const { data } = useLive(id && query(route(kind, id), { expanded: kind === 'tokens' }), { isAbsent });
+  const [fresh, setFresh] = useState(made);
+  const [isNew] = useState(Boolean(made));
   useEffect(() => {
     made = undefined;
   }, []);
-  // What a save has learnt counts until the next answer. Its index can be that of another datacenter.
-  const now = (known.over === live.data && known.one) || live.data;
-  const gone = live.error && all[kind] && !all[kind].some((one) => idOf(one) === id);
+  // Another datacenter gets a new one only later.
+  useEffect(() => void (data && setFresh(undefined)), [data]);
+  const now = data ?? fresh;
   return html`
     <header class="detail-head">
       <h1 tabindex="-1">${now ? nameOf(now) : id || t(`new.${kind}`)}</h1>
       <a class="close" href=${beside(kind, '', { contains })} aria-label=${t('close')}>×</a>
     </header>
-    ${gone ? html`<p class="empty">${t('access.gone')}</p>` : html`<${Trouble} error=${live.error} />`}
-    ${now && html`<${About} of=${now} fresh=${fresh} />`}
-    ${(now || !id) && html`<${Form} kind=${kind} id=${id} now=${now} all=${all} onLearnt=${(one) => setKnown({ one, over: live.data })} />`}
-    ${now && kind === 'tokens' && live.data && html`<${Allowed} token=${live.data} roles=${all.roles} />`}
+    ${data === null && !now && html`<${Empty} text=${t('access.gone')} /><${Unsaved} place=${`${kind}/${id}`} />`}
+    ${now && html`<${About} of=${now} fresh=${isNew} />`}
+    ${(now || !id) && html`<${Form} kind=${kind} id=${id} stored=${now} all=${all} />`}
+    ${kind === 'tokens' && data && html`<${Allowed} token=${data} roles=${all.roles} />`}
     ${now && kind !== 'tokens' && html`<section aria-label=${t('users')}><h2>${t('users')}</h2><${Users} of=${all.users?.get(id)} /></section>`}
   `;
 }
@@ -67,73 +71,42 @@ function Secret({ of, fresh }) {
   return html`${fresh && html`<p>${t('token.fresh')}</p>`}<${Copy} text=${of} />`;
 }
 
-function Form({ kind, id, now, all, onLearnt }) {
-  const [draft, keep] = useDraft(`${kind}/${id}`);
-  const [error, setError] = useState();
+function Form({ kind, id, stored, all }) {
+  const edit = useEdit(`${kind}/${id}`, stored, (one) => changeable(kind, one), () => (id ? readNewest(route(kind, id)) : undefined));
+  const { action, change, fields: of, isChanged, isOvertaken, now } = edit;
   const [asking, setAsking] = useState(false);
   const form = useRef();
-  const saving = useRef(false);
-  const there = changeable(kind, now);
-  const of = draft?.of ?? there;
-  const [same, text] = [JSON.stringify(there), JSON.stringify(of)];
-  const others = draft && draft.base !== same && text !== same;
   const builtIn = kind === 'policies' && isBuiltIn(id);
   const open = all.changes && !builtIn;
-  // The server lets no token delete itself.
-  const own = useShared(bearer)?.AccessorID === id;
-  const refused = kind === 'policies' ? mistakeIn(of.Rules, error) : undefined;
+  const own = useShared(bearer)?.AccessorID;
+  const refused = kind === 'policies' ? mistakeIn(of.Rules, action.failure?.error) : undefined;
 
   // Whoever makes something new begins to type at once.
   useEffect(() => {
     if (!id) form.current.querySelector('input').focus();
   }, []);
-  // What is as it was needs no saving.
-  useLayoutEffect(() => {
-    if (draft && text === same) keep(undefined);
-  }, [text, same]);
 
-  const change = (news) => {
-    setError(undefined);
-    keep({ base: draft?.base ?? same, of: { ...of, ...news } });
-  };
-  const save = async (seen) => {
-    // A second click makes no second token.
-    if (saving.current) return;
-    saving.current = true;
+  const write = () => {
     const go = goLater();
-    setError(undefined);
-    try {
-      // The server does not compare. If somebody was faster, their version is shown as a conflict.
-      const newest = id && (await (await act('GET', route(kind, id))).json());
-      if (id && JSON.stringify(changeable(kind, newest)) !== seen) return onLearnt(newest);
+    return edit.write(async (send, newest) => {
       // It replaces everything, also the fields that the form does not have.
-      const answer = await (await act('PUT', route(kind, id), JSON.stringify({ ...newest, ...of }))).json();
-      // More may have been typed meanwhile.
-      const base = JSON.stringify(changeable(kind, answer));
-      keep((latest) => (latest && JSON.stringify(latest.of) !== text ? { ...latest, base } : undefined));
+      const answer = await send('PUT', route(kind, id), { ...newest, ...of });
       say(t('saved'));
-      if (id) onLearnt(answer);
-      else if (go(kind, idOf(answer))) made = answer;
-    } catch (failure) {
-      setError(failure);
-    } finally {
-      saving.current = false;
-    }
+      if (id) return answer;
+      if (go(kind, idOf(answer))) made = answer;
+      return undefined;
+    });
   };
+  const save = () => action.run(async () => (id && (await locksOut(own, all, id, of)) ? setAsking('lockout') : write()));
   const submit = (event) => {
     event.preventDefault();
-    if (text !== same && !others) save(draft.base);
+    if (isChanged && !isOvertaken) save();
   };
+  // The server lets no token delete itself.
+  const deletable = id && !isBuiltIn(id) && own !== id;
 
   return html`
-    ${others &&
-    html`<${Conflict}
-      title=${t('conflict')}
-      theirs=${lines(there)}
-      yours=${lines(of)}
-      onTake=${() => keep(undefined)}
-      onOverwrite=${() => save(same)}
-    />`}
+    <${Overtaken} edit=${edit} lines=${lines} onOverwrite=${save} />
     ${builtIn && html`<p>${t('policy.fixed')}</p>`}
     <form ref=${form} onSubmit=${submit} onKeyDown=${saves(() => form.current.requestSubmit())}>
       ${of.Name !== undefined &&
@@ -156,15 +129,17 @@ function Form({ kind, id, now, all, onLearnt }) {
             />`
         : html`<${Sources} of=${of} all=${all} onChange=${open && change} />`}
       ${kind === 'tokens' && !id && html`<${Life} value=${of.ExpirationTTL} onChange=${(ExpirationTTL) => change({ ExpirationTTL })} />`}
-      <${Trouble} error=${refused ? undefined : error} />
+      ${!refused && html`<${Outcome} of=${action} />`}
       ${open &&
       html`<div class="buttons">
-        <button type="submit" class="first" disabled=${text === same || others}>${id ? t('save') : t('create')}</button>
-        ${text !== same && !others && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
-        ${id && !isBuiltIn(id) && !own && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(now.ModifyIndex)}>${t('delete')}</button></span>`}
+        <button type="submit" class="first" disabled=${!isChanged || isOvertaken || action.busy}>${id ? t('save') : t('create')}</button>
+        ${isChanged && !isOvertaken && html`<button type="button" onClick=${edit.discard}>${t('discard')}</button>`}
+        ${deletable && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(now.ModifyIndex)}>${t('delete')}</button></span>`}
       </div>`}
     </form>
-    ${asking === now?.ModifyIndex && html`<${Delete} kind=${kind} one=${now} users=${all.users?.get(id)} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
+    ${asking === 'lockout' &&
+    html`<${Question} title=${t('lockout.title')} action=${t('save')} disabled=${isOvertaken} onYes=${write} onNo=${() => setAsking(false)}><p>${t('lockout')}</p><//>`}
+    ${asking === now?.ModifyIndex && html`<${Delete} kind=${kind} edit=${edit} all=${all} own=${own} onEnd=${() => setAsking(false)} />`}
   `;
 }
 
@@ -197,16 +172,20 @@ function Users({ of = [], names }) {
   </ul>`;
 }
 
-function Delete({ kind, one, users, onDone, onEnd }) {
-  const name = nameOf(one);
+function Delete({ kind, edit, all, own, onEnd }) {
+  const [name, id] = [nameOf(edit.now), idOf(edit.now)];
+  const users = all.users?.get(id);
+  const harm = async () => (kind === 'tokens' ? { hosts: await agentsWith(edit.now) } : { isLockout: await locksOut(own, all, id) });
+  const { data } = useTask(harm, []);
   const yes = async () => {
     const go = goLater();
-    await act('DELETE', route(kind, idOf(one)));
-    onDone();
+    await edit.write(async (send) => void (await send('DELETE', route(kind, id))));
     go(kind);
     say(t('deleted', { name }));
   };
-  return html`<${Question} title=${t('delete.title', { name })} action=${t('delete')} onYes=${yes} onNo=${onEnd}>
+  return html`<${Question} title=${t('delete.title', { name })} action=${t('delete')} disabled=${!data} onYes=${yes} onNo=${onEnd}>
+    ${data?.isLockout && html`<p class="trouble">${t('lockout')}</p>`}
+    ${data?.hosts?.length > 0 && html`<p class="trouble">${t('delete.token.agent', { names: data.hosts.join(', ') })}</p>`}
     ${kind === 'tokens'
       ? html`<p>${t('delete.token')}</p>`
       : html`<p>${users ? t('delete.used') : t('users.none')}</p>${users && html`<${Users} of=${users} names />`}`}

@@ -3,13 +3,14 @@
 // Each part needs another permission, and only a cluster with join tokens has all of them. So the view shows what it gets,
 // and says why the rest is missing.
 
+import { Question, say } from './action.js';
 import { act, get, keyPath } from './api.js';
 import { Backups } from './backups.js';
-import { cluster, ownVersion, useDatacenter } from './cluster.js';
+import { cluster, ownVersion, useDatacenter, useServers } from './cluster.js';
 import { html, useState } from './html.js';
 import { JoinTokens, roleOf } from './joining.js';
 import { usePolled, useTask } from './live.js';
-import { Question, State, Trouble, say, worst } from './parts.js';
+import { State, worst } from './parts.js';
 import { datacenter, link } from './place.js';
 import { Rotation, isRotating } from './rotation.js';
 import { useShared } from './shared.js';
@@ -27,7 +28,7 @@ import { day } from './time.js';
 const SIDES = ['hosts', 'joining', 'backups', 'rotation'];
 /** Consul's numbers for the status of a member. */
 const STATUS = { 1: 'alive', 2: 'leaving', 3: 'left', 4: 'failed' };
-const STATES = { alive: 'passing', leaving: 'warning', left: 'warning', failed: 'critical', unknown: 'unknown' };
+const STATES = { alive: 'passing', leaving: 'warning', left: 'warning', failed: 'critical', revoked: 'gone', unknown: 'unknown' };
 /** Agents warn of a certificate that expires within this time, in milliseconds. They renew their own much earlier. */
 const SOON = 30 * 86_400_000;
 
@@ -38,15 +39,19 @@ export function Cluster({ search }) {
   // An agent knows only the members of its own datacenter.
   const here = !datacenter || shown === home;
   const listed = side === 'hosts' || side === 'backups';
-  const enrolled = usePolled(listed && '/v1/operator/hosts');
-  const members = usePolled(listed && here && '/v1/agent/members');
-  const rotation = usePolled('/v1/operator/rotation');
+  const enrolled = usePolled(listed && '/v1/operator/hosts', { hidden: side === 'hosts' && t('hosts.unseen') });
+  const revoked = usePolled(side === 'hosts' && '/v1/operator/hosts?revoked', { hidden: false });
+  const members = usePolled(listed && here && '/v1/agent/members', { hidden: t('members.unseen') });
+  const rotation = usePolled('/v1/operator/rotation', { hidden: side === 'rotation' && undefined });
   // This request reaches every member, so only the user repeats it.
   const [round, setRound] = useState(0);
-  const details = useTask(async () => (here ? askMembers() : undefined), [here, round]);
+  const details = useTask(async () => (here ? askMembers() : undefined), [here, round], { hidden: listed && t('details.unseen') });
 
-  const hosts = together(enrolled.data ?? [], members.data ?? [], details.data?.all ?? [], Boolean(members.error || members.filtered));
-  const isOver = (/** @type {{ data?: unknown, error?: Error }} */ { data, error }) => Boolean(data ?? error);
+  const hosts = together(enrolled.data ?? [], members.data ?? [], details.data?.all ?? [], members.state !== 'fresh' || members.filtered);
+  // Servers of the previous release ignore `revoked`, and list the enrolled hosts.
+  const gone = (revoked.data ?? []).filter(({ JoinTime }) => !JoinTime).map(({ Node, Server }) => ({ name: Node, server: Server, status: 'revoked' }));
+  const rows = [...hosts.filter((host) => host.joined || !gone.some(({ name }) => name === host.name)), ...gone];
+  const isOver = (/** @type {{ state: string }} */ { state }) => state !== 'loading';
   const plain = rotation.data?.CA === '';
   return html`
     <h1 tabindex="-1">${t('cluster')}</h1>
@@ -67,27 +72,15 @@ export function Cluster({ search }) {
     html`<p class="notice"><a href=${link('cluster', '', { show: 'rotation' })}>${t('rotation.running')}</a></p>`}
     ${plain && side !== 'backups' && html`<p class="notice">${t('cluster.plain')}</p>`}
     ${side === 'joining' && !plain && html`<${JoinTokens} />`}
-    ${side === 'rotation' && !plain && html`<${Rotation} status=${rotation.data} error=${rotation.error} />`}
+    ${side === 'rotation' && !plain && html`<${Rotation} status=${rotation.data} />`}
     ${listed &&
     html`
       ${!here && html`<p class="notice">${t('cluster.elsewhere', { name: shown })}</p>`}
-      ${side === 'hosts' && html`<${Missing} error=${enrolled.error} text=${t('hosts.unseen')} />`}
-      <${Missing} error=${members.error} text=${t('members.unseen')} />
-      ${members.filtered && html`<p class="notice">${t('members.unseen')}</p>`}
-      <${Missing} error=${details.error} text=${t('details.unseen')} />
       ${isOver(enrolled) &&
       (!here || isOver(members)) &&
-      (side === 'hosts' ? html`<${Hosts} hosts=${hosts} onRevoked=${enrolled.again} />` : html`<${Backups} hosts=${hosts} time=${details.data?.time} />`)}
+      (side === 'hosts' ? html`<${Hosts} hosts=${rows} onRevoked=${() => (enrolled.again(), revoked.again())} />` : html`<${Backups} hosts=${hosts} time=${details.data?.time} />`)}
     `}
   `;
-}
-
-/**
- * Says what is missing for lack of a permission, or shows any other error.
- * @param {{ error?: Error & { status?: number }, text: string }} properties
- */
-function Missing({ error, text }) {
-  return error?.status === 403 ? html`<p class="notice">${text}</p>` : html`<${Trouble} error=${error} />`;
 }
 
 /** @returns {Promise<{ all?: Detail[], time: number }>} */
@@ -129,12 +122,12 @@ function stateOf(certificate) {
 
 /** @param {{ hosts: Host[], onRevoked: () => void }} properties */
 function Hosts({ hosts, onRevoked }) {
-  const leader = useShared(cluster)?.leader?.name;
+  const leader = useServers(useShared(cluster))?.leader?.name;
   const [asking, setAsking] = useState();
   const [pending, setPending] = useState([]);
   const role = (/** @type {Host} */ { name, server }) => (name === leader ? t('role.leader') : server === undefined ? t('state.unknown') : roleOf(server));
   // Among thousands of hosts, one whose certificate ends must come first too.
-  const health = (/** @type {Host} */ host) => worst([STATES[host.status], stateOf(soonest(host))]);
+  const health = (/** @type {Host} */ host) => (host.detail ? worst([STATES[host.status], stateOf(soonest(host))]) : STATES[host.status]);
   const status = (/** @type {Host} */ host) => (health(host) === STATES[host.status] ? t(`member.${host.status}`) : t('certificate'));
   const revoke = (/** @type {Host} */ host) =>
     host.joined && html`<button type="button" class="quiet bad" aria-label=${t('revoke.named', { name: host.name })} onClick=${() => setAsking(host)}>${t('revoke')}</button>`;
@@ -163,10 +156,7 @@ function Hosts({ hosts, onRevoked }) {
     );
   }
   const yes = async () => {
-    const response = await act('DELETE', keyPath('/v1/operator/host/', asking.name)).catch((error) => {
-      // With this status the revocation can be stored, so it was not refused.
-      throw error.status === 504 ? new Error(error.message) : error;
-    });
+    const response = await act('DELETE', keyPath('/v1/operator/host/', asking.name));
     if (response.headers.has('X-Quorate-Revocation-Pending')) setPending((names) => [...names, asking.name]);
     else say(t('revoked', { name: asking.name }));
     onRevoked();
@@ -197,6 +187,7 @@ function Hosts({ hosts, onRevoked }) {
 /** @param {{ host: Host }} properties */
 function Expiry({ host }) {
   const first = soonest(host);
+  if (host.status === 'revoked') return null;
   if (!first) return html`<span class="faint">${host.detail ? t('certificate.none') : t('state.unknown')}</span>`;
   const state = stateOf(first);
   const line = (/** @type {Certificate} */ { Name, ExpirationTime, Renewed }) =>

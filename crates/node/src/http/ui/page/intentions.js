@@ -2,14 +2,15 @@
 //
 // The server decides whether a pair is allowed. The page only names the intention that explains the decision.
 
-import { act, get, leaderless, query } from './api.js';
-import { Conflict } from './difference.js';
-import { useDraft } from './drafts.js';
+import { Outcome, Question, say } from './action.js';
+import { get, query } from './api.js';
+import { Overtaken, Unsaved, readNewest, useEdit } from './edit.js';
 import { saves } from './editor.js';
-import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { useLive } from './live.js';
-import { Choices, Question, Trouble, say } from './parts.js';
+import { html, useEffect, useRef, useState } from './html.js';
+import { useLive, useTask } from './live.js';
+import { Choices } from './parts.js';
 import { beside, goLater, link } from './place.js';
+import { Empty } from './standing.js';
 import { Filter, Table, matching } from './table.js';
 import { t } from './texts.js';
 import { When, number } from './time.js';
@@ -25,7 +26,7 @@ const hasPermissions = (one) => one?.Permissions?.length > 0;
 const actionOf = (one) => (one.Action === 'allow' && !hasPermissions(one) ? 'allow' : 'deny');
 
 export function Intentions({ search }) {
-  const { data: all, index, error } = useLive(ROUTE);
+  const { data: all, index } = useLive(ROUTE);
   const { source, destination, contains = '' } = search;
   const pair = source && destination ? { source, destination } : undefined;
   const open = all && (pair || search.new);
@@ -33,7 +34,6 @@ export function Intentions({ search }) {
     <div class="pair ${open ? 'open' : ''}">
       <div class="pair-list">
         ${open ? html`<p class="title">${t('intentions')}</p>` : html`<h1 tabindex="-1">${t('intentions')}</h1>`}
-        <${Trouble} error=${error} />
         ${all && html`<${List} all=${all} index=${index} current=${pair} contains=${contains} />`}
       </div>
       ${open &&
@@ -44,25 +44,10 @@ export function Intentions({ search }) {
   `;
 }
 
-/** The result of `ask`, which runs again when one of `inputs` changes: `{ answer }` or `{ error }`. */
-function useAnswer(ask, inputs) {
-  const [state, setState] = useState({});
-  useEffect(() => {
-    const leave = new AbortController();
-    const tell = (news) => leave.signal.aborted || setState(news);
-    ask(leave.signal).then(
-      (answer) => tell({ answer }),
-      (error) => tell({ error }),
-    );
-    return () => leave.abort();
-  }, inputs);
-  return state;
-}
-
 /** The intentions that apply to a destination, by precedence, and the decision without any. Null without the right. */
 async function match(name, signal) {
   try {
-    const { data, headers } = await get(query(`${ROUTE}/match`, { by: 'destination', name, stale: leaderless.value }), signal);
+    const { data, headers } = await get(query(`${ROUTE}/match`, { by: 'destination', name }), signal);
     return { intentions: data[name] ?? [], otherwise: headers.get('X-Quorate-Default-Intention') };
   } catch (error) {
     if (error.status === 403) return null;
@@ -80,7 +65,7 @@ async function defaultDecision([first], signal) {
 }
 
 function List({ all, index, current, contains }) {
-  const { answer: otherwise } = useAnswer((signal) => defaultDecision(all, signal), [index]);
+  const { data: otherwise } = useTask((signal) => defaultDecision(all, signal), [index], { keeps: true });
   const found = matching(all, contains, (one) => [one.SourceName, one.DestinationName, one.Description]);
   const name = (one) => nameOf(pairOf(one));
   const about = (one) => [hasPermissions(one) && t('intention.http'), one.Description].filter(Boolean).join(' · ');
@@ -119,11 +104,11 @@ function Action({ of }) {
 /** Asks the server about a pair, and again after each change of the intentions. */
 function Check({ index, contains }) {
   const [pair, setPair] = useState();
-  const { answer, error } = useAnswer(
+  const { data: answer } = useTask(
     async (signal) => {
       if (!pair) return undefined;
       const [checked, matched] = await Promise.all([
-        get(query(`${ROUTE}/check`, { ...pair, stale: leaderless.value }), signal),
+        get(query(`${ROUTE}/check`, pair), signal),
         match(pair.destination, signal),
       ]);
       const by = matched?.intentions.find((one) => [pair.source, '*'].includes(one.SourceName));
@@ -140,7 +125,6 @@ function Check({ index, contains }) {
     html`<input name=${name} placeholder=${t(`intention.${name}`)} aria-label=${t(`intention.${name}`)} required autocomplete="off" spellcheck=${false} />`;
   return html`<form class="pair-check" aria-label=${t('intentions.check')} onSubmit=${submit}>
     <div class="add">${field('source')} ${field('destination')} <button type="submit">${t('intentions.check')}</button></div>
-    <${Trouble} error=${error} />
     <p role="status">
       ${answer &&
       html`<strong>${t(`checked.${answer.action}`, answer.pair)}</strong>${' '}
@@ -167,7 +151,7 @@ function Intention({ pair, all, contains }) {
     ${hasPermissions(now) &&
     html`<p>${t('intention.http.text')}</p>
       <pre class="hex" tabindex="0">${JSON.stringify(now.Permissions, null, 2)}</pre>`}
-    ${pair && !now ? html`<p class="empty">${t('intention.gone')}</p>` : html`<${Form} now=${now} contains=${contains} />`}
+    ${pair && !now ? html`<${Empty} text=${t('intention.gone')} /><${Unsaved} place=${placeOf(pair)} />` : html`<${Form} stored=${now} contains=${contains} />`}
   `;
 }
 
@@ -178,66 +162,40 @@ function changeable(one) {
   return { SourceName, DestinationName, Description, Action: one?.Action ?? 'deny' };
 }
 
-/** The stored intention of a pair, or null. */
-async function newest(pair) {
-  try {
-    const answer = await act('GET', query(`${ROUTE}/exact`, pair));
-    return answer.ok ? await answer.json() : null;
-  } catch (error) {
-    if (error.status === 404) return null;
-    throw error;
-  }
-}
+const placeOf = (pair) => `intentions/${pair ? JSON.stringify(pair) : ''}`;
+const pairIn = (fields) => ({ source: fields.SourceName.trim(), destination: fields.DestinationName.trim() });
 
-function Form({ now, contains }) {
-  const [draft, keep] = useDraft(`intentions/${now ? JSON.stringify(pairOf(now)) : ''}`);
-  const [error, setError] = useState();
+function Form({ stored, contains }) {
+  const read = async (fields) => {
+    const newest = await readNewest(query(`${ROUTE}/exact`, stored ? pairOf(stored) : pairIn(fields)));
+    if (!stored && newest.data) throw new Error(t('intention.taken'));
+    return newest;
+  };
+  const edit = useEdit(placeOf(stored && pairOf(stored)), stored, changeable, read);
+  const { action, change, fields: of, isChanged, isOvertaken, now } = edit;
   const [asking, setAsking] = useState(false);
   const form = useRef();
-  const there = changeable(now);
-  const of = draft?.of ?? there;
-  const [same, text] = [JSON.stringify(there), JSON.stringify(of)];
-  const others = draft && draft.base !== same && text !== same;
 
   useEffect(() => {
     if (!now) form.current.querySelector('input').focus();
   }, []);
-  // This also ends the draft when what was saved is back.
-  useLayoutEffect(() => {
-    if (draft && text === same) keep(undefined);
-  }, [text, same]);
 
-  const change = (news) => {
-    setError(undefined);
-    keep({ base: draft?.base ?? same, of: { ...of, ...news } });
-  };
-  const save = async (seen) => {
+  const write = () => {
     const go = goLater();
-    setError(undefined);
-    const pair = now ? pairOf(now) : { source: of.SourceName.trim(), destination: of.DestinationName.trim() };
-    try {
-      // The server replaces without a condition. If somebody was faster, their version is on its way here.
-      const stored = await newest(pair);
-      if (!now && stored) throw new Error(t('intention.taken'));
-      if (now && (!stored || JSON.stringify(changeable(stored)) !== seen)) return;
-      const body = JSON.stringify({ ...of, SourceName: pair.source, DestinationName: pair.destination, Meta: stored?.Meta });
+    return edit.write(async (send, newest) => {
+      const pair = now ? pairOf(now) : pairIn(of);
+      const body = { ...of, SourceName: pair.source, DestinationName: pair.destination, Meta: newest?.Meta };
       // An intention of the older API keeps its ID and its metadata only if it is written by that ID.
-      await act('PUT', stored?.ID ? `${ROUTE}/${encodeURIComponent(stored.ID)}` : query(`${ROUTE}/exact`, pair), body);
+      await send('PUT', newest?.ID ? `${ROUTE}/${encodeURIComponent(newest.ID)}` : query(`${ROUTE}/exact`, pair), body);
       say(t('saved'));
-      if (now) {
-        // More may have been typed meanwhile.
-        keep((latest) => (latest && JSON.stringify(latest.of) !== text ? { ...latest, base: text } : latest));
-      } else {
-        keep(undefined);
-        go('intentions', '', { contains });
-      }
-    } catch (failure) {
-      setError(failure);
-    }
+      if (now) return { ...newest, Permissions: undefined, ...body };
+      go('intentions', '', { contains });
+      return undefined;
+    });
   };
   const submit = (event) => {
     event.preventDefault();
-    if (text !== same && !others) save(draft.base);
+    if (isChanged && !isOvertaken) action.run(write);
   };
   const field = (name, label, more) => html`<label class="wide">
     ${label}
@@ -246,14 +204,7 @@ function Form({ now, contains }) {
   const service = { required: true, spellcheck: false, placeholder: t('intention.service') };
 
   return html`
-    ${others &&
-    html`<${Conflict}
-      title=${t('conflict')}
-      theirs=${lines(there)}
-      yours=${lines(of)}
-      onTake=${() => keep(undefined)}
-      onOverwrite=${() => save(same)}
-    />`}
+    <${Overtaken} edit=${edit} lines=${lines} onOverwrite=${() => action.run(write)} />
     <form ref=${form} onSubmit=${submit} onKeyDown=${saves(() => form.current.requestSubmit())}>
       ${!now && field('SourceName', t('intention.source'), service)}
       ${!now && field('DestinationName', t('intention.destination'), service)}
@@ -267,14 +218,14 @@ function Form({ now, contains }) {
         />
       </fieldset>
       ${field('Description', t('description'))}
-      <${Trouble} error=${error} />
+      <${Outcome} of=${action} />
       <div class="buttons">
-        <button type="submit" class="first" disabled=${text === same || others}>${now ? t('save') : t('create')}</button>
-        ${text !== same && !others && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
+        <button type="submit" class="first" disabled=${!isChanged || isOvertaken || action.busy}>${now ? t('save') : t('create')}</button>
+        ${isChanged && !isOvertaken && html`<button type="button" onClick=${edit.discard}>${t('discard')}</button>`}
         ${now && html`<span class="end"><button type="button" class="quiet bad" onClick=${() => setAsking(now.ModifyIndex)}>${t('delete')}</button></span>`}
       </div>
     </form>
-    ${asking === now?.ModifyIndex && html`<${Delete} one=${now} contains=${contains} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
+    ${asking === now?.ModifyIndex && html`<${Delete} edit=${edit} contains=${contains} onEnd=${() => setAsking(false)} />`}
   `;
 }
 
@@ -283,12 +234,12 @@ function lines(of) {
   return `${of.Action ? t(`action.${of.Action}`) : JSON.stringify(of.Permissions, null, 2)}\n${of.Description}`;
 }
 
-function Delete({ one, contains, onDone, onEnd }) {
+function Delete({ edit, contains, onEnd }) {
+  const one = edit.now;
   const name = nameOf(pairOf(one));
   const yes = async () => {
     const go = goLater();
-    await act('DELETE', query(`${ROUTE}/exact`, pairOf(one)));
-    onDone();
+    await edit.write(async (send) => void (await send('DELETE', query(`${ROUTE}/exact`, pairOf(one)))));
     go('intentions', '', { contains });
     say(t('deleted', { name }));
   };

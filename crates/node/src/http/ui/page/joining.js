@@ -2,11 +2,12 @@
 //
 // The secret of a new token is only in the state of this component. It never enters the address or the browser's storage.
 
+import { Question, say } from './action.js';
 import { act, keyPath } from './api.js';
 import { joinCommand } from './commands.js';
 import { html, useState } from './html.js';
 import { usePolled } from './live.js';
-import { Choices, Copy, Field, Question, Trouble, say } from './parts.js';
+import { Choices, Copy, Field } from './parts.js';
 import { Table } from './table.js';
 import { t } from './texts.js';
 import { dated, number, span } from './time.js';
@@ -20,7 +21,7 @@ const LIVES = [1, 24, 7 * 24, 30 * 24, 365 * 24];
 export const roleOf = (server) => (server ? t('role.server') : t('role.client'));
 
 export function JoinTokens() {
-  const { data, error, again } = usePolled('/v1/operator/join-tokens');
+  const { data, again } = usePolled('/v1/operator/join-tokens');
   const [creating, setCreating] = useState(false);
   const [fresh, setFresh] = useState();
   const [asking, setAsking] = useState('');
@@ -52,7 +53,6 @@ export function JoinTokens() {
     },
   ];
   return html`
-    <${Trouble} error=${error} />
     ${data && html`<p class="buttons"><button type="button" onClick=${() => setCreating(true)}>${t('join.new')}</button></p>`}
     ${fresh &&
     html`<section class="fresh" aria-labelledby="fresh">
@@ -87,7 +87,7 @@ function Create({ onCreated, onEnd }) {
   const [uses, setUses] = useState('');
   const yes = async () => {
     const wish = { Server: server, TTL: `${hours}h`, Uses: uses ? Number(uses) : undefined };
-    onCreated(await (await act('PUT', '/v1/operator/join-token', JSON.stringify(wish))).json());
+    onCreated((await act('PUT', '/v1/operator/join-token', JSON.stringify(wish))).data);
   };
   const roles = [
     [false, t('join.clients')],

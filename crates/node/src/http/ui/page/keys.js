@@ -1,19 +1,23 @@
 // The keys: one folder at a time, a search through everything below it, and the open key next to the list. A folder also
 // has a history, drafts, a comparison, a rollout and a rule, each with its own file.
 
-import { act, get, keyPath, query } from './api.js';
+import { Question, say } from './action.js';
+import { act, keyPath, query } from './api.js';
 import { useReplica } from './cluster.js';
 import { Compare } from './compare.js';
 import { folderOf } from './entry.js';
+import { changesToWrite, locksOf, wholeContent } from './folder.js';
 import { Found } from './found.js';
-import { html, useEffect, useState } from './html.js';
+import { html, useMemo, useState } from './html.js';
+import { useOnce, useTask } from './live.js';
 import { Log } from './log.js';
-import { Choices, Field, Question, Search, say } from './parts.js';
+import { Choices, Field, Search } from './parts.js';
 import { beside, go, goLater, link, refine } from './place.js';
+import { Proposal } from './proposal.js';
 import { Drafts } from './review.js';
 import { Rollout } from './rollout.js';
 import { FolderRule } from './rule.js';
-import { Unversioned, useRule } from './rules.js';
+import { Unversioned, effective, useRule, useRules } from './rules.js';
 import { LiveTable, changedColumn } from './table.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
@@ -75,6 +79,7 @@ function List({ folder, name, search, frame }) {
     ${!detail && html`<${Replicated} replica=${replica} view="keys" name=${folder} />`}
     <div class="buttons">
       ${!replica && html`<a class="button" href=${link('keys', folder, { new: 'yes' })}>${t('new')}</a>`}
+      ${!replica && !detail && html`<${NewFolder} folder=${folder} />`}
       ${!replica && !detail && html`<a class="button quiet" href=${link('keys', folder, { import: 'yes' })}>${t('import')}</a>`}
       ${total > 0 && !contains && !detail && html`<${Export} folder=${folder} />`}
       <span class="end faint">${total > 0 && !(contains && values) && t('here', { n: number(total) })}</span>
@@ -101,7 +106,6 @@ function List({ folder, name, search, frame }) {
           to=${({ Key, Folder }) => (Folder ? link('keys', Key, { sort }) : beside('key', Key, found))}
           current=${({ Key }) => Key === name}
           empty=${contains ? t('nothing.found') : t('keys.none')}
-          unseen=${!contains && t('keys.unseen')}
           onAnswer=${(answer) => setTotal(answer.Total)}
         />`}
     ${asking === folder && html`<${DeleteFolder} folder=${folder} onEnd=${() => setAsking(false)} />`}
@@ -128,20 +132,50 @@ function columnsIn(folder) {
   ];
 }
 
+/** A folder exists only while it has keys, so this opens its empty list. */
+function NewFolder({ folder }) {
+  const [name, setName] = useState();
+  const yes = async () => go('keys', `${folder}${name.replace(/^\/+|\/+$/g, '')}/`);
+  return html`<button type="button" class="quiet" onClick=${() => setName('')}>${t('new.folder')}</button>
+    ${name !== undefined &&
+    html`<${Question} gentle title=${t('new.folder')} action=${t('new.folder.open')} disabled=${!/[^/]/.test(name)} onYes=${yes} onNo=${() => setName(undefined)}>
+      <${Field} name="folder" class="mono" label=${t('new.name')} value=${name} onType=${setName} />
+      <p class="faint">${t('new.folder.text')}</p>
+    <//>`}`;
+}
+
 function DeleteFolder({ folder, onEnd }) {
-  const [total, setTotal] = useState();
+  const rules = useRules();
+  if (!rules) return null;
+  const isReviewed = effective(rules, folder)?.Review || rules.some(({ Prefix, Review }) => Review && Prefix.startsWith(folder));
+  return html`<${isReviewed ? DraftDeletion : Deletion} folder=${folder} onEnd=${onEnd} />`;
+}
+
+function DraftDeletion({ folder, onEnd }) {
+  const { data } = useTask(() => wholeContent(folder), []);
+  const changes = useMemo(() => data && changesToWrite(data.Keys, []), [data]);
+  return data && html`<${Proposal} title=${t('delete.title', { name: folder })} folder=${folder} changes=${changes} skipped=${locksOf(data)} draft="delete" onEnd=${onEnd} />`;
+}
+
+function Deletion({ folder, onEnd }) {
   const [message, setMessage] = useState('');
+  const [round, setRound] = useState(0);
   const versioned = useRule(folder)?.Versions > 0;
-  useEffect(() => {
-    get(query('/v1/summary/keys', { prefix: folder, limit: 1 })).then(({ data }) => setTotal(data.Total));
-  }, []);
+  const counting = query('/v1/summary/keys', { prefix: folder, limit: 1 });
+  const { data, index } = useOnce(counting, round);
+  const total = data?.Total;
   const yes = async () => {
     const leave = goLater();
+    // A recursive deletion takes no condition, so the page compares.
+    if ((await act('GET', counting)).index !== index) {
+      setRound(round + 1);
+      throw new Error(t('folder.changed'));
+    }
     await act('DELETE', `${keyPath('/v1/kv/', folder)}?recurse`, undefined, message);
     say(t('deleted', { name: folder }));
     leave('keys', folderOf(folder.slice(0, -1)));
   };
-  return html`<${Question} title=${t('delete.title', { name: folder })} word=${folder} action=${t('delete')} onYes=${yes} onNo=${onEnd}>
+  return html`<${Question} title=${t('delete.title', { name: folder })} word=${folder} action=${t('delete')} disabled=${total === undefined} onYes=${yes} onNo=${onEnd}>
     <p>${total === undefined ? '…' : t(versioned ? 'delete.folder.kept' : 'delete.folder.text', { n: total, folder })}</p>
     ${versioned && html`<${Field} name="message" label=${t('message')} value=${message} onType=${setMessage} />`}
   <//>`;

@@ -1,120 +1,60 @@
-// Keeps data current with blocking queries: the first answer comes at once, and the next ones after each change.
+// The ways in which a view reads: with blocking queries, again and again, or once. Each returns a reading of reading.js.
 
-import { calm, get, hold, leaderless, query } from './api.js';
-import { useEffect, useState } from './html.js';
-import { useShared } from './shared.js';
+import { get, hold, query } from './api.js';
+import { useState } from './html.js';
+import { useReading } from './reading.js';
 
 /** The shortest pause between two answers, in milliseconds. Nobody reads faster. */
 const REST = 250;
-/** The longest pause while the agent does not answer, in milliseconds. */
-const PATIENCE = 4000;
 /** The pause between two requests for a path without blocking queries, in milliseconds. */
 const POLL = 5000;
 
 /**
- * The current answer of a path: `data`, or the `error` of the last attempt, and the `path` of the data. The old data
- * stays until another path has answered.
+ * Follows a path with blocking queries: the first answer comes at once, and the next ones after each change, or after
+ * `wait` seconds. The data is null while the agent refuses in a way that `isAbsent` accepts.
  */
-export function useLive(path, wait = '60s') {
-  const [state, setState] = useState({});
-  const stale = useShared(leaderless);
-  useEffect(() => {
-    if (!path) return undefined;
-    const leave = new AbortController();
-    const tell = (news) => setState((old) => ({ ...old, error: undefined, ...news }));
-    follow(query(path, { stale }), wait, leave.signal, tell);
-    return () => leave.abort();
-  }, [path, wait, stale]);
-  return state;
-}
-
-/** The same for a path without blocking queries. `again` asks at once. A refusal removes the old data. */
-export function usePolled(path) {
-  const [state, setState] = useState({});
-  const [round, setRound] = useState(0);
-  useEffect(() => {
-    if (!path) return undefined;
-    const leave = new AbortController();
-    const poll = async ({ signal }) => {
-      while (!signal.aborted) {
-        await get(query(path, { stale: leaderless.value }), signal).then(
-          (answer) => signal.aborted || setState(answer),
-          (error) => signal.aborted || setState((old) => (error.status < 500 ? { error } : { ...old, error })),
-        );
-        await sleep(POLL, signal);
-        await calm(signal);
-      }
+export function useLive(path, { wait = 60, isAbsent, ...options } = {}) {
+  const begin = () => {
+    let [next, cost, last] = [0, 0, undefined];
+    return async (signal, tell) => {
+      // After a failure or an outage, the first answer must come at once again.
+      const [index, begun] = [signal === last ? next : 0, performance.now()];
+      [next, last] = [0, signal];
+      const answer = await hold(index ? query(path, { index, wait: `${wait}s` }) : path, wait, signal).catch((error) => {
+        if (!isAbsent?.(error)) throw error;
+        return { data: null, index: 0 };
+      });
+      if (!answer) return (next = index), 0;
+      if (!index) cost = performance.now() - begun;
+      // If the index goes back, the data is from another cluster. Waiting for the old index could take for ever.
+      next = answer.index >= index ? answer.index : 0;
+      tell({ ...answer, path });
+      // Slow queries are repeated less often.
+      return answer.index ? Math.max(REST, 3 * cost) : POLL;
     };
-    poll(leave);
-    return () => leave.abort();
-  }, [path, round]);
-  return { ...state, again: () => setRound((last) => last + 1) };
+  };
+  return useReading(() => path && begin(), [path, wait], options);
 }
 
-/** The result of a task as `data`, or its `error`. It runs again when one of `marks` changes, and has none meanwhile. */
-export function useTask(task, marks) {
-  const [state, setState] = useState({});
-  const mark = JSON.stringify(marks);
-  useEffect(() => {
-    let current = true;
-    task().then(
-      (data) => current && setState({ data, mark }),
-      (error) => current && setState({ error, mark }),
-    );
-    return () => (current = false);
-  }, [mark]);
-  return state.mark === mark ? state : {};
+/** The same for a path without blocking queries. `again` asks at once. */
+export function usePolled(path, options) {
+  const [round, setRound] = useState(0);
+  const step = async (signal, tell) => (tell({ ...(await get(path, signal)), path }), POLL);
+  return { ...useReading(() => path && step, [path, round], { ...options, keeps: true }), again: () => setRound((last) => last + 1) };
+}
+
+/** The result of a task. It runs again when one of `inputs` changes. A result can say that it is `filtered`. */
+export function useTask(task, inputs, options) {
+  const step = async (signal, tell) => {
+    const data = await task(signal);
+    tell({ data, filtered: data?.filtered });
+  };
+  return useReading(() => step, inputs, options);
 }
 
 /** The answer of a path, read once, and again if `mark` changes. */
-export function useOnce(path, mark) {
-  const [state, setState] = useState({});
-  useEffect(() => {
-    if (!path) return undefined;
-    const leave = new AbortController();
-    get(query(path, { stale: leaderless.value }), leave.signal).then(
-      ({ data }) => setState({ data, path }),
-      (error) => leave.signal.aborted || setState({ error, path }),
-    );
-    return () => leave.abort();
-  }, [path, mark]);
-  return state.path === path ? state : {};
-}
-
-async function follow(path, wait, signal, tell) {
-  let [index, failures, cost] = [0, 0, 0];
-  while (!signal.aborted) {
-    const begun = performance.now();
-    try {
-      const answer = await hold(index ? query(path, { index, wait }) : path, signal);
-      if (!answer) continue;
-      if (!index) cost = performance.now() - begun;
-      // If the index goes back, the data is from another cluster. Waiting for the old index could take for ever.
-      index = answer.index >= index ? answer.index : 0;
-      failures = 0;
-      tell({ ...answer, path });
-    } catch (error) {
-      if (signal.aborted) return;
-      [index, failures] = [0, failures + 1];
-      tell({ error });
-    }
-    // Slow queries are repeated less often.
-    await sleep(failures ? Math.min(REST * 2 ** failures, PATIENCE) : Math.max(REST, 3 * cost), signal);
-  }
-}
-
-/** Repeats a task while the tab is visible. */
-export async function repeat(pause, task) {
-  for (;;) {
-    await calm();
-    await task().catch(() => {});
-    await sleep(pause);
-  }
-}
-
-export function sleep(time, signal) {
-  return new Promise((resolve) => {
-    const timer = setTimeout(resolve, time);
-    signal?.addEventListener('abort', () => (clearTimeout(timer), resolve()), { once: true });
-  });
+export function useOnce(path, mark, options) {
+  const step = async (signal, tell) => void tell({ ...(await get(path, signal)), path });
+  const reading = useReading(() => path && step, [path, mark], { ...options, keeps: true });
+  return reading.path && reading.path !== path ? { state: 'loading' } : reading;
 }

@@ -1,19 +1,23 @@
 // Locks and sessions: the holders, their leases, and the waiting sessions.
 
+import { Question, say } from './action.js';
 import { act, keyPath, query } from './api.js';
 import { useDatacenter } from './cluster.js';
 import { lockCommand, lockPrefix } from './commands.js';
 import { named } from './entry.js';
 import { html, useEffect, useState } from './html.js';
 import { useLive } from './live.js';
-import { Copy, Question, Trouble, say } from './parts.js';
+import { Copy } from './parts.js';
 import { beside, link } from './place.js';
+import { isOld } from './reading.js';
+import { useShared } from './shared.js';
+import { Empty } from './standing.js';
 import { Filter, LiveTable } from './table.js';
 import { t } from './texts.js';
 import { When, milliseconds, number, span } from './time.js';
 
-/** A renewal does not end a blocking query, so the page asks for leases this often. */
-const LEASES = '2s';
+/** A renewal does not end a blocking query, so the page asks for leases this often, in seconds. */
+const LEASES = 2;
 
 const nameOf = (session) => session.Name || session.ID.slice(0, 8);
 
@@ -33,7 +37,7 @@ export function Locks({ view, name, search }) {
         <${LiveTable}
           key=${view}
           path=${query(sessions ? '/v1/summary/sessions' : '/v1/summary/locks', { contains: search.contains })}
-          wait="5s"
+          wait=${5}
           label=${sessions ? t('sessions') : t('locks')}
           columns=${sessions ? sessionColumns() : lockColumns()}
           order=${sessions ? 'id' : 'name'}
@@ -53,13 +57,16 @@ export function Locks({ view, name, search }) {
 
 function lockColumns() {
   const nobody = ({ Fence, RevokedSession }) => (Fence > 0 ? t('lock.hidden') : RevokedSession ? t('lock.revoked') : t('lock.free'));
-  const holder = (lock) => (lock.Holder ? t('lock.by', { name: nameOf(lock.Holder), node: lock.Holder.Node }) : nobody(lock));
+  const session = (lock) => (lock.Holder ? t('lock.by', { name: nameOf(lock.Holder), node: lock.Holder.Node }) : nobody(lock));
+  const holder = (lock) => (lock.Semaphore?.Holds === false ? t('semaphore.waiter', { session: session(lock) }) : session(lock));
+  const queue = ({ Semaphore, Waiting: n }) =>
+    Semaphore ? (Semaphore.Holds ? t('semaphore.holds') : t('semaphore.waits')) : n > 0 && t('lock.waiting', { n });
   const since = ({ Fence }) => Fence > 0 && html`<${When} index=${Fence} />`;
   return [
     { id: 'name', title: t('column.key'), main: true, look: 'mono', cell: ({ Key }) => Key, by: ({ Key }) => Key },
     { id: 'holder', title: t('lock.holder'), minor: true, cell: holder, by: holder },
     { id: 'since', title: t('lock.since'), width: 124, minor: true, look: 'faint', cell: since, by: ({ Fence }) => Fence, descending: true },
-    { id: 'waiting', title: t('column.queue'), width: 100, look: 'faint right', cell: ({ Waiting: n }) => n > 0 && t('lock.waiting', { n }), by: ({ Waiting }) => Waiting, descending: true },
+    { id: 'waiting', title: t('column.queue'), width: 120, look: 'faint right', cell: queue, by: ({ Waiting }) => Waiting, descending: true },
   ];
 }
 
@@ -81,17 +88,17 @@ function Head({ name, close }) {
 
 function Lock({ name, close }) {
   // The lock itself comes before all locks whose names begin with its name.
-  const { data, error } = useLive(query('/v1/summary/locks', { prefix: name, limit: 1 }), LEASES);
+  const { data } = useLive(query('/v1/summary/locks', { prefix: name, limit: 1 }), { wait: LEASES });
   const lock = data?.Rows.find((one) => one.Key === name);
   return html`
     <${Head} name=${name} close=${close} />
-    <${Trouble} error=${error} />
-    ${data && !lock && html`<p class="empty">${t('lock.nobody')}</p>`}
+    ${data && !lock && html`<${Empty} text=${t('lock.nobody')} />`}
     ${lock &&
     html`
+      ${lock.Semaphore && html`<p class="notice">${t('semaphore', { n: lock.Semaphore.Holders, limit: lock.Semaphore.Limit })}</p>`}
       ${lock.Holder
-        ? html`<section aria-label=${t('lock.holder')}>
-            <h2>${t('lock.holder')}</h2>
+        ? html`<section aria-labelledby="holder">
+            <h2 id="holder">${lock.Semaphore?.Holds === false ? t('semaphore.waits') : t('lock.holder')}</h2>
             <${About} session=${lock.Holder}>
               <div><dt>${t('lock.since')}</dt><dd><${When} index=${lock.Fence} /></dd></div>
               <div><dt>${t('lock.fence')}</dt><dd class="mono">${lock.Fence}</dd></div>
@@ -99,9 +106,9 @@ function Lock({ name, close }) {
             <${End} key=${lock.Holder.ID} session=${lock.Holder} next=${lock.Queue[0]} />
           </section>`
         : html`<p class="empty">${lock.Fence > 0 ? t('lock.hidden') : lock.RevokedSession ? t('lock.revoked.why', { id: lock.RevokedSession }) : t('lock.delayed')}</p>`}
-      <section aria-label=${t('lock.queue')}>
+      <section aria-label=${t('lock.queue')} hidden=${Boolean(lock.Semaphore)}>
         <h2>${t('lock.queue')}</h2>
-        ${!lock.Waiting && html`<p class="empty">${t('lock.queue.none')}</p>`}
+        ${!lock.Waiting && html`<${Empty} text=${t('lock.queue.none')} />`}
         <ol class="queue">
           ${lock.Queue.map(
             (session) => html`<li key=${session.ID}>
@@ -120,29 +127,28 @@ function Lock({ name, close }) {
 /** The command that waits for this lock, if there is one. */
 function Take({ name }) {
   const prefix = lockPrefix(name);
-  const held = named(name, useLive(prefix && keyPath('/v1/kv/', name)));
+  const held = named(name, useLive(prefix && keyPath('/v1/kv/', name), { hidden: false }));
   // The limit of a semaphore is not in the key that a contender holds.
   const limit = `${prefix}/.lock`;
-  const beside = named(limit, useLive(prefix && name !== limit && keyPath('/v1/kv/', limit)));
+  const beside = named(limit, useLive(prefix && name !== limit && keyPath('/v1/kv/', limit), { hidden: false }));
   const { shown } = useDatacenter();
   const command = held && shown && lockCommand(held, beside ?? held, shown);
   return command ? html`<${Copy} text=${command} label=${t('lock.take')} />` : null;
 }
 
 function Session({ id, close }) {
-  const { data, error } = useLive(query('/v1/summary/sessions', { contains: id, limit: 1 }), LEASES);
+  const { data } = useLive(query('/v1/summary/sessions', { contains: id, limit: 1 }), { wait: LEASES });
   const [session] = data?.Rows ?? [];
   return html`
     <${Head} name=${session ? nameOf(session) : id} close=${close} />
-    <${Trouble} error=${error} />
-    ${data && !session && html`<p class="empty">${t('session.gone')}</p>`}
+    ${data && !session && html`<${Empty} text=${t('session.gone')} />`}
     ${session &&
     html`
       <${About} session=${session}>
         <div><dt>${t('lock.since')}</dt><dd><${When} index=${session.CreateIndex} /></dd></div>
       <//>
       <h2>${t('session.locks')}</h2>
-      ${!session.Holds && html`<p class="empty">${t('session.holds.none')}</p>`}
+      ${!session.Holds && html`<${Empty} text=${t('session.holds.none')} />`}
       <ul class="queue">
         ${session.Locks.map((key) => html`<li key=${key}><a class="mono" href=${link('locks', key)}>${key}</a></li>`)}
       </ul>
@@ -177,8 +183,9 @@ function Lease({ session }) {
     const timer = setInterval(() => setNow(Date.now()), 500);
     return () => clearInterval(timer);
   }, []);
+  const old = useShared(isOld);
   if (!session.TTL) return t('lease.endless');
-  if (session.LeaseMs === null) return t('lease.unknown');
+  if (session.LeaseMs === null || old) return t('lease.unknown');
   const left = Math.max(0, until - now);
   const life = lifeOf(session);
   return html`<span class="lease">

@@ -1,9 +1,11 @@
 // The history of a folder: who changed what and why, and the way back to any revision.
 
-import { changesBetween, changesToWrite, content, folderPath, locksOf } from './folder.js';
+import { Outcome, useAction } from './action.js';
+import { get } from './api.js';
+import { changesBetween, changesToWrite, content, folderPath, locksOf, wholeContent } from './folder.js';
 import { html, useState } from './html.js';
 import { useLive, useTask } from './live.js';
-import { Choices, Trouble } from './parts.js';
+import { Choices } from './parts.js';
 import { beside } from './place.js';
 import { Differences, Proposal } from './proposal.js';
 import { useRule } from './rules.js';
@@ -28,7 +30,7 @@ const NAMED = 5;
  * @param {{ folder: string, search: Search, frame: (list: unknown, detail: unknown) => unknown }} properties
  */
 export function Log({ folder, search: { before, revision, contains }, frame }) {
-  const { data, error } = useLive(folderPath('log', folder, { limit: PAGE, before, rules: true }));
+  const { data } = useLive(folderPath('log', folder, { limit: PAGE, before, rules: true }));
   /** @type {Commit[]} */
   const commits = data ?? [];
   const to = (/** @type {Search} */ change) => beside('keys', folder, { show: 'history', before, contains, ...change });
@@ -45,7 +47,6 @@ export function Log({ folder, search: { before, revision, contains }, frame }) {
     changedColumn((one) => one.Revision, (one) => one.Time),
   ];
   const list = html`
-    <${Trouble} error=${error} />
     <${Table}
       label=${t('history')}
       rows=${commits}
@@ -79,22 +80,56 @@ function settings({ Before, After }) {
   return [Before, After].map((side) => side.join(' ') || t('log.rule.none')).join(' → ');
 }
 
+/**
+ * What a revision has changed, or what has changed since. Null if the versions are not kept.
+ * @param {string} folder
+ * @param {number} at
+ * @param {string} against
+ */
+async function differences(folder, at, against) {
+  try {
+    const [then, other] = await Promise.all([content(folder, { at }), content(folder, against === 'now' ? {} : { at: at - 1 })]);
+    const changes = against === 'now' ? changesBetween(then.Keys, other.Keys) : changesBetween(other.Keys, then.Keys);
+    return { changes, filtered: then.filtered || other.filtered };
+  } catch (error) {
+    if (error.status === 410) return null;
+    throw error;
+  }
+}
+
+/**
+ * The keys whose first change after a revision was that the servers deleted them. A rollback would bring them back without an end.
+ * @param {string} folder
+ * @param {number} revision
+ */
+async function expiredSince(folder, revision) {
+  const expired = new Set();
+  for (let before = undefined; ; ) {
+    /** @type {{ data: Commit[] }} */
+    const { data: page } = await get(folderPath('log', folder, { limit: PAGE, before }));
+    // The log begins with the newest change, so the oldest one decides.
+    for (const { Keys, Author, Accessor } of page.filter(({ Revision }) => Revision > revision)) {
+      for (const { Key, Deleted } of Keys) expired[Deleted && !Author && !Accessor ? 'add' : 'delete'](Key);
+    }
+    before = page.at(-1)?.Revision;
+    if (!(before > revision)) return expired;
+  }
+}
+
 /** @param {{ folder: string, at: number, commit?: Commit, newest?: number, close: string }} properties */
 function Revision({ folder, at, commit, newest, close }) {
   const [against, setAgainst] = useState('before');
   const [rollback, setRollback] = useState();
-  const [failure, setFailure] = useState();
+  const action = useAction();
   const rule = useRule(folder);
-  const { data: changes, error } = useTask(async () => {
-    const [then, other] = await Promise.all([content(folder, { at }), content(folder, against === 'now' ? {} : { at: at - 1 })]);
-    return against === 'now' ? changesBetween(then.Keys, other.Keys) : changesBetween(other.Keys, then.Keys);
-  }, [against, against === 'now' && newest]);
+  const { data } = useTask(() => differences(folder, at, against), [against, against === 'now' && newest]);
   const propose = async () => {
-    setFailure(undefined);
-    const [now, then] = await Promise.all([content(folder), content(folder, { at })]);
-    const changes = changesToWrite(now.Keys, then.Keys);
+    const [now, then, expired] = await Promise.all([wholeContent(folder), wholeContent(folder, { at }), expiredSince(folder, at)]);
+    const all = changesToWrite(now.Keys, then.Keys);
+    const changes = all.filter(({ key, before }) => before || !expired.has(key));
     const skipped = [...locksOf(now), ...locksOf(then)].filter((lock) => !changes.some(({ key }) => key === lock));
-    setRollback({ base: now.Revision, changes, skipped });
+    const names = all.filter((change) => !changes.includes(change)).map(({ key }) => key);
+    setRollback({ base: now.Revision, changes, skipped, children: names.length > 0 && html`<p class="notice">${t('rollback.expired', { names: names.join(', ') })}</p>` });
   };
   const titles = against === 'now' ? [t('version.then'), t('version.now')] : [t('version.before'), t('version.then')];
   return html`
@@ -114,12 +149,12 @@ function Revision({ folder, at, commit, newest, close }) {
         ]}
         onChoose=${setAgainst}
       />
-      <button type="button" class="first end" onClick=${() => propose().catch(setFailure)}>${t('rollback')}</button>
+      <button type="button" class="first end" onClick=${() => action.run(propose)}>${t('rollback')}</button>
     </div>
     ${commit?.Keys.some(({ Erased }) => Erased) && html`<p class="notice">${t('log.erased')}</p>`}
-    ${error?.status === 410 ? html`<p class="empty">${t('log.gone')}</p>` : html`<${Trouble} error=${error} />`}
-    <${Trouble} error=${failure} />
-    ${changes && html`<${Differences} changes=${changes} titles=${titles} />`}
+    ${data === null && html`<p class="empty">${t('log.gone')}</p>`}
+    <${Outcome} of=${action} />
+    ${data && html`<${Differences} changes=${data.changes} titles=${titles} />`}
     ${rollback &&
     html`<${Proposal}
       ...${rollback}

@@ -19,7 +19,7 @@ const issued = remembered('oidc.issued', '', () => sessionStorage);
 const failure = shared('');
 
 /** @param {string} path @param {object} body */
-const post = async (path, body) => (await act('POST', path, JSON.stringify(body))).json();
+const post = async (path, body) => (await act('POST', path, JSON.stringify(body))).data;
 
 /** @param {string} AuthMethod */
 async function begin(AuthMethod) {

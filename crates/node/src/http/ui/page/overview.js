@@ -1,16 +1,19 @@
 // The state of the cluster. The headline names the greatest harm, and each cause has one card with advice.
 
-import { cluster, federation, unknown, unreachable } from './cluster.js';
+import { outage } from './api.js';
+import { cluster, federation, useServers } from './cluster.js';
 import { Failing, LISTED } from './failing.js';
-import { html, useState } from './html.js';
+import { html } from './html.js';
 import { useLive } from './live.js';
-import { Copy, State, Trouble, severity } from './parts.js';
-import { DATACENTER_FLAG, link, linkIn } from './place.js';
-import { concernsAbout, useProblems } from './problems.js';
+import { Copy, State, severity } from './parts.js';
+import { link, linkIn } from './place.js';
+import { concernsAbout, cureFor, useProblems } from './problems.js';
+import { flawed, isOld, isPartial, useWatched } from './reading.js';
 import { useShared } from './shared.js';
 import { Table, healthColumn } from './table.js';
 import { language, t } from './texts.js';
-import { clock, moments, number, span } from './time.js';
+import { number, span } from './time.js';
+import { Traffic } from './traffic.js';
 
 /** A server that is this many entries behind is a problem. */
 const BEHIND = 2000;
@@ -18,8 +21,6 @@ const BEHIND = 2000;
 const UNDER_WAY = 100;
 /** A replica that is this many seconds behind is a problem. About one is normal. */
 const LAGGING = 10;
-/** The time that the charts cover, in milliseconds. */
-const CHARTED = 15 * 60_000;
 /** The problems that every server has while there is no leader. */
 const LEADERLESS = ['server_lags', 'writes_fail', 'task_failing', 'not_admitted'];
 
@@ -36,29 +37,22 @@ const LEADERLESS = ['server_lags', 'writes_fail', 'task_failing', 'not_admitted'
  */
 
 export function Overview() {
-  const { data, error } = useLive(`/v1/summary?limit=${LISTED}`, '5s');
-  const servers = useShared(cluster);
-  const reason = useShared(unknown);
-  const cut = useShared(unreachable);
-  const { Links = [], Replicas = [] } = useShared(federation) ?? {};
-  const problems = useProblems();
-  const others = html`<${Datacenters} links=${Links} /><${Copies} replicas=${Replicas} />`;
-  if (!servers && reason?.status === 403) {
-    return html`<h1 tabindex="-1">${t('overview')}</h1>
-      <p class="empty">${t('overview.unseen')}</p>
-      ${data && html`<${Counts} of=${data} />`}`;
-  }
-  if (!servers) return html`<h1 tabindex="-1">${t('overview')}</h1>${!cut && html`<${Trouble} error=${reason} />${others}`}`;
-  const causes = [...concernsOf(servers), ...concernsBetween(Links, Replicas)];
+  const { data } = useLive(`/v1/summary?limit=${LISTED}`, { wait: 5 });
+  const reading = useWatched(cluster, { hidden: t('overview.unseen') });
+  const servers = useServers(reading);
+  const { Links = [], Replicas = [] } = useWatched(federation, { hidden: false }).data ?? {};
+  const { problems, state } = useProblems();
+  const causes = [...(servers?.isKnown ? concernsOf(servers, problems) : []), ...concernsBetween(Links, Replicas)];
   const reported = concernsAbout(problems.filter((problem) => !causes.some((cause) => cause.explains?.(problem))));
   const rank = (concern) => (concern.isOutage ? -1 : severity(concern.state));
   const concerns = [...causes, ...reported].sort((a, b) => rank(a) - rank(b));
   // Only an outage may push a service that is down off the screen.
-  const later = data?.Services.Critical ? concerns.filter((concern) => !concern.isOutage) : [];
+  const later = data && failing(data.Services) ? concerns.filter((concern) => !concern.isOutage) : [];
+  const headline = useVerdict(data, servers, concerns, [reading.state, state]);
   return html`
-    <h1 tabindex="-1" class="verdict">${verdict(data, servers, concerns)}</h1>
-    <p class="lead">${standing(servers)}</p>
-    <${Trouble} error=${error ?? reason} />
+    <h1 tabindex="-1" class="verdict">${headline}</h1>
+    ${servers?.isKnown && html`<p class="lead">${standing(servers)}</p>`}
+    ${state === 'elsewhere' && html`<p class="notice">${t('overview.elsewhere')}</p>`}
     <${Concerns} all=${concerns.filter((concern) => !later.includes(concern))} />
     ${data && html`<${Counts} of=${data} />`}
     <div class="halves">
@@ -68,16 +62,14 @@ export function Overview() {
         <${Concerns} all=${later} />
       </section>
       <div>
-        <section aria-labelledby="servers">
+        ${servers &&
+        html`<section aria-labelledby="servers">
           <h2 id="servers">${t('servers')}</h2>
           <${Servers} of=${servers} />
-        </section>
-        ${others}
-        <section aria-labelledby="traffic">
-          <h2 id="traffic">${t('traffic')}</h2>
-          <${Chart} field="Writes" title=${t('traffic.writes')} />
-          <${Chart} field="Reads" title=${t('traffic.reads')} />
-        </section>
+        </section>`}
+        <${Datacenters} links=${Links} />
+        <${Copies} replicas=${Replicas} />
+        <${Traffic} />
       </div>
     </div>
   `;
@@ -101,17 +93,27 @@ function Concerns({ all }) {
   </ul>`;
 }
 
-/** One sentence about the greatest harm. The worst concern is the first. */
-function verdict(data, { leader, spare, voters, alive }, concerns) {
-  const [worst] = concerns;
-  if (!leader) return t('verdict.leaderless');
+/** The number of critical ones that are not in maintenance. */
+const failing = ({ Critical, Maintenance = 0 }) => Critical - Maintenance;
+
+/** One sentence about the greatest harm. The worst concern is the first. It says that all is well only if it knows everything. */
+function useVerdict(data, servers, [worst], states) {
+  const [cut, old, partial] = [useShared(outage), useShared(isOld), useShared(isPartial)];
+  const isUnknown = useShared(flawed).some(({ state }) => state === 'unknown');
+  if (cut?.cause === 'leaderless' || (servers?.isKnown && !servers.leader)) return t('verdict.leaderless');
+  if (old) return t('verdict.unknown');
   if (worst?.isOutage) return worst.title;
-  if (data?.Services.Critical) return t('verdict.services', { n: data.Services.Critical });
-  if (worst?.state === 'critical') return spare <= 0 && alive < voters ? t('verdict.servers') : worst.title;
-  if (!data) return t('overview');
-  if (data.Checks.Critical) return t('verdict.critical', { n: data.Checks.Critical });
-  if (data.Checks.Warning) return t('verdict.warning', { n: data.Checks.Warning });
-  return worst ? t('verdict.concerns') : t('verdict.well');
+  if (data && failing(data.Services)) return t('verdict.services', { n: failing(data.Services) });
+  if (worst?.state === 'critical') return servers?.spare <= 0 && servers.alive < servers.voters ? t('verdict.servers') : worst.title;
+  if (data && failing(data.Checks)) return t('verdict.critical', { n: failing(data.Checks) });
+  if (data?.Services.Maintenance) return t('verdict.maintenance', { n: data.Services.Maintenance });
+  if (data?.Checks.Warning) return t('verdict.warning', { n: data.Checks.Warning });
+  if (isUnknown) return t('verdict.unknown');
+  if (!data || states.includes('loading')) return t('overview');
+  if (worst) return t('verdict.concerns');
+  if (states.includes('elsewhere')) return t('verdict.elsewhere');
+  if (data.Checks.Maintenance) return t('verdict.planned');
+  return partial ? t('verdict.part') : t('verdict.well');
 }
 
 function standing({ voters, alive, spare, leader }) {
@@ -123,7 +125,7 @@ function standing({ voters, alive, spare, leader }) {
 }
 
 /** The problems of the servers, with advice. */
-function concernsOf({ servers, majority, spare, leader, conflicts }) {
+function concernsOf({ servers, majority, spare, leader, conflicts }, problems) {
   const concerns = [];
   const silent = servers.filter((server) => server.state === 'critical');
   const isAbout = ({ name, address }, { Kind, Subject }) => ['server_unreachable', 'member_silent'].includes(Kind) && [name, address].includes(Subject);
@@ -138,11 +140,13 @@ function concernsOf({ servers, majority, spare, leader, conflicts }) {
     });
   }
   for (const server of leader ? silent : []) {
+    const { cure, command } = cureFor(problems, server);
     concerns.push({
       state: spare > 0 ? 'warning' : 'critical',
       title: t('concern.silent', { name: server.name }),
-      advice: spare > 0 ? t('concern.silent.spare', { n: spare }) : t('concern.silent.last'),
-      command: `quorate operator raft remove-peer${DATACENTER_FLAG} -id=${server.id}`,
+      details: [spare > 0 ? t('concern.silent.spare', { n: spare }) : t('concern.silent.last')],
+      advice: cure,
+      command,
       explains: (problem) => isAbout(server, problem),
     });
   }
@@ -280,45 +284,4 @@ function Servers({ of: { servers, leader: led } }) {
     { id: 'log', title: t('column.log'), minor: true, look: 'faint', cell: log },
   ];
   return html`<${Table} id="servers" label=${t('servers')} rows=${servers} columns=${columns} order="name" keyOf=${(one) => one.id} to=${(one) => link('nodes', one.name)} />`;
-}
-
-/** A chart of operations per second in the last minutes. */
-function Chart({ field, title }) {
-  const all = useShared(moments);
-  const [at, setAt] = useState(null);
-  const begin = (all.at(-1)?.Time ?? 0) - CHARTED;
-  const points = all
-    .slice(1)
-    .map((now, before) => {
-      const seconds = (now.Time - all[before].Time) / 1000;
-      // If the counter went back, the agent has restarted.
-      return { time: now.Time, rate: Math.max(0, now[field] - all[before][field]) / seconds };
-    })
-    .filter(({ time }) => time >= begin);
-  const most = Math.max(1, ...points.map(({ rate }) => rate));
-  const [width, height] = [400, 56];
-  const x = ({ time }) => ((time - begin) / CHARTED) * width;
-  const y = ({ rate }) => height - 1 - (rate / most) * (height - 4);
-  const line = points.map((point) => `${x(point).toFixed(1)},${y(point).toFixed(1)}`).join(' ');
-  const shown = points[at] ?? points.at(-1);
-  const onMove = (event) => {
-    const box = event.currentTarget.getBoundingClientRect();
-    const place = ((event.clientX - box.left) / box.width) * width;
-    const distance = (point) => Math.abs(x(point) - place);
-    setAt(points.reduce((best, point, index) => (distance(point) < distance(points[best]) ? index : best), 0));
-  };
-  const rate = shown ? number(shown.rate < 10 ? Math.round(shown.rate * 10) / 10 : Math.round(shown.rate)) : '–';
-  return html`<figure class="chart" onPointerMove=${onMove} onPointerLeave=${() => setAt(null)}>
-    <figcaption>
-      <span>${title}</span>
-      <strong>${t('traffic.rate', { rate })}</strong>
-      <span class="faint end">${at === null ? t('traffic.span', { span: span(CHARTED / 1000) }) : clock(new Date(shown.time))}</span>
-    </figcaption>
-    <svg viewBox="0 0 ${width} ${height}" preserveAspectRatio="none" aria-hidden="true">
-      ${points.length > 1 &&
-      html`<polygon points="${x(points[0])},${height} ${line} ${x(points.at(-1))},${height}" />
-        <polyline points=${line} />`}
-      ${at !== null && shown && html`<line x1=${x(shown)} x2=${x(shown)} y1="0" y2=${height} />`}
-    </svg>
-  </figure>`;
 }

@@ -1,8 +1,8 @@
 // Small components that several views use.
 
-import { Refused, Unanswered } from './api.js';
 import { html, useEffect, useLayoutEffect, useRef, useState } from './html.js';
-import { shared, useShared } from './shared.js';
+import { isOld } from './reading.js';
+import { useShared } from './shared.js';
 import { t } from './texts.js';
 
 /** Each state has its own shape, for people who cannot distinguish the colours. */
@@ -10,18 +10,21 @@ const SHAPES = {
   passing: html`<circle cx="6" cy="6" r="4" />`,
   warning: html`<path d="M6 1.2 11.4 10.8H.6Z" />`,
   critical: html`<path d="M2.9 1.1 6 4.2l3.1-3.1 1.8 1.8L7.8 6l3.1 3.1-1.8 1.8L6 7.8l-3.1 3.1-1.8-1.8L4.2 6 1.1 2.9Z" />`,
+  maintenance: html`<path d="M2.2 1.5h2.8v9H2.2ZM7 1.5h2.8v9H7Z" />`,
+  gone: html`<path d="M1.5 5h9v2h-9Z" />`,
   unknown: html`<path d="M6 2a4 4 0 1 0 0 8 4 4 0 0 0 0-8Zm0 1.6a2.4 2.4 0 1 1 0 4.8 2.4 2.4 0 0 1 0-4.8Z" />`,
 };
 
-/** A state: its shape, and its name or another `word`. */
-export function State({ of, word, hidden }) {
-  return html`<span class="state ${of}">
-    <svg viewBox="0 0 12 12" aria-hidden="true">${SHAPES[of]}</svg>
-    <span class=${hidden ? 'unseen' : ''}>${word ?? t(`state.${of}`)}</span>
+/** A state: its shape, and its name or another `word`. Old data is never green. */
+export function State({ of, word = t(`state.${of}`), hidden }) {
+  const isDoubtful = useShared(isOld) && of === 'passing';
+  return html`<span class="state ${isDoubtful ? 'unknown' : of}">
+    <svg viewBox="0 0 12 12" aria-hidden="true">${SHAPES[isDoubtful ? 'unknown' : of]}</svg>
+    <span class=${hidden ? 'unseen' : ''}>${isDoubtful ? t('state.was', { word }) : word}</span>
   </span>`;
 }
 
-const WORST_FIRST = ['critical', 'warning', 'unknown', 'passing'];
+const WORST_FIRST = ['critical', 'warning', 'maintenance', 'unknown', 'passing', 'gone'];
 
 /** The worst of several states. */
 export function worst(states) {
@@ -38,13 +41,6 @@ export function Instances({ of: { Passing, Warning, Critical } }) {
   const all = Passing + Warning + Critical;
   const text = Passing === all ? t('instances', { n: all }) : t('instances.some', { n: Passing, all });
   return html`<span class=${Passing === all ? '' : 'loud'}>${text}</span>`;
-}
-
-/** The error of a request. That a token may not see something is no fault, so it is not red. */
-export function Trouble({ error }) {
-  if (!error || error instanceof Unanswered) return null;
-  const title = error.status === 403 ? t('trouble.right') : error instanceof Refused && t('trouble.refused');
-  return html`<p class=${error.status === 403 && error.method === 'GET' ? 'notice' : 'trouble'} role="alert">${title && html`<strong>${title}</strong>`} ${error.message}</p>`;
 }
 
 /** A line of text with a button to copy it. */
@@ -134,66 +130,6 @@ export function Field({ label, onType, ...input }) {
 /** A checkbox with its label. */
 export function Tick({ label, checked, onChange }) {
   return html`<label class="tick"><input type="checkbox" checked=${checked} onChange=${(event) => onChange(event.target.checked)} />${label}</label>`;
-}
-
-/** Asks before an action. It is dangerous, unless it is `gentle`. If there is a `word`, the user must type it first. */
-export function Question({ title, children, action, word, gentle, wide, disabled, onYes, onNo }) {
-  const dialog = useRef();
-  const [typed, setTyped] = useState('');
-  const [error, setError] = useState();
-  const [busy, setBusy] = useState(false);
-  // At once, so that nothing is typed into the field behind it.
-  useLayoutEffect(() => dialog.current.showModal(), []);
-  const yes = async (event) => {
-    event.preventDefault();
-    setBusy(true);
-    try {
-      await onYes();
-      dialog.current?.close();
-    } catch (failure) {
-      setError(failure);
-      setBusy(false);
-    }
-  };
-  return html`<dialog ref=${dialog} class=${wide ? 'broad' : ''} aria-labelledby="question" onClose=${onNo} onKeyDown=${(event) => event.stopPropagation()}>
-    <form onSubmit=${yes}>
-      <h2 id="question">${title}</h2>
-      ${children}
-      ${word !== undefined &&
-      html`<label>
-        ${t('question.type', { word })}
-        <input class="mono" value=${typed} onInput=${(event) => setTyped(event.target.value)} autocomplete="off" spellcheck=${false} />
-      </label>`}
-      <${Trouble} error=${error} />
-      <p class="buttons">
-        <button type="submit" class=${gentle ? 'first' : 'danger'} autofocus=${wide} disabled=${busy || disabled || (word !== undefined && typed !== word)}>${action}</button>
-        <button type="button" onClick=${() => dialog.current.close()}>${t('cancel')}</button>
-      </p>
-    </form>
-  </dialog>`;
-}
-
-const said = shared(null);
-
-/** Shows a message about an action, with a button to undo it if there is one: `{ label, run }`. */
-export function say(text, back) {
-  const now = { text, back };
-  said.value = now;
-  setTimeout(() => said.value === now && (said.value = null), back ? 12_000 : 4000);
-}
-
-export function Said() {
-  const now = useShared(said);
-  const back = () => {
-    said.value = null;
-    now.back.run();
-  };
-  return html`<div class="said" role="status">
-    ${now &&
-    html`<p>
-      ${now.text} ${now.back && html`<button type="button" class="quiet" onClick=${back}>${now.back.label}</button>`}
-    </p>`}
-  </div>`;
 }
 
 /** Draws a list in steps, whenever its end becomes visible. */

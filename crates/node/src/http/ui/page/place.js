@@ -84,9 +84,6 @@ addEventListener('hashchange', () => {
   location.replace(linkIn(next.dc, next));
 });
 
-/** The flag that sends a command to the chosen datacenter. Only for one that has answered: its name needs no quotes. */
-export const DATACENTER_FLAG = datacenter && ` -datacenter=${datacenter}`;
-
 export function go(view, name, search) {
   location.hash = link(view, name, search);
 }

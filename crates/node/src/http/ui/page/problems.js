@@ -1,14 +1,10 @@
 // The problems that the servers and the agent of this page report, as concerns of the overview.
 
-import { calm, getLocal } from './api.js';
-import { operates, useDatacenter } from './cluster.js';
-import { useEffect, useState } from './html.js';
-import { sleep } from './live.js';
-import { useShared } from './shared.js';
+import { useDatacenter } from './cluster.js';
+import { usePolled } from './live.js';
 import { t } from './texts.js';
 import { span } from './time.js';
 
-const PAUSE = 5000;
 /** The problems of one kind that are shown. */
 const SHOWN = 3;
 /** The overview finds these itself, and has more specific advice. */
@@ -22,27 +18,38 @@ const OUTAGES = ['awaiting_restore', 'data_differs', 'locks_delayed', 'no_server
  */
 
 /**
- * The lasting problems. An agent knows only those of its own datacenter.
- * @returns {Problem[]}
+ * The reading of the lasting problems. An agent knows only those of its own datacenter.
+ * @returns {{ state: string, problems: Problem[] }}
  */
 export function useProblems() {
-  const [problems, setProblems] = useState([]);
   const { shown, home } = useDatacenter();
-  const available = useShared(operates) && shown === home;
-  useEffect(() => {
-    const leave = new AbortController();
-    if (available) poll(leave.signal, setProblems);
-    return () => leave.abort();
-  }, [available]);
-  return available ? problems.filter(({ Transient, Kind }) => !Transient && !COVERED.includes(Kind)) : [];
+  const { data, state } = usePolled(shown === home && '/v1/operator/problems?servers&stale', { hidden: false });
+  return { state: shown === home ? state : 'elsewhere', problems: data?.Problems.filter(({ Transient }) => !Transient) ?? [] };
 }
+
+/**
+ * What `quorate doctor` advises for a server that has failed, with the command that removes it.
+ * @param {Problem[]} problems
+ * @param {{ name: string, address: string }} server
+ */
+export function cureFor(problems, { name, address }) {
+  const found = problems.find(({ Kind, Subject }) => Kind === 'member_failed' && Subject === name);
+  if (!found) return { cure: t('concern.silent.doctor') };
+  const fill = (/** @type {string} */ text) => text.replaceAll('NODE', () => name).replaceAll('HOST:8300', () => address);
+  const command = found.Cure.slice(found.Cure.lastIndexOf('run ') + 'run '.length);
+  // The name of a node can be any text, and the command goes into a shell.
+  return { cure: `${sentence(fill(found.Cure))}.`, command: /^[\w.-]+$/.test(name) ? fill(command) : undefined };
+}
+
+/** @type {(text: string) => string} */
+const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /**
  * One concern for each kind.
  * @param {Problem[]} problems
  */
 export function concernsAbout(problems) {
-  const kinds = [...new Set(problems.map(({ Kind }) => Kind))];
+  const kinds = [...new Set(problems.map(({ Kind }) => Kind))].filter((kind) => !COVERED.includes(kind));
   return kinds.map((kind) => concern(problems.filter(({ Kind }) => Kind === kind)));
 }
 
@@ -51,19 +58,8 @@ function isOutage({ Kind, Subject }) {
   return OUTAGES.includes(Kind) || (Kind === 'limit_reached' && Subject === 'storage quota');
 }
 
-async function poll(signal, publish) {
-  while (!signal.aborted) {
-    // The overview says by itself when the agent does not respond.
-    const response = await getLocal('/v1/operator/problems?servers&stale').catch(() => null);
-    publish(response?.data?.Problems ?? []);
-    await sleep(PAUSE);
-    await calm();
-  }
-}
-
 function concern(problems) {
   const [{ Severity, Summary, Cure }] = problems;
-  const sentence = (text) => text.charAt(0).toUpperCase() + text.slice(1);
   const line = ({ Node, Subject, Cause, AgeSeconds }) => `${Node}${AgeSeconds ? ` (${span(AgeSeconds)})` : ''}: ${Subject}: ${Cause}`;
   const more = problems.length > SHOWN ? [t('concern.more', { n: problems.length - SHOWN })] : [];
   return {

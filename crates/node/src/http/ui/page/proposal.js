@@ -1,13 +1,16 @@
 // Changes of keys before they are written: their differences, a message, and the choice to store them as a draft.
 
+import { Question, say } from './action.js';
 import { Difference } from './difference.js';
+import { useDraft } from './drafts.js';
 import { textOf } from './encoding.js';
 import { addToDraft, folderPath, preview, push, skippedText, withSkipped } from './folder.js';
 import { html, useMemo, useState } from './html.js';
 import { useOnce, useTask } from './live.js';
-import { Field, Grow, Question, Tick, say } from './parts.js';
+import { Field, Grow, Tick } from './parts.js';
 import { goLater } from './place.js';
-import { Secret, useEncoding, Unversioned, useRule } from './rules.js';
+import { Secret, Unversioned, draftFolders, useEncoding, useRule, useRules } from './rules.js';
+import { Empty } from './standing.js';
 import { t } from './texts.js';
 import { number } from './time.js';
 
@@ -27,21 +30,27 @@ import { number } from './time.js';
  */
 export function Proposal({ title, action, folder, changes, base, show, message: first = '', draft, skipped = [], write, onDone, onEnd, children }) {
   const rule = useRule(write ? changes[0].key : folder);
-  // The changes of single keys meet in the drafts of their rule.
-  const home = write && rule ? rule.Prefix : folder;
-  const [message, setMessage] = useState(first);
-  const [wished, setWished] = useState(false);
-  const [name, setName] = useState(draft ?? '');
+  const rules = useRules() ?? [];
+  const above = draftFolders(rules, write ? changes[0].key : folder).filter((prefix) => write || prefix);
+  // A new draft belongs to the outermost folder under review, so that later changes in other subfolders can join it.
+  const outer = above.find((prefix) => rules.some((one) => one.Prefix === prefix && one.Review)) ?? above[0] ?? folder;
+  // What was typed is there again if the same change is proposed after Escape.
+  const [typed = {}, keep] = useDraft(`proposal/${JSON.stringify([title, folder, changes[0]?.key, changes.length])}`);
+  const { message = first, wished = false, name = draft ?? '' } = typed;
+  const setter = (/** @type {string} */ field) => (/** @type {unknown} */ value) => keep({ ...typed, [field]: value, saved: true });
   const [overwrite, setOverwrite] = useState(false);
-  const [typed, setTyped] = useState();
   const [failures, setFailures] = useState(0);
   const drafted = wished || Boolean(draft || rule?.Review);
   /** @type {Draft[]} */
-  const drafts = useOnce(drafted && folderPath('drafts', home), failures).data?.filter((/** @type {Draft} */ one) => one.Prefix === home) ?? [];
+  const all = useOnce(drafted && folderPath('drafts', above[0] ?? folder), failures, { hidden: false }).data ?? [];
+  // A draft of a subfolder, as the command line stores it, can take only the keys of that subfolder.
+  const drafts = all.filter((one) => changes.every(({ key }) => key.startsWith(one.Prefix)));
   const old = drafts.find((one) => one.Name === name);
+  const namesake = !old && all.find((one) => one.Name === name && one.Prefix.startsWith(outer));
+  const home = old?.Prefix ?? outer;
   const { data: shown } = useTask(async () => old && preview(old), [old?.Name, old?.Revision, failures]);
   const merged = shown?.changes.filter((one) => one.merged) ?? [];
-  const canary = typed ?? old?.Canary ?? '';
+  const canary = typed.canary ?? old?.Canary ?? '';
 
   const add = async () => {
     try {
@@ -61,26 +70,28 @@ export function Proposal({ title, action, folder, changes, base, show, message: 
       say(withSkipped(t('saved'), await push(folder, changes, { Base: base, Message: message })));
       go('keys', folder, { show });
     }
+    keep(undefined);
     onDone?.(drafted);
     if (!drafted) return;
     say(withSkipped(t('draft.stored', { name }), stored));
     go('keys', home, { show: 'drafts', draft: name });
   };
-  return html`<${Question} wide gentle title=${title} action=${drafted ? t('draft.store') : action} disabled=${!changes.length} onYes=${yes} onNo=${onEnd}>
+  return html`<${Question} wide gentle title=${title} action=${drafted ? t('draft.store') : action} disabled=${!changes.length || (drafted && Boolean(namesake))} onYes=${yes} onNo=${onEnd}>
     ${children}
     <${Skipped} keys=${skipped} />
     <${Differences} changes=${changes} titles=${[t('version.now'), t('version.after')]} />
     ${changes.some(({ before, after }) => before && after) && html`<p class="faint">${t('save.expiry')}</p>`}
     ${drafted || rule?.Versions > 0
-      ? html`<${Field} name="message" label=${t('message')} value=${message} onType=${setMessage} autofocus />`
+      ? html`<${Field} name="message" label=${t('message')} value=${message} onType=${setter('message')} autofocus />`
       : html`<${Unversioned} folder=${folder} />`}
-    ${rule?.Review ? html`<p class="notice">${t('draft.needed')}</p>` : !draft && html`<${Tick} label=${t('draft.wish')} checked=${wished} onChange=${setWished} />`}
+    ${rule?.Review ? html`<p class="notice">${t('draft.needed')}</p>` : !draft && html`<${Tick} label=${t('draft.wish')} checked=${wished} onChange=${setter('wished')} />`}
     ${drafted &&
     html`<div class="fields">
-        <${Field} name="draft" label=${t('draft.name')} value=${name} onType=${setName} list="drafts" required />
-        <${Canary} value=${canary} onType=${setTyped} />
+        <${Field} name="draft" label=${t('draft.name')} value=${name} onType=${setter('name')} list="drafts" required />
+        <${Canary} value=${canary} reviewed=${rule?.Review} onType=${setter('canary')} />
       </div>
       <datalist id="drafts">${drafts.map((one) => html`<option value=${one.Name} />`)}</datalist>
+      ${namesake && html`<p class="trouble" role="status">${t('draft.namesake', { name, folder: namesake.Prefix })}</p>`}
       ${old &&
       html`<p class="faint" role="status">${t('draft.adds', { author: old.Author || old.Accessor })}</p>
         <${Tick} label=${t('draft.overwrite')} checked=${overwrite} onChange=${setOverwrite} />`}
@@ -95,9 +106,10 @@ export function Skipped({ keys }) {
   return keys.length > 0 && html`<p class="notice">${skippedText([...new Set(keys)].sort())}</p>`;
 }
 
-/** @param {{ value: string, onType: (text: string) => void }} properties */
-export function Canary({ value, onType }) {
-  return html`<${Field} name="canary" class="mono" label=${t('canary.filter')} placeholder='Host == "web-1"' value=${value} onType=${onType} />`;
+/** @param {{ value: string, reviewed?: boolean, onType: (text: string) => void }} properties */
+export function Canary({ value, reviewed, onType }) {
+  const example = `${reviewed ? 'Meta.QuorateCanary == yes and ' : ''}Host == "web-1"`;
+  return html`<${Field} name="canary" class="mono" label=${t('canary.filter')} placeholder=${example} title=${example} value=${value} onType=${onType} />`;
 }
 
 /**
@@ -105,7 +117,7 @@ export function Canary({ value, onType }) {
  * @param {{ changes: Change[], titles: string[], tools?: (change: any) => unknown }} properties
  */
 export function Differences({ changes, titles, tools }) {
-  if (!changes.length) return html`<p class="empty">${t('differences.none')}</p>`;
+  if (!changes.length) return html`<${Empty} text=${t('differences.none')} />`;
   const count = (/** @type {string} */ kind) => number(changes.filter((change) => kindOf(change) === kind).length);
   return html`
     ${changes.length > 1 && html`<p class="lead small">${t('differences', { created: count('created'), set: count('set'), deleted: count('deleted') })}</p>`}

@@ -1,16 +1,18 @@
 // The drafts that the server has for a folder: review one, try it on canaries, publish or discard it.
 
+import { Question, say } from './action.js';
 import { act } from './api.js';
+import { writeIf } from './edit.js';
 import { addToDraft, folderPath, preview, withSkipped } from './folder.js';
 import { html, useLayoutEffect, useState } from './html.js';
 import { useLive, useTask } from './live.js';
 import { Authored, authorColumn } from './log.js';
-import { Question, Trouble, say } from './parts.js';
-import { beside, goLater } from './place.js';
+import { beside, goLater, link } from './place.js';
 import { Canary, Differences } from './proposal.js';
-import { Resolve } from './resolve.js';
+import { Orphaned, Resolve } from './resolve.js';
 import { Hosts } from './rollout.js';
-import { useRule } from './rules.js';
+import { draftFolders, effective, useRule, useRules } from './rules.js';
+import { Empty } from './standing.js';
 import { Table, changedColumn } from './table.js';
 import { t } from './texts.js';
 
@@ -21,9 +23,10 @@ import { t } from './texts.js';
  * @param {{ folder: string, search: { draft?: string, contains?: string }, frame: (list: unknown, detail: unknown) => unknown }} properties
  */
 export function Drafts({ folder, search, frame }) {
-  const { data, error } = useLive(folderPath('drafts', folder));
+  const { data } = useLive(folderPath('drafts', folder));
   const open = data?.find((/** @type {Draft} */ one) => one.Prefix === folder && one.Name === search.draft);
   const { contains } = search;
+  const outer = draftFolders(useRules() ?? [], folder).filter((one) => one !== folder);
   const name = (/** @type {Draft} */ one) => html`${one.Name} ${one.Prefix !== folder && html`<span class="mono faint">${one.Prefix}</span>`}`;
   const about = (/** @type {Draft} */ one) =>
     html`<p class="faint name">${[t('keys.n', { n: one.Keys }), one.Canary && t('canary'), one.Message].filter(Boolean).join(' · ')}</p>`;
@@ -33,7 +36,6 @@ export function Drafts({ folder, search, frame }) {
     changedColumn((one) => one.Revision, (one) => one.Time),
   ];
   const list = html`
-    <${Trouble} error=${error} />
     <${Table}
       label=${t('drafts')}
       rows=${data ?? []}
@@ -46,14 +48,16 @@ export function Drafts({ folder, search, frame }) {
       words=${(one) => [one.Name, one.Prefix, one.Author, one.Message]}
       empty=${data && t('drafts.none')}
     />
+    ${outer.map((one) => html`<p class="notice">${t('drafts.outer')} <a class="mono" href=${link('keys', one, { show: 'drafts' })}>${one || t('keys.all')}</a></p>`)}
   `;
-  // A draft that somebody has replaced is reviewed from the start.
   const detail = html`
     <header class="detail-head">
       <h1 tabindex="-1">${search.draft}</h1>
       <a class="close" href=${beside('keys', folder, { show: 'drafts', contains })} aria-label=${t('close')}>×</a>
     </header>
-    ${open ? html`<${Review} key=${`${open.Name} ${open.Revision}`} draft=${open} />` : data && html`<p class="empty">${t('draft.gone')}</p>`}
+    ${open
+      ? html`<${Review} key=${open.Name} draft=${open} />`
+      : data && html`<${Empty} text=${t('draft.gone')} /><${Orphaned} key=${search.draft} folder=${folder} name=${search.draft} />`}
   `;
   return frame(list, search.draft && detail);
 }
@@ -61,14 +65,15 @@ export function Drafts({ folder, search, frame }) {
 /** @param {{ draft: Draft }} properties */
 function Review({ draft }) {
   const { Prefix: folder, Name: name } = draft;
-  const { data: status, error: unknown } = useLive(folderPath('status', folder));
+  const { data: status, state } = useLive(folderPath('status', folder), { hidden: false });
   const [failures, setFailures] = useState(0);
-  const { data, error } = useTask(async () => (status || unknown) && preview(draft), [status?.Revision ?? Boolean(unknown), failures]);
+  const { data } = useTask(async () => (state === 'loading' ? undefined : preview(draft)), [draft.Revision, status?.Revision ?? state, failures]);
   const [editing, setEditing] = useState();
   const [asking, setAsking] = useState('');
-  const [canary, setCanary] = useState(draft.Canary);
+  const [canary = draft.Canary, setCanary] = useState();
   const rule = useRule(folder);
-  const reviewed = Boolean(rule?.Review);
+  const rules = useRules() ?? [];
+  const reviewed = Boolean(rule?.Review || data?.changes.some(({ key }) => effective(rules, key)?.Review));
   const own = data?.contributed && reviewed;
   const conflicts = data?.conflicts ?? [];
   const ready = data && !conflicts.length;
@@ -79,36 +84,29 @@ function Review({ draft }) {
   const onNo = () => setAsking('');
   // Publishing and storing are about the differences that were shown when the question was asked.
   useLayoutEffect(() => setAsking((/** @type {string} */ now) => (now === 'discard' ? now : '')), [status?.Revision, failures, failed]);
+  // A draft that somebody has changed is reviewed from the start.
+  useLayoutEffect(onNo, [draft.Revision]);
 
   const publish = async () => {
     const go = goLater();
     const path = folderPath('draft', folder, { name, revision: draft.Revision });
-    const answer = await act('PUT', `${path}&merge=${data.merge}&force=${failed > 0}&partial=${data.changes.some(({ skipped }) => skipped)}`).catch((failure) => {
+    const { data: written } = await act('PUT', `${path}&merge=${data.merge}&force=${failed > 0}&partial=${data.changes.some(({ skipped }) => skipped)}`).catch((failure) => {
       // A token for a part of the folder gets no status, so only this tells it to look again.
-      if (failure.status === 409 && unknown) {
-        say(t('folder.changed'));
-        setFailures(failures + 1);
-      }
+      if (failure.status === 409 && !status) setFailures(failures + 1);
       throw failure;
     });
-    const written = await answer.json();
     say(withSkipped(t('draft.published', { name, n: written.Revision }), written));
     go('keys', folder, { show: status?.Hosts.length ? 'rollout' : 'history' });
   };
   const discard = async () => {
     const go = goLater();
-    await act('DELETE', folderPath('draft', folder, { name }));
+    await writeIf('DELETE', folderPath('draft', folder, { name }), draft.Revision);
     say(t('draft.discarded', { name }));
     go('keys', folder, { show: 'drafts' });
   };
   const store = async () => {
-    try {
-      await addToDraft(folder, [], { Message: draft.Message, Draft: name, Canary: canary }, { cas: draft.Revision, merge: data.merge });
-    } catch (failure) {
-      // The change that has won closes the question, and the error in it.
-      if (failure.status === 409) say(t('folder.changed'));
-      throw failure;
-    }
+    await addToDraft(folder, [], { Message: '', Draft: name, Canary: canary }, { cas: draft.Revision, merge: data.merge });
+    setCanary(undefined);
     say(t('draft.stored', { name }));
   };
   const titles = [t('version.now'), t('draft')];
@@ -119,7 +117,6 @@ function Review({ draft }) {
   `;
   return html`
     <${Authored} of=${draft} />
-    <${Trouble} error=${error} />
     ${data?.merge && html`<p class="notice">${t('draft.merged')}</p>`}
     ${rule?.Publisher && html`<p class="notice">${t('draft.publisher', { role: rule.Publisher })}</p>`}
     ${own && html`<p class="notice">${t('draft.own')}</p>`}
@@ -131,8 +128,7 @@ function Review({ draft }) {
     ${draft.Canary &&
     html`<section aria-labelledby="canary">
       <h2 id="canary">${t('canaries')} <code class="faint">${draft.Canary}</code></h2>
-      <${Trouble} error=${unknown} />
-      ${hosts.length ? html`<${Hosts} hosts=${hosts} folder=${folder} drafts=${[draft]} />` : status && html`<p class="empty">${t('canary.none')}</p>`}
+      ${hosts.length ? html`<${Hosts} hosts=${hosts} folder=${folder} drafts=${[draft]} />` : rollout && html`<${Empty} text=${t('canary.none')} />`}
     </section>`}
     ${conflicts.length > 0 &&
     html`<section class="conflict" role="alert">
@@ -142,7 +138,7 @@ function Review({ draft }) {
     </section>`}
     ${(ready || data?.changes.length > 0) && html`<section><${Differences} changes=${data.changes} titles=${titles} tools=${tools} /></section>`}
     ${editing &&
-    html`<${Resolve} draft=${draft} merge=${data?.merge} keys=${editing} onEnd=${() => setEditing(undefined)}>
+    html`<${Resolve} draft=${draft} preview=${data} keys=${editing} onEnd=${() => setEditing(undefined)}>
       ${reviewed && !own && html`<p class="notice">${t('draft.author')}</p>`}
     <//>`}
     ${asking === 'publish' &&
@@ -158,7 +154,7 @@ function Review({ draft }) {
     html`<${Question} gentle title=${t('canary.choose')} action=${t('draft.store')} disabled=${!data} onYes=${store} onNo=${onNo}>
       <p>${t('canary.text')}</p>
       ${reviewed && html`<p>${t('canary.optin')} <code>Meta.QuorateCanary == yes and</code></p>`}
-      <${Canary} value=${canary} onType=${setCanary} />
+      <${Canary} value=${canary} reviewed=${reviewed} onType=${setCanary} />
       ${reviewed && !own && html`<p class="notice">${t('draft.author')}</p>`}
     <//>`}
   `;

@@ -3,8 +3,9 @@
 import { folderPath } from './folder.js';
 import { html } from './html.js';
 import { useLive } from './live.js';
-import { State, Trouble } from './parts.js';
+import { State } from './parts.js';
 import { link } from './place.js';
+import { Empty } from './standing.js';
 import { Table, changedColumn, healthColumn } from './table.js';
 import { t } from './texts.js';
 
@@ -15,9 +16,9 @@ import { t } from './texts.js';
 
 /** @param {{ folder: string }} properties */
 export function Rollout({ folder }) {
-  const { data, error } = useLive(folderPath('rollout', folder));
+  const { data } = useLive(folderPath('rollout', folder));
   const { data: drafts } = useLive(folderPath('drafts', folder));
-  if (!data?.Hosts.length) return html`<${Trouble} error=${error} />${data && html`<p class="empty">${t('rollout.none')}</p>`}`;
+  if (!data?.Hosts.length) return data && html`<${Empty} text=${t('rollout.none')} />`;
   /** @type {{ Hosts: Host[], Revision: number }} */
   const { Hosts: hosts, Revision: revision } = data;
   const n = hosts.filter((host) => host.State === 'applied').length;
@@ -32,7 +33,6 @@ export function Rollout({ folder }) {
       ${lost > 0 && html`<span class="count"><${State} of="critical" hidden />${t('rollout.lost', { n: lost })}</span>`}
       ${tried > 0 && html`<span>${t('rollout.canaries', { n: tried })}</span>`}
     </p>
-    <${Trouble} error=${error} />
     <${Hosts} hosts=${hosts} folder=${folder} drafts=${own} />
   </section>`;
 }

@@ -1,7 +1,8 @@
 // The progress of the rotation of the cluster's secrets, or the result of the last one.
 
 import { html } from './html.js';
-import { State, Trouble } from './parts.js';
+import { State } from './parts.js';
+import { Empty } from './standing.js';
 import { language, t } from './texts.js';
 import { dated, number } from './time.js';
 
@@ -16,9 +17,9 @@ const SECRETS = ['gossip', 'ca', 'hosts', 'mesh'];
 /** @type {(status?: Status) => boolean} */
 export const isRotating = (status) => Boolean(status) && status.Step !== 'done';
 
-/** @param {{ status?: Status, error?: Error & { status?: number } }} properties */
-export function Rotation({ status, error }) {
-  if (!status?.Secrets.length) return html`<${Trouble} error=${error} />${status && html`<p class="empty">${t('rotation.none')}</p>`}`;
+/** @param {{ status?: Status }} properties */
+export function Rotation({ status }) {
+  if (!status?.Secrets.length) return status && html`<${Empty} text=${t('rotation.none')} />`;
   const { Hosts: all, HostsDone: done, WaitingFor, LockedOut, OverlapEnd, Remaining } = status;
   const secrets = new Intl.ListFormat(language.value).format(status.Secrets.map((one) => (SECRETS.includes(one) ? t(`rotated.${one}`) : one)));
   const [running, at] = [isRotating(status), STEPS.indexOf(status.Step)];
@@ -33,7 +34,6 @@ export function Rotation({ status, error }) {
     ...Remaining.map((secret) => t('rotation.remaining', { secret })),
   ];
   return html`<section class="rotation" aria-labelledby="rotation">
-    <${Trouble} error=${error} />
     <h2 id="rotation" role="status">${running ? t('rotation.replaces', { secrets }) : t('rotation.replaced', { secrets })}</h2>
     ${running &&
     html`<ol>

@@ -1,15 +1,15 @@
 // The form for the rule of a folder.
 
-import { act } from './api.js';
-import { operates, useDatacenter } from './cluster.js';
+import { Outcome, Question, say } from './action.js';
+import { federation, useDatacenter } from './cluster.js';
 import { commandLine } from './commands.js';
-import { useDraft } from './drafts.js';
+import { Overtaken, readNewest, useEdit } from './edit.js';
 import { Editor } from './editor.js';
 import { folderPath } from './folder.js';
-import { html, useLayoutEffect, useState } from './html.js';
-import { Copy, Field, Question, Tick, Trouble, say } from './parts.js';
+import { html, useState } from './html.js';
+import { Copy, Field, Tick } from './parts.js';
 import { link } from './place.js';
-import { applying, loadRules, useRules } from './rules.js';
+import { applying, folders, useRules } from './rules.js';
 import { useShared } from './shared.js';
 import { t } from './texts.js';
 
@@ -23,7 +23,7 @@ const VALIDATIONS = ['Format', 'Schema', 'Files'];
 /** @param {{ folder: string }} properties */
 export function FolderRule({ folder }) {
   const rules = useRules();
-  const fixed = useShared(operates) === false;
+  const fixed = useShared(federation).state === 'hidden';
   const { shown } = useDatacenter();
   if (!rules) return null;
   const [rule = null, ...inherited] = applying(rules, folder);
@@ -37,7 +37,7 @@ export function FolderRule({ folder }) {
     ${fixed && html`<p class="notice">${t('rule.right')}</p>`}
     ${fixed && !rule
       ? shown && html`<${Copy} text=${commandLine(`kv rule set -versions=${OFFER.Versions}`, shown, folder)} />`
-      : html`<${Form} key=${JSON.stringify(rule)} folder=${folder} rule=${rule} fixed=${fixed} />`}
+      : html`<${Form} folder=${folder} rule=${rule} fixed=${fixed} />`}
   </div>`;
 }
 
@@ -85,38 +85,35 @@ function Files({ files, onChange }) {
 
 /** @param {{ folder: string, rule: Rule | null, fixed: boolean }} properties */
 function Form({ folder, rule, fixed }) {
-  const [draft, keep] = useDraft(`rule/${folder}`);
-  const there = { ...OFFER, ...rule, Prefix: folder };
-  const now = { ...there, ...draft };
-  const [error, setError] = useState();
+  const rules = useRules();
+  const own = rules.find(({ Prefix }) => Prefix === folder);
+  // A folder without a rule of its own begins with the one above it.
+  const [above] = applying(rules.filter((one) => one !== own), folder);
+  const editable = (/** @type {Rule} */ one = above) => Object.fromEntries(Object.entries(OFFER).map(([name, value]) => [name, one?.[name] ?? value]));
+  const read = async () => {
+    const { data, headers } = await readNewest(`/v1/folder/rules?extended&prefix=${encodeURIComponent(folder)}`);
+    return { data: data.find((/** @type {Rule} */ { Prefix }) => Prefix === folder), headers };
+  };
+  const edit = useEdit(`rule/${folder}`, own, editable, read);
+  const { action, change: set, there } = edit;
+  const now = { ...edit.fields, Prefix: folder };
   const [asking, setAsking] = useState('');
-  const set = (/** @type {Partial<Rule>} */ change) => keep({ ...draft, ...change });
-  // This also ends the draft when what was saved is back.
-  useLayoutEffect(() => {
-    if (draft && JSON.stringify(now) === JSON.stringify(there)) keep(undefined);
-  }, [draft]);
-  const discard = ({ target }) => {
-    target.form.elements.Versions.value = there.Versions;
-    keep(undefined);
-  };
-  const send = async (/** @type {string} */ method, /** @type {string} */ body) => {
-    await act(method, folderPath('rule', folder), body);
-    if (!body) keep(undefined);
+  const send = async (/** @type {string} */ method, /** @type {object} */ body) => {
+    await edit.write(async (write) => (await write(method, folderPath('rule', folder), body), body)).finally(folders.again);
     say(t('saved'));
-    await loadRules();
   };
-  const save = () => send('PUT', JSON.stringify(now));
+  const save = () => send('PUT', now);
   const submit = (/** @type {Event} */ event) => {
-    event.preventDefault();
-    setError(undefined);
-    if (now.Versions < (rule?.Versions ?? 0)) setAsking('fewer');
-    else save().catch(setError);
+    event?.preventDefault();
+    if (rule && now.Versions < there.Versions) setAsking('fewer');
+    else action.run(save);
   };
-  return html`<form onSubmit=${submit}>
+  return html`<${Overtaken} edit=${edit} lines=${(fields) => JSON.stringify(fields, null, 2)} onOverwrite=${() => submit(undefined)} />
+    <form onSubmit=${submit}>
       <fieldset disabled=${fixed}>
         <label class="wide">
           ${t('rule.versions')}
-          <input name="Versions" type="number" min="0" required defaultValue=${now.Versions} onInput=${({ target }) => set({ Versions: Number(target.value) })} />
+          <input name="Versions" type="number" min="0" required value=${now.Versions} onInput=${({ target }) => set({ Versions: target.value && Number(target.value) })} />
         </label>
         <label class="wide">
           ${t('rule.format')}
@@ -136,17 +133,17 @@ function Form({ folder, rule, fixed }) {
       ${(!fixed || now.Schema) &&
       html`<p class="label">${t('rule.schema')}</p>
         <${Editor} text=${now.Schema} language="json" label=${t('rule.schema')} onType=${fixed ? undefined : (Schema) => set({ Schema })} />`}
-      <${Trouble} error=${error} />
+      <${Outcome} of=${action} />
       ${!fixed &&
       html`<p class="buttons">
-        <button type="submit" class="first">${t('rule.set')}</button>
-        ${draft && html`<button type="button" onClick=${discard}>${t('discard')}</button>`}
-        ${rule?.Prefix === folder && html`<button type="button" class="quiet bad end" onClick=${() => setAsking('remove')}>${t('rule.remove')}</button>`}
+        <button type="submit" class="first" disabled=${edit.isOvertaken || action.busy}>${t('rule.set')}</button>
+        ${edit.isChanged && html`<button type="button" onClick=${edit.discard}>${t('discard')}</button>`}
+        ${own && html`<button type="button" class="quiet bad end" onClick=${() => setAsking(JSON.stringify(there))}>${t('rule.remove')}</button>`}
       </p>`}
     </form>
     ${asking === 'fewer' &&
     html`<${Question} title=${t('rule.fewer')} action=${t('rule.set')} onYes=${save} onNo=${() => setAsking('')}><p>${t('rule.fewer.text')}</p><//>`}
-    ${asking === 'remove' &&
+    ${asking === JSON.stringify(there) &&
     html`<${Question} title=${t('rule.remove.title')} action=${t('rule.remove')} onYes=${() => send('DELETE', undefined)} onNo=${() => setAsking('')}>
       <p>${t('rule.remove.text')}</p>
     <//>`}`;

@@ -1,11 +1,11 @@
 // The rules of folders, and the mask that they put on secret values. The page asks for the rules again and again,
 // because a waiting request would take one of its few connections.
 
-import { get, leaderless, query } from './api.js';
+import { get, signedOut } from './api.js';
 import { encodingIn } from './encoding.js';
 import { html } from './html.js';
-import { repeat } from './live.js';
 import { link, place } from './place.js';
+import { useWatched, watched } from './reading.js';
 import { shared, useShared } from './shared.js';
 import { t } from './texts.js';
 
@@ -17,37 +17,23 @@ import { t } from './texts.js';
 
 const PAUSE = 5000;
 
-/** All rules that the token may see. Undefined until they are known. */
-const rules = shared(undefined);
-/** Whether copied keys are secret in their source datacenter, by prefix. The longest one decides. */
-const copied = shared({});
+/**
+ * `rules` are all that the token may see. `copied` says whether copied keys are secret in their source datacenter, by prefix.
+ * The longest one decides.
+ */
+export const folders = watched(PAUSE, async (signal) => {
+  const [copied, rules] = await Promise.all(['secrecy', 'rules?extended'].map(async (route) => (await get(`/v1/folder/${route}`, signal)).data));
+  return { copied, rules };
+});
 /** The secret keys that the user has asked to see, in this view. */
 const revealed = shared([]);
 
 place.listeners.add(() => (revealed.value = revealed.value.filter((key) => place.value.view === 'key' && place.value.name === key)));
-
-export function watchRules() {
-  repeat(PAUSE, loadRules);
-}
-
-/**
- * @param {string} route
- * @param {{ value: unknown }} into
- */
-async function load(route, into) {
-  const { data } = await get(query(route, { stale: leaderless.value }));
-  if (JSON.stringify(data) !== JSON.stringify(into.value)) into.value = data;
-}
-
-export async function loadRules() {
-  // In this order, because all values are masked until the rules are known.
-  await load('/v1/folder/secrecy', copied);
-  await load('/v1/folder/rules?extended', rules);
-}
+signedOut.listeners.add(() => (revealed.value = []));
 
 /** @returns {Rule[] | undefined} */
 export function useRules() {
-  return useShared(rules);
+  return useWatched(folders).data?.rules;
 }
 
 /**
@@ -88,6 +74,17 @@ export function useRule(name) {
   return all && effective(all, name);
 }
 
+/**
+ * The folders with rules whose drafts can change something in `folder`, from the outside in. A rule for all keys counts only if
+ * there is no other, because it would put the drafts of all teams together.
+ * @param {Rule[]} all
+ * @param {string} folder
+ */
+export function draftFolders(all, folder) {
+  const above = all.map(({ Prefix }) => Prefix).filter((prefix) => folder.startsWith(prefix)).sort((a, b) => a.length - b.length);
+  return above.length > 1 ? above.filter(Boolean) : above;
+}
+
 /** @param {string} key */
 export function reveal(key) {
   revealed.value = [...revealed.value, key];
@@ -100,7 +97,7 @@ export function reveal(key) {
  */
 export function useMasked(key, secret) {
   const rule = useRule(key);
-  const above = Object.entries(useShared(copied)).filter(([prefix]) => key.startsWith(prefix));
+  const above = Object.entries(useShared(folders).data?.copied ?? {}).filter(([prefix]) => key.startsWith(prefix));
   const atSource = above.sort(([a], [b]) => b.length - a.length)[0]?.[1];
   return !useShared(revealed).includes(key) && Boolean(secret || atSource || rule === undefined || rule?.Secret);
 }

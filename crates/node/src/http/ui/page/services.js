@@ -1,17 +1,18 @@
 // The list of services, and the page of a single service: its instances, their health, and how programs find them.
 
 import { query } from './api.js';
+import { CheckList, stateOfAll, useCurrentOutput } from './checks.js';
 import { agent } from './cluster.js';
 import { curlCommand } from './commands.js';
 import { html, useState } from './html.js';
 import { useLive } from './live.js';
 import { Maintenance } from './maintenance.js';
-import { Choices, Copy, Instances, State, Trouble, worst } from './parts.js';
+import { Choices, Copy, Instances, State } from './parts.js';
 import { datacenter, link, refine } from './place.js';
 import { useShared } from './shared.js';
-import { Filter, LiveTable, Table, healthColumn } from './table.js';
+import { Filter, LiveTable, Table, healthColumn, matching } from './table.js';
 import { t } from './texts.js';
-import { When, number } from './time.js';
+import { number } from './time.js';
 import { bearer } from './token.js';
 
 /** A text with one of the operators of Consul's filter language is a filter. Any other text is a part of a name. */
@@ -44,11 +45,15 @@ export function tagsColumn(tags) {
   return { id: 'tags', title: t('column.tags'), minor: true, look: 'faint spaced', cell: text, by: text };
 }
 
+/** The worst state among counted instances. Those in maintenance count as critical, too. */
+function worstOf({ Warning, Critical, Maintenance = 0 }) {
+  return Critical > Maintenance ? 'critical' : Warning ? 'warning' : Maintenance ? 'maintenance' : 'passing';
+}
+
 export function Services({ search }) {
   const [counts, setCounts] = useState();
   const columns = [
-    // The server calls a service critical only if it is down.
-    healthColumn((one) => (one.Instances.Critical ? 'critical' : one.Status)),
+    healthColumn(({ Instances }) => worstOf(Instances)),
     { id: 'name', title: t('column.service'), main: true, look: 'loud', cell: (one) => one.Name, by: (one) => one.Name },
     instancesColumn(),
     tagsColumn((one) => one.Tags),
@@ -65,30 +70,25 @@ export function Services({ search }) {
       keyOf=${(one) => one.Name}
       to=${(one) => link('services', one.Name)}
       empty=${search.contains || search.failing ? t('nothing.found') : t('services.none')}
-      unseen=${!search.contains && !search.failing && t('services.unseen')}
       onAnswer=${setCounts}
     />
   `;
 }
 
-/** A filter for the instances of a service that contain a text. The server applies it. */
-function instancesWith(text) {
-  const { filter, contains } = wanted(text);
-  if (filter || !contains) return filter;
-  const quoted = contains.includes('`') ? JSON.stringify(contains) : `\`${contains}\``;
-  const texts = ['Node.Node', 'Node.Address', 'Service.ID', 'Service.Address'].map(
-    (field) => `${field} contains ${quoted}`,
-  );
-  return [...texts, `${quoted} in Service.Tags`].join(' or ');
+function address({ Node, Service: { Address, Port } }) {
+  const host = Address || Node.Address;
+  return Port ? `${host.includes(':') ? `[${host}]` : host}:${Port}` : host;
 }
 
 export function Service({ name, search }) {
-  const path = `/v1/health/service/${encodeURIComponent(name)}`;
-  const { data, error } = useLive(query(path, { filter: instancesWith(search.contains) }));
-  const states = data?.map((one) => ({ ...one, state: worst(one.Checks.map((check) => check.Status)) })) ?? [];
-  const counts = { passing: 0, warning: 0, critical: 0 };
+  const { filter, contains = '' } = wanted(search.contains);
+  const { data } = useLive(query(`/v1/health/service/${encodeURIComponent(name)}`, { filter }), { keeps: true });
+  const current = useCurrentOutput();
+  const found = matching(data ?? [], contains, (one) => [address(one), one.Node.Node, one.Node.Address, one.Service.ID, ...(one.Service.Tags ?? [])]);
+  const states = found.map((one) => ({ ...one, Checks: one.Checks.map(current), state: stateOfAll(one.Checks) }));
+  const counts = { passing: 0, warning: 0, critical: 0, maintenance: 0 };
   states.forEach(({ state }) => (counts[state] += 1));
-  const order = ['critical', 'warning', 'passing'];
+  const order = ['critical', 'warning', 'maintenance', 'passing'];
   return html`
     <p class="path"><a href=${link('services')}>${t('services')}</a></p>
     <h1 tabindex="-1">${name}</h1>
@@ -97,7 +97,6 @@ export function Service({ name, search }) {
       ${order.filter((state) => counts[state]).map((state) => html`<span class="count"><${State} of=${state} hidden />${t(`instances.${state}`, { n: counts[state] })}</span>`)}
     </p>`}
     <${Finding} name=${name} />
-    <${Trouble} error=${error} />
     <section aria-labelledby="instances">
       <h2 id="instances">${t('instances.all')}</h2>
       <${Filter} label=${t('service.search')} />
@@ -127,10 +126,6 @@ function InstanceTable({ rows, empty }) {
   const [chosen, setChosen] = useState({});
   const keyOf = ({ Node, Service }) => `${Node.Node}/${Service.ID}`;
   const isOpen = (one) => chosen[keyOf(one)] ?? one.state !== 'passing';
-  const address = ({ Node, Service: { Address, Port } }) => {
-    const host = Address || Node.Address;
-    return Port ? `${host.includes(':') ? `[${host}]` : host}:${Port}` : host;
-  };
   const opener = (one) =>
     html`<button type="button" class="opens instance" aria-expanded=${isOpen(one)} onClick=${() => setChosen({ ...chosen, [keyOf(one)]: !isOpen(one) })}>${address(one)}</button>`;
   const columns = [
@@ -147,28 +142,6 @@ function InstanceTable({ rows, empty }) {
     <${Maintenance} node=${Node.Node} id=${Service.ID} checks=${Checks} />
   </div>`;
   return html`<${Table} label=${t('instances.all')} ...${{ rows, columns, keyOf, empty }} order="health" below=${(one) => isOpen(one) && inside(one)} />`;
-}
-
-/** Checks with their output, failing ones first. */
-export function CheckList({ of }) {
-  if (!of.length) return html`<p class="empty">${t('checks.none')}</p>`;
-  const order = { critical: 0, warning: 1, passing: 2 };
-  return html`<ul class="checks">
-    ${[...of]
-      .sort((a, b) => order[a.Status] - order[b.Status])
-      .map(
-        (check) => html`<li key=${check.CheckID}>
-          <p>
-            <${State} of=${check.Status} />
-            <strong>${check.Name || check.CheckID}</strong>
-            <span class="faint">${[check.Type, check.Interval].filter(Boolean).join(' · ')}</span>
-            <${When} index=${check.ModifyIndex} />
-          </p>
-          ${check.Notes && html`<p class="faint">${check.Notes}</p>`}
-          ${check.Output && html`<pre tabindex="0">${check.Output.trim()}</pre>`}
-        </li>`,
-      )}
-  </ul>`;
 }
 
 /** Pairs of metadata. */

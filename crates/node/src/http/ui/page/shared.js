@@ -51,3 +51,12 @@ export function remembered(name, first, storage = () => localStorage) {
   });
   return value;
 }
+
+/** Waits for `time` milliseconds, or until the signal ends it. */
+export function sleep(time, signal) {
+  return new Promise((resolve) => {
+    const end = () => (clearTimeout(timer), signal?.removeEventListener('abort', end), resolve());
+    const timer = setTimeout(end, signal?.aborted ? 0 : time);
+    signal?.addEventListener('abort', end);
+  });
+}

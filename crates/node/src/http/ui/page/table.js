@@ -5,9 +5,10 @@
 import { query } from './api.js';
 import { html, useLayoutEffect, useRef, useState } from './html.js';
 import { useLive } from './live.js';
-import { Search, State, Trouble, severity } from './parts.js';
+import { Search, State, severity } from './parts.js';
 import { place, refine } from './place.js';
 import { useShared } from './shared.js';
+import { Empty } from './standing.js';
 import { t } from './texts.js';
 import { When, number } from './time.js';
 
@@ -133,27 +134,25 @@ export function Table({ rows, empty, words, partial, size = PAGE, ...layout }) {
   const found = filters ? matching(rows, contains, words) : rows;
   const offset = offsetOf(page, found.length, size);
   const shown = (partial ? found : sorted(found, layout.columns, sort)).slice(offset, offset + size);
-  const nothing = rows.length ? t('nothing.found') : empty;
   return html`
     ${filters && html`<${Filter} id=${layout.id} label=${t('table.filter', { name: layout.label })} />`}
     ${found.length
       ? html`<${Sheet} ...${{ layout, offset, size }} rows=${shown} total=${found.length} sort=${partial ? layout.order : sort} fixed=${partial} />`
-      : nothing && html`<p class="empty">${nothing}</p>`}
+      : (rows.length > 0 || empty) && html`<${Empty} text=${rows.length ? t('nothing.found') : empty} />`}
   `;
 }
 
 /**
  * `path` answers `{ Total, Failing, Rows }` in the table's `order`, and accepts `offset` and `limit`. `wait` is the longest
- * time until the table shows a change that does not end a blocking query. `unseen` replaces `empty` if there are rows that
- * the token may not see.
- * @param {Layout & { path: string, wait?: string, empty: string, unseen?: string, onAnswer?: (data: any) => void }} properties
+ * time until the table shows a change that does not end a blocking query, in seconds.
+ * @param {Layout & { path: string, wait?: number, empty: string, onAnswer?: (data: any) => void }} properties
  */
-export function LiveTable({ path, wait, empty, unseen, onAnswer, ...layout }) {
+export function LiveTable({ path, wait, empty, onAnswer, ...layout }) {
   const { sort, page } = useChoice(layout);
   const [known, setKnown] = useState(Infinity);
   const wantsAll = sort !== layout.order && known <= SORTABLE;
-  const live = useLive(query(path, wantsAll ? { limit: SORTABLE } : { offset: offsetOf(page, known, PAGE), limit: PAGE }), wait);
-  const { data, error } = live;
+  const live = useLive(query(path, wantsAll ? { limit: SORTABLE } : { offset: offsetOf(page, known, PAGE), limit: PAGE }), { wait, keeps: true });
+  const { data } = live;
   // The old answer stays until the new one has come.
   const asked = new URLSearchParams(live.path?.split('?')[1]);
   const total = (asked.has('failing') ? data?.Failing : data?.Total) ?? 0;
@@ -162,7 +161,7 @@ export function LiveTable({ path, wait, empty, unseen, onAnswer, ...layout }) {
     setKnown(total);
     onAnswer?.(data);
   }, [data]);
-  if (!total) return html`<${Trouble} error=${error} />${data && html`<p class="empty">${(live.filtered && unseen) || empty}</p>`}`;
+  if (!total) return data && html`<${Empty} text=${empty} />`;
 
   const fixed = total > SORTABLE;
   const hasAll = data.Rows.length === total;
@@ -173,7 +172,6 @@ export function LiveTable({ path, wait, empty, unseen, onAnswer, ...layout }) {
   };
   const rows = inOrder().slice(hasAll ? offset : 0).slice(0, PAGE);
   return html`
-    <${Trouble} error=${error} />
     ${fixed && html`<p class="empty">${t('table.long', { n: number(SORTABLE) })}</p>`}
     <${Sheet} ...${{ layout, rows, offset, total, fixed }} size=${PAGE} sort=${hasAll ? sort : layout.order} />
   `;

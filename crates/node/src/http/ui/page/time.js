@@ -3,42 +3,38 @@
 
 import { get } from './api.js';
 import { html } from './html.js';
-import { repeat } from './live.js';
-import { shared, useShared } from './shared.js';
+import { watched } from './reading.js';
+import { useShared } from './shared.js';
 import { language, t } from './texts.js';
 
 const PAUSE = 5000;
 /** The number of stored moments. */
 const MOST = 2000;
 
+let [since, ahead] = [0, Infinity];
+let known = [];
+
 /**
  * The activity of the agent: `{ Time, Index, Writes, Reads }`, oldest first. The times are those of this browser's
  * clock.
  */
-export const moments = shared([]);
-
-let ahead = Infinity;
-
-export function watchTime() {
-  let since = 0;
-  repeat(PAUSE, async () => {
-    const { data } = await get(`/v1/agent/activity?since=${since}`);
-    if (!data.length) return;
-    since = data.at(-1).Time;
-    ahead = Math.min(ahead, Date.now() - since);
-    const news = data.map((moment) => ({ ...moment, Time: moment.Time + ahead }));
-    // If the index goes back, the data is from another cluster.
-    const known = news[0].Index < (moments.value.at(-1)?.Index ?? 0) ? [] : moments.value;
-    moments.value = [...known, ...news].slice(-MOST);
-  });
-}
+export const moments = watched(PAUSE, async (signal) => {
+  const { data } = await get(`/v1/agent/activity?since=${since}`, signal);
+  if (!data.length) return known;
+  since = data.at(-1).Time;
+  ahead = Math.min(ahead, Date.now() - since);
+  const news = data.map((moment) => ({ ...moment, Time: moment.Time + ahead }));
+  // If the index goes back, the data is from another cluster.
+  known = [...(news[0].Index < (known.at(-1)?.Index ?? 0) ? [] : known), ...news].slice(-MOST);
+  return known;
+});
 
 /**
  * The time of an index, exact to a few seconds. With `early`, the index is older than this time, and its time is
  * unknown.
  */
 function timeOf(index) {
-  const list = moments.value;
+  const list = moments.value.data ?? [];
   if (!list.length) return undefined;
   let [low, high] = [0, list.length];
   while (low < high) {

@@ -1,10 +1,11 @@
 // Export and import of a folder, in the JSON of the commands `kv export` and `kv import`.
 
+import { Outcome, Question, useAction } from './action.js';
 import { parse } from './api.js';
 import { folderOf } from './entry.js';
-import { changesToWrite, content, locksOf, stringify } from './folder.js';
+import { changesToWrite, content, locksOf, stringify, wholeContent } from './folder.js';
 import { html, useState } from './html.js';
-import { Field, Question, Tick, Trouble, say } from './parts.js';
+import { Choices, Field, Tick } from './parts.js';
 import { link } from './place.js';
 import { Proposal } from './proposal.js';
 import { t } from './texts.js';
@@ -12,19 +13,24 @@ import { download } from './value.js';
 
 /** @typedef {import('./folder.js').Entry} Entry */
 
+/** @type {(folder: string) => string} The name of the file of an export, without its ending. */
+const fileOf = (folder) => folder.split('/').filter(Boolean).join('-') || 'keys';
+
 /** @param {{ folder: string }} properties */
 export function Export({ folder }) {
+  const action = useAction();
   const [waiting, setWaiting] = useState();
   const save = (/** @type {Entry[]} */ keys) => {
     const rows = keys.map(({ Key, Flags, Value }) => ({ key: Key, flags: Flags, value: Value ?? '' }));
-    download(`${folder.split('/').filter(Boolean).join('-') || 'keys'}.json`, `${stringify(rows, '\t')}\n`);
+    download(`${fileOf(folder)}.json`, `${stringify(rows, '\t')}\n`);
   };
   const begin = async () => {
-    const { Keys } = await content(folder);
+    const { Keys } = await wholeContent(folder);
     if (Keys.some((one) => one.Secret)) setWaiting(Keys);
     else save(Keys);
   };
-  return html`<button type="button" class="quiet" onClick=${() => begin().catch((error) => say(error.message))}>${t('export')}</button>
+  return html`<button type="button" class="quiet" onClick=${() => action.run(begin)}>${t('export')}</button>
+    <${Outcome} of=${action} />
     ${waiting &&
     html`<${Question} title=${t('export.secret')} action=${t('download')} onYes=${() => save(waiting)} onNo=${() => setWaiting(undefined)}>
       <p>${t('export.secret.text')}</p>
@@ -60,36 +66,47 @@ function entriesOf(text) {
 }
 
 /**
- * The longest folder that has all keys.
+ * The folders that have all keys, from the longest to the root.
  * @param {Entry[]} entries
  */
-function commonFolder(entries) {
+function commonFolders(entries) {
   let folder = folderOf(entries[0].Key);
   for (const { Key } of entries) while (!Key.startsWith(folder)) folder = folderOf(folder.slice(0, -1));
-  return folder;
+  const all = [folder];
+  while (all.at(-1)) all.push(folderOf(all.at(-1).slice(0, -1)));
+  return all;
+}
+
+/**
+ * The folder that was exported. The file does not say it, so it is undefined if several can be meant.
+ * @param {string[]} common
+ * @param {string} file Its name. Browsers number a second download.
+ * @param {string} target
+ */
+function exportedFolder(common, file, target) {
+  if (common.includes(target)) return target;
+  const named = common.find((folder) => fileOf(folder) === file.replace(/( ?\(\d+\))?\.json$/, ''));
+  return named ?? (common.length <= 2 ? common[0] : undefined);
 }
 
 /** @param {{ folder: string }} properties */
 export function Import({ folder }) {
   const [entries, setEntries] = useState();
-  const [from, setFrom] = useState('');
+  const [from, setFrom] = useState();
   const [prune, setPrune] = useState(false);
-  const [error, setError] = useState();
+  const action = useAction();
   const [proposal, setProposal] = useState();
   const choose = async (/** @type {File | undefined} */ file) => {
-    setError(undefined);
     setEntries(undefined);
     if (!file) return;
     const found = entriesOf(await file.text());
-    const common = commonFolder(found);
-    setFrom(common.startsWith(folder) ? folder : common);
+    setFrom(exportedFolder(commonFolders(found), file.name, folder));
     setEntries(found);
   };
   const moved = (/** @type {Entry} */ entry) => ({ ...entry, Key: folder + entry.Key.slice(from.length) });
-  const outside = entries?.find((/** @type {Entry} */ { Key }) => !Key.startsWith(from));
+  const outside = from !== undefined && entries?.find((/** @type {Entry} */ { Key }) => !Key.startsWith(from));
   const compare = async () => {
-    setError(undefined);
-    const now = await content(folder);
+    const now = await (prune ? wholeContent : content)(folder);
     const changes = changesToWrite(now.Keys, entries.map(moved)).filter(({ after }) => after || prune);
     const locks = [...locksOf({ Keys: entries.map(moved) }), ...(prune ? locksOf(now) : [])];
     setProposal({ base: now.Revision, changes, skipped: locks.filter((lock) => !changes.some(({ key }) => key === lock)) });
@@ -100,22 +117,25 @@ export function Import({ folder }) {
       <a class="close" href=${link('keys', folder)} aria-label=${t('close')}>×</a>
     </header>
     <p class="empty">${t('import.lead')}</p>
-    <form onSubmit=${(/** @type {Event} */ event) => (event.preventDefault(), compare().catch(setError))}>
+    <form onSubmit=${(/** @type {Event} */ event) => (event.preventDefault(), action.run(compare))}>
       <p class="buttons">
         <label class="button">
           ${t('import.file')}
-          <input type="file" class="unseen" accept=".json,application/json" onChange=${({ target }) => choose(target.files[0]).catch(setError).finally(() => (target.value = ''))} />
+          <input type="file" class="unseen" accept=".json,application/json" onChange=${({ target }) => action.run(() => choose(target.files[0])).finally(() => (target.value = ''))} />
         </label>
         ${entries && html`<span class="faint">${t('keys.n', { n: entries.length })}</span>`}
       </p>
       ${entries &&
-      html`<${Field} name="from" class="mono" label=${t('import.from')} value=${from} onType=${setFrom} />
-        ${outside
+      html`<${Field} name="from" class="mono" label=${t('import.from')} value=${from ?? ''} onType=${setFrom} />
+        ${from === undefined
+          ? html`<p>${t('import.which')}</p>
+              <${Choices} label=${t('import.from')} options=${commonFolders(entries).map((one) => [one, one || t('keys.all')])} onChoose=${setFrom} />`
+          : outside
           ? html`<p class="mistake">${t('import.outside', { name: outside.Key })}</p>`
           : html`<p class="mono faint message">${entries[0].Key} → ${moved(entries[0]).Key}</p>`}
         <${Tick} label=${t('import.prune')} checked=${prune} onChange=${setPrune} />`}
-      <${Trouble} error=${error} />
-      <p class="buttons"><button type="submit" class="first" disabled=${!entries || Boolean(outside)}>${t('import.compare')}</button></p>
+      <${Outcome} of=${action} />
+      <p class="buttons"><button type="submit" class="first" disabled=${!entries || from === undefined || Boolean(outside)}>${t('import.compare')}</button></p>
     </form>
     ${proposal &&
     html`<${Proposal}

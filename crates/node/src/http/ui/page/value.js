@@ -1,6 +1,7 @@
 // A key: shows and changes its value, and shows its history. A save contains the index that the user has seen. So it
 // never overwrites the change of another user.
 
+import { Outcome, Question, say, useAction } from './action.js';
 import { act, keyPath, query } from './api.js';
 import { useDatacenter, useReplica } from './cluster.js';
 import { LANGUAGES, languageOf } from './code.js';
@@ -8,15 +9,16 @@ import { commandLine } from './commands.js';
 import { Conflict } from './difference.js';
 import { useDraft } from './drafts.js';
 import { Editor } from './editor.js';
-import { bodyOf, folderOf, named, opened, replace, restored, write } from './entry.js';
+import { bodyOf, demand, folderOf, named, opened, replace, write } from './entry.js';
 import { entryOf } from './folder.js';
 import { html, useLayoutEffect, useMemo, useState } from './html.js';
 import { useLive, useOnce } from './live.js';
-import { Choices, Copy, Question, Trouble, say } from './parts.js';
+import { Choices, Copy } from './parts.js';
 import { beside, goLater, link, linkIn, refine } from './place.js';
 import { Proposal } from './proposal.js';
 import { Secret, Unversioned, reveal, useRule } from './rules.js';
 import { useShared } from './shared.js';
+import { Empty } from './standing.js';
 import { t } from './texts.js';
 import { When, bytes as size, moments } from './time.js';
 import { Versions } from './versions.js';
@@ -32,8 +34,8 @@ export function Value({ name, search }) {
   const { shown } = useDatacenter();
   const versioned = useRule(name)?.Versions > 0;
   // Without `agent:read`, only the versions have times.
-  const dated = useShared(moments).length > 0;
-  const last = useOnce((versioned || !dated) && `${keyPath('/v1/versions/', name)}?limit=1`, entry?.ModifyIndex).data?.Rows[0];
+  const dated = useShared(moments).data?.length > 0;
+  const last = useOnce((versioned || !dated) && `${keyPath('/v1/versions/', name)}?limit=1`, entry?.ModifyIndex, { hidden: false }).data?.Rows[0];
   const history = Boolean(search.history);
   const close = beside('keys', search.contains ? (search.in ?? '') : folderOf(name), { contains: search.contains, values: search.values });
 
@@ -69,7 +71,6 @@ export function Value({ name, search }) {
       ]}
       onChoose=${(chosen) => refine({ history: chosen && 'yes', version: '' })}
     />
-    <${Trouble} error=${live.error} />
     ${history && !replica && !versioned && html`<${Unversioned} folder=${folderOf(name)} />`}
     ${live.data !== undefined &&
       (history
@@ -91,7 +92,7 @@ export function Replicated({ replica, view, name }) {
 function Change({ name, entry, value, fixed }) {
   const index = entry?.ModifyIndex ?? 0;
   const [draft, keep] = useDraft(`key/${name}`);
-  const [error, setError] = useState();
+  const action = useAction();
   const [asking, setAsking] = useState(false);
   const [proposed, setProposed] = useState();
   const text = draft?.text ?? value.text;
@@ -100,12 +101,12 @@ function Change({ name, entry, value, fixed }) {
   useLayoutEffect(() => {
     if (!draft || draft.index === index) return;
     // The saved text has arrived, or only the lock has changed.
-    if (draft.saved) keep(undefined);
+    if (draft.saved || (entry && draft.text === value.text)) keep(undefined);
     else if (entry && draft.base === value.text) keep({ ...draft, index });
   }, [index, draft]);
 
   if (!entry && !draft) {
-    return html`<p class="empty">${t('key.none')}</p>
+    return html`<${Empty} text=${t('key.none')} />
       ${!fixed && html`<p class="buttons"><a class="button" href=${link('keys', folderOf(name), { new: 'yes', wished: name })}>${t('key.create')}</a></p>`}`;
   }
   const others = draft && !draft.saved && draft.index !== index && (!entry || draft.base !== value.text);
@@ -119,39 +120,37 @@ function Change({ name, entry, value, fixed }) {
     if (!draft || draft.saved) return;
     const [{ index, base }, sent] = [seen, draft.text];
     propose(bodyOf(sent, entry), async (message) => {
-      // If another user was faster, the new value will arrive in a moment.
-      if (!(await replace(name, sent, { index, base }, entry, message))) return say(t('key.changed'));
-      keep({ index, base, text: sent, saved: true });
+      await demand(replace(name, sent, { index, base }, entry, message));
+      // More can have been typed, if the user has closed the question meanwhile.
+      keep((latest) => (latest && latest.text !== sent ? { ...latest, base: sent } : { index, base, text: sent, saved: true }));
       say(t('saved'));
     });
   };
   const upload = async ({ target }) => {
     const [file] = target.files;
     if (!file) return;
-    setError(undefined);
-    try {
+    await action.run(async () => {
       const bytes = new Uint8Array(await file.arrayBuffer());
       propose(bytes, async (message) => {
-        if (!(await write(name, bytes, index, entry?.Flags, message))) throw new Error(t('key.changed'));
+        await demand(write(name, bytes, index, entry?.Flags, message));
         say(t('saved'));
       });
-    } catch (failure) {
-      setError(failure);
-    }
+    });
     // The same file can be chosen again.
     target.value = '';
   };
 
   return html`
+    ${others &&
+    html`<${Conflict}
+      title=${entry ? t('conflict') : t('conflict.deleted')}
+      name=${name}
+      theirs=${entry && value.text}
+      yours=${draft.text}
+      onTake=${() => keep(undefined)}
+      onOverwrite=${() => save({ index, base: value.text })}
+    />`}
     <${Secret} name=${name}>
-      ${others &&
-      html`<${Conflict}
-        title=${entry ? t('conflict') : t('conflict.deleted')}
-        theirs=${entry && value.text}
-        yours=${draft.text}
-        onTake=${() => keep(undefined)}
-        onOverwrite=${() => save({ index, base: value.text })}
-      />`}
       ${text === undefined
         ? html`<${Hex} bytes=${value.bytes} />`
         : html`<${Editor}
@@ -163,7 +162,7 @@ function Change({ name, entry, value, fixed }) {
         />`}
     <//>
     ${value.mixed && html`<p class="mistake">${t('value.mixed')}</p>`}
-    <${Trouble} error=${error} />
+    <${Outcome} of=${action} />
     <div class="buttons">
       ${text !== undefined &&
       html`
@@ -191,7 +190,7 @@ function Change({ name, entry, value, fixed }) {
       title=${t('save.title')}
       action=${t('save')}
       folder=${folderOf(name)}
-      onDone=${(drafted) => drafted && keep(undefined)}
+      onDone=${(drafted) => drafted && keep((latest) => (latest?.text === text ? undefined : latest))}
       onEnd=${() => setProposed(undefined)}
     />`}
     ${asking && html`<${Delete} name=${name} entry=${asking} onDone=${() => keep(undefined)} onEnd=${() => setAsking(false)} />`}
@@ -225,12 +224,13 @@ function Delete({ name, entry, onDone, onEnd }) {
   const yes = async (message) => {
     const go = goLater();
     const answer = await act('DELETE', query(keyPath('/v1/kv/', name), { cas: entry.ModifyIndex }), undefined, message);
-    if (!(await answer.json())) throw new Error(t('key.changed'));
+    await demand(answer.data);
     onDone();
     go('keys', folderOf(name));
     const run = async () => {
       const back = goLater();
-      say(await restored(write(name, opened(entry).bytes, 0, entry.Flags)));
+      await demand(write(name, opened(entry).bytes, 0, entry.Flags));
+      say(t('restored'));
       back('key', name);
     };
     say(t('deleted', { name }), { label: t('undo'), run });
@@ -247,24 +247,26 @@ export function NewKey({ folder, wished }) {
   const [draft, keep] = useDraft(`new/${first}`);
   const { name, text } = draft ?? { name: first, text: '' };
   const change = (name, text) => keep(name === first && text === '' ? undefined : { name, text });
-  const [error, setError] = useState();
+  const action = useAction();
+  const taken = action.failure?.error.taken;
   const replica = useReplica(name);
   const rule = useRule(name);
   const [proposed, setProposed] = useState(false);
+  const done = () => keep((latest) => (latest === draft ? undefined : latest));
   const put = async (message) => {
     const go = goLater();
     if (!(await write(name, text, 0, 0, message))) throw Object.assign(new Error(t('new.taken')), { taken: name });
-    keep(undefined);
+    done();
     say(t('saved'));
     go('key', name);
   };
   const create = (event) => {
     event?.preventDefault();
-    setError(undefined);
+    action.clear();
     reveal(name);
     // Without a rule there is no message to ask for, and the whole change is on the screen.
     if (rule !== null) setProposed(true);
-    else put().catch(setError);
+    else action.run(() => put(''));
   };
   return html`
     <header class="detail-head">
@@ -278,8 +280,8 @@ export function NewKey({ folder, wished }) {
       </label>
       <${Replicated} replica=${replica} view="key" name=${name} />
       <${Editor} text=${text} language=${languageOf(name, text)} label=${t('value')} onType=${(typed) => change(name, typed)} onSave=${create} />
-      <${Trouble} error=${error} />
-      ${error?.taken && html`<p><a href=${link('key', error.taken)}>${t('new.see')}</a></p>`}
+      <${Outcome} of=${action} />
+      ${taken && html`<p><a href=${link('key', taken)}>${t('new.see')}</a></p>`}
       <p class="buttons">
         <button type="submit" class="first" disabled=${Boolean(replica) || name === '' || name === '.' || name === '..'}>${t('create')}</button>
         ${draft && html`<button type="button" onClick=${() => keep(undefined)}>${t('discard')}</button>`}
@@ -292,7 +294,7 @@ export function NewKey({ folder, wished }) {
       folder=${folderOf(name)}
       changes=${[{ key: name, after: entryOf(name, text) }]}
       write=${put}
-      onDone=${() => keep(undefined)}
+      onDone=${done}
       onEnd=${() => setProposed(false)}
     />`}
   `;

@@ -1,15 +1,17 @@
 // The history of a key: all stored versions. Compares two of them, and restores old ones.
 
+import { Outcome, say, useAction } from './action.js';
 import { keyPath } from './api.js';
 import { Difference } from './difference.js';
 import { textOf } from './encoding.js';
-import { folderOf, opened, restored, write } from './entry.js';
+import { demand, folderOf, opened, write } from './entry.js';
 import { html, useState } from './html.js';
 import { useOnce } from './live.js';
-import { Choices, Trouble, say } from './parts.js';
+import { Choices } from './parts.js';
 import { refine } from './place.js';
 import { Proposal } from './proposal.js';
 import { Secret, useEncoding, useRule } from './rules.js';
+import { Empty } from './standing.js';
 import { Table } from './table.js';
 import { t } from './texts.js';
 import { When, bytes as size, number } from './time.js';
@@ -21,6 +23,7 @@ export function Versions({ name, entry, search, fixed }) {
   const list = useOnce(keyPath('/v1/versions/', name) + `?limit=${MOST}`, entry?.ModifyIndex);
   const [against, setAgainst] = useState('now');
   const [proposed, setProposed] = useState();
+  const action = useAction();
   const rule = useRule(name);
   const encoding = useEncoding(name);
   const rows = list.data?.Rows ?? [];
@@ -34,20 +37,19 @@ export function Versions({ name, entry, search, fixed }) {
   const at = (one) => readable(one) && `${keyPath('/v1/kv/', name)}?at=${one.Index}`;
   const then = useOnce(at(version));
   const other = useOnce(against === 'before' ? at(before) : undefined);
-  if (!list.data) return html`<${Trouble} error=${list.error} />`;
-  if (rows.length < 2 && entry) return html`<p class="empty">${t('history.none')}</p>`;
-  if (!rows.length) return html`<p class="empty">${t('history.unknown')}</p>`;
+  if (!list.data) return null;
+  if (rows.length < 2 && entry) return html`<${Empty} text=${t('history.none')} />`;
+  if (!rows.length) return html`<${Empty} text=${t('history.unknown')} />`;
 
-  const restore = async () => {
+  const restore = () => {
     const [old] = then.data;
-    const put = (message) => write(name, opened(old).bytes, entry?.ModifyIndex ?? 0, old.Flags, message);
-    const insist = async (message) => {
-      if (!(await put(message))) throw new Error(t('key.changed'));
+    const put = async (message) => {
+      await demand(write(name, opened(old).bytes, entry?.ModifyIndex ?? 0, old.Flags, message));
       say(t('restored'));
     };
     // Without a rule there is no message to ask for, and the difference is on the screen.
-    if (rule !== null) setProposed({ changes: [{ key: name, before: entry, after: old }], write: insist });
-    else say(await restored(put()));
+    if (rule !== null) setProposed({ changes: [{ key: name, before: entry, after: old }], write: put });
+    else action.run(() => put(''));
   };
   const text = (one) => (one ? textOf(one, encoding) : '');
   const old = then.data && text(then.data[0]);
@@ -82,7 +84,7 @@ export function Versions({ name, entry, search, fixed }) {
             <button type="button" class="first end" disabled=${fixed || !then.data || (chosen === 0 && entry)} onClick=${restore}>${t('restore')}</button>
           </div>
           ${against === 'before' && before?.Erased && html`<p class="empty">${t('log.gone')}</p>`}
-          <${Trouble} error=${then.error ?? other.error} />
+          <${Outcome} of=${action} />
           <${Secret} name=${name}>
             ${then.data &&
             (against === 'now'

@@ -7,8 +7,9 @@ import { opened } from './entry.js';
 import { html, useMemo } from './html.js';
 import { Path } from './keys.js';
 import { useLive } from './live.js';
-import { Copy, Trouble } from './parts.js';
+import { Copy } from './parts.js';
 import { link } from './place.js';
+import { Empty } from './standing.js';
 import { Table } from './table.js';
 import { t } from './texts.js';
 import { bytes, number } from './time.js';
@@ -33,17 +34,15 @@ const hex = (zxid) => `0x${zxid.toString(16)}`;
 /** @param {{ name: string, search: { after?: string } }} place */
 export function ZooKeeper({ name, search: { after = '' } }) {
   const asked = query('/v1/zookeeper/nodes', { path: `/${name}`, after, limit: PAGE });
-  const { data, error, path } = useLive(asked);
-  /** @type {Listing | undefined} */
-  const listing = !error?.status && path?.startsWith(asked) ? data : undefined;
+  /** @type {{ data?: Listing, state: string }} */
+  const { data: listing, state } = useLive(asked);
   return html`
     <h1 tabindex="-1">${t('zookeeper')}</h1>
     <${Path} folder=${name && `${name}/`} to=${to} />
-    <${Trouble} error=${error} />
-    ${error?.status === 403 &&
+    ${state === 'hidden' &&
     html`<p class="empty">${t('zookeeper.right')}</p>
       <${Copy} text=${'znode_prefix "" { policy = "read" }'} />`}
-    ${listing && !listing.Node && html`<p class="empty">${t(name ? 'zookeeper.missing' : 'zookeeper.none')}</p>`}
+    ${listing && !listing.Node && html`<${Empty} text=${t(name ? 'zookeeper.missing' : 'zookeeper.none')} />`}
     ${listing && !listing.Node && !name && html`<${Copy} text="ports { zookeeper = 2181 }" />`}
     ${listing?.Node &&
     html`<${Content} key=${name} node=${listing.Node} /><${Children} name=${name} after=${after} listing=${listing} />`}
