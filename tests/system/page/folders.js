@@ -229,7 +229,7 @@ for (const [quick, language] of [['quick: ', 'en'], ['', 'zh']]) {
     const look = async (page, w) => {
       for (const [place, text] of [
         ['overview', w('The state of the servers needs a token', '查看服务器状态需要')],
-        ['services', w('Your token may see nothing here.', '此处没有你的令牌有权查看的内容。')],
+        ['services', w('There is nothing here that your token may see.', '此处没有你的令牌有权查看的内容。')],
         ['nodes', 'node:read'],
         ['etcd', 'etcd_key_prefix'],
         ['tokens', 'acl:read'],

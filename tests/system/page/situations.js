@@ -14,8 +14,8 @@ const SIDES = { history: 'config.json', drafts: 'release', 'compare&to=search/':
 /** A place for each view and each of its parts, with a text that shows that its data has come. */
 const PLACES = {
   overview: 'Queue has 1,204 messages',
-  services: 'postgres',
   'services/search': '2 passing',
+  services: 'postgres',
   nodes: 'db-1',
   'nodes/db-1': 'postgres',
   cluster: /alive n1/,
@@ -34,14 +34,16 @@ const PLACES = {
   roles: 'No roles yet',
 };
 
+const viewOf = (place) => place.split(/[/?]/)[0];
+
 let browser;
 let servers;
 /** The client agent that serves the pages. */
 let host;
 /** The token of the pages. */
 let operator;
-/** An open page for each place. */
-let pages;
+/** An open page for each view. */
+const pages = new Map();
 
 before(async () => {
   const acl = `-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "${ADMIN}" agent = "${ADMIN}" } }`;
@@ -57,16 +59,20 @@ before(async () => {
   await host.put('/v1/connect/intentions/exact?source=shop&destination=postgres', { Action: 'allow' });
   await host.put(`/v1/kv/jobs/leader?acquire=${await session(host, 'worker', { TTL: '1h', Node: 'db-1' })}`);
   operator = await host.put('/v1/acl/token', { Description: 'operator', Policies: [{ ID: BUILT_IN }] });
-  pages = new Map();
-  for (const [place, text] of Object.entries(PLACES)) {
-    pages.set(place, await browser.open(`${host.url}/ui/#/${place}`, { token: operator.SecretID }));
-    await pages.get(place).sees(text);
-  }
 });
 after(() => Promise.all([browser?.close(), ...[host, ...(servers ?? [])].map((agent) => agent?.stop())]));
 
+/** Each page costs a window, so a view gets only its first place. */
+async function openAll() {
+  const places = Object.keys(PLACES).filter((place, at, all) => all.findIndex((other) => viewOf(other) === viewOf(place)) === at);
+  for (const place of places.filter((one) => !pages.has(one))) {
+    pages.set(place, await browser.open(`${host.url}/ui/#/${place}`, { token: operator.SecretID }));
+  }
+  await allAreFresh();
+}
+
 async function pictures(page, name) {
-  if (!process.env.PICTURES) return;
+  if (!process.env.PICTURES || !/overview|services|locks|expired|save/.test(name)) return;
   for (const language of ['zh', 'en']) {
     await page.run(`import('./texts.js').then(({ language }) => (language.value = '${language}'))`);
     await sleep(200);
@@ -93,8 +99,10 @@ async function allAreFresh() {
 }
 
 test('these tests visit every view', async () => {
-  const views = await pages.get('overview').run(`import('./app.js').then(({ VIEWS }) => Object.keys(VIEWS))`);
-  const visited = new Set(Object.keys(PLACES).map((place) => place.split(/[/?]/)[0]));
+  const page = await browser.open(`${host.url}/ui/`, { token: ADMIN });
+  const views = await page.run(`import('./app.js').then(({ VIEWS }) => Object.keys(VIEWS))`);
+  await page.close();
+  const visited = new Set(Object.keys(PLACES).map(viewOf));
   // This one only ends a login.
   assert.deepEqual([...visited, 'oidc'].sort(), views.sort());
 });
@@ -121,7 +129,7 @@ test('with a token that sees a part, every view says so, and none looks empty', 
 });
 
 test('when the agent hangs, every view is old', async () => {
-  await allAreFresh();
+  await openAll();
   host.child.kill('SIGSTOP');
   try {
     await allAreOld('hung', 'This agent does not respond.');
@@ -133,6 +141,7 @@ test('when the agent hangs, every view is old', async () => {
 });
 
 test('without a leader, and without any server, every view is old', async () => {
+  await openAll();
   await Promise.all(servers.slice(1).map((server) => server.kill()));
   await allAreOld('leaderless', /There is no leader\.|reaches no leader/);
 
@@ -151,6 +160,7 @@ test('without a leader, and without any server, every view is old', async () => 
 });
 
 test('when the token ends, every view asks for another, stops asking for data, and keeps what was typed', async () => {
+  await openAll();
   const editor = pages.get('key/shop/config.json');
   await editor.focus('textarea');
   await editor.type('typed');

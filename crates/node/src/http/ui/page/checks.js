@@ -30,7 +30,7 @@ export function stateOfAll(checks) {
 /**
  * Agents send a changed output to the servers only after minutes, to spare them writes. This function gives a failing check
  * the output that the agent of this page has now, if it runs the check.
- * @returns {(check: Check) => Check}
+ * @returns {<One extends Check>(check: One) => One}
  */
 export function useCurrentOutput() {
   const { shown, home } = useDatacenter();

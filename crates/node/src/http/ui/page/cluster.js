@@ -12,10 +12,10 @@ const PAUSE = 2500;
 export const agent = shared(null);
 
 /** The names of all datacenters. That of the agent is the first. */
-export const datacenters = watched(PAUSE, async (signal) => (await getLocal('/v1/catalog/datacenters', signal)).data);
+export const datacenters = watched(4 * PAUSE, async (signal) => (await getLocal('/v1/catalog/datacenters', signal)).data);
 
 /** The `Links` and `Replicas` of the chosen datacenter. They are hidden unless the token has `operator:read`. */
-export const federation = watched(PAUSE, async (signal) => (await get('/v1/operator/datacenters', signal)).data);
+export const federation = watched(2 * PAUSE, async (signal) => (await get('/v1/operator/datacenters', signal)).data);
 
 /** The servers: `{ servers, voters, alive, spare, leader, conflicts }`. */
 export const cluster = watched(PAUSE, async (signal) => {

@@ -41,6 +41,7 @@ async function ask() {
 function judge() {
   const isOver = (/** @type {number} */ time) => Date.now() - time > LEASE;
   // An agent that answers other requests, but not this one, waits for the servers.
+  /** @type {Outage | null} */
   const now = isOver(heard) ? { cause: 'agent' } : (found ?? (isOver(asked) ? { cause: 'servers' } : null));
   if (now?.cause !== outage.value?.cause || now?.error?.message !== outage.value?.error?.message) outage.value = now;
 }

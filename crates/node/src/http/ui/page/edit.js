@@ -19,6 +19,7 @@ import { t } from './texts.js';
 /**
  * Reads an object from the leader. Its data is null if there is none.
  * @param {string} path
+ * @returns {Promise<{ data: any, headers?: Headers, etag?: string }>}
  */
 export function readNewest(path) {
   return act('GET', path).catch((error) => {
@@ -43,7 +44,7 @@ export async function writeIf(method, path, etag, body) {
  * The draft has only the fields that the user has changed, so that an overwrite leaves the others as they are stored.
  * @param {string} place Where the draft is kept.
  * @param {any} stored The object as the view has read it. Missing if it is new.
- * @param {(one: any) => object} editable The fields of the form.
+ * @param {(one: any) => any} editable The fields of the form.
  * @param {(fields: any) => Promise<{ data: any, headers?: Headers, etag?: string }> | undefined} read Reads what a write replaces.
  */
 export function useEdit(place, stored, editable, read) {

@@ -12,6 +12,8 @@ const POLL = 5000;
 /**
  * Follows a path with blocking queries: the first answer comes at once, and the next ones after each change, or after
  * `wait` seconds. The data is null while the agent refuses in a way that `isAbsent` accepts.
+ * @param {string | false} path
+ * @param {import('./reading.js').Options & { wait?: number, isAbsent?: (error: any) => boolean }} [options]
  */
 export function useLive(path, { wait = 60, isAbsent, ...options } = {}) {
   const begin = () => {
@@ -52,7 +54,10 @@ export function useTask(task, inputs, options) {
   return useReading(() => step, inputs, options);
 }
 
-/** The answer of a path, read once, and again if `mark` changes. */
+/**
+ * The answer of a path, read once, and again if `mark` changes.
+ * @returns {import('./reading.js').Reading}
+ */
 export function useOnce(path, mark, options) {
   const step = async (signal, tell) => void tell({ ...(await get(path, signal)), path });
   const reading = useReading(() => path && step, [path, mark], { ...options, keeps: true });

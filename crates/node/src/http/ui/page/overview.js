@@ -58,7 +58,7 @@ export function Overview() {
     <div class="halves">
       <section aria-labelledby="failing">
         <h2 id="failing">${t('failing')}</h2>
-        ${data && html`<${Failing} summary=${data} />`}
+        ${data ? html`<${Failing} summary=${data} />` : html`<p class="empty"><${State} of="unknown" /></p>`}
         <${Concerns} all=${later} />
       </section>
       <div>
@@ -113,7 +113,8 @@ function useVerdict(data, servers, [worst], states) {
   if (worst) return t('verdict.concerns');
   if (states.includes('elsewhere')) return t('verdict.elsewhere');
   if (data.Checks.Maintenance) return t('verdict.planned');
-  return partial ? t('verdict.part') : t('verdict.well');
+  if (!partial) return t('verdict.well');
+  return data.Instances.Passing ? t('verdict.part') : t('overview');
 }
 
 function standing({ voters, alive, spare, leader }) {

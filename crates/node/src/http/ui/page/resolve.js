@@ -22,7 +22,7 @@ import { t } from './texts.js';
 
 const MARKER = /^(<<<<<<< published|>>>>>>> draft)$/m;
 
-/** @type {(folder: string, name: string) => [Record<string, Choice> | undefined, (choices?: Record<string, Choice>) => void]} By key. */
+/** @type {(folder: string, name: string) => any[]} The choices by key, and what replaces them. */
 const useChoices = (folder, name) => useDraft(`draft/${JSON.stringify([folder, name])}`);
 
 /**

@@ -192,7 +192,7 @@ const TEXTS = {
   "drafts.none": ["No drafts. When you save a key, import or roll back, you can store the change as a draft.", "没有草稿。保存键、导入或回滚时，可以把修改保存为草稿。"],
   "drafts.outer": ["Drafts that change this folder can also be in", "修改此文件夹的草稿也可能位于"],
   "edit.changed": ["Somebody else has changed this meanwhile, so nothing was written.", "它已被其他人修改，操作未执行。"],
-  "empty.hidden": ["Your token may see nothing here.", "此处没有你的令牌有权查看的内容。"],
+  "empty.hidden": ["There is nothing here that your token may see.", "此处没有你的令牌有权查看的内容。"],
   "empty.old": ["Unknown. There was nothing here when the data was last confirmed.", "未知。上次确认数据时，此处没有内容。"],
   "etcd": ["etcd keys", "etcd 键"],
   "etcd.changed": ["Changed in revision", "最后修改的修订号"],
