@@ -22,11 +22,11 @@ fn an_old_rule_still_ends_the_protections_around_it_and_doctor_names_it() {
     let is_secret = || server.get("/v1/folder/content/app/scratch/").json()["Rule"]["Secret"] == true;
     let has_gap = || stdout(&server.run(&["doctor"])).contains("app/scratch/: its own rule ends the secrecy");
 
-    assert_eq!(["app/a", "app/scratch/a"].map(|key| server.put(&format!("/v1/kv/{key}"), "").status), [403, 200]);
+    assert_eq!(["app/a", "app/scratch/a"].map(|key| server.put(&format!("/v1/kv/{key}"), "").status), [400, 200]);
     assert!(!is_secret());
     wait_until("the problem", has_gap);
 
     assert!(server.run(&["kv", "rule", "set", "app/scratch/"]).status.success());
-    assert!(server.put("/v1/kv/app/scratch/b", "").status == 403 && is_secret());
+    assert!(server.put("/v1/kv/app/scratch/b", "").status == 400 && is_secret());
     wait_until("the end of the problem", || !has_gap());
 }
