@@ -217,7 +217,7 @@ impl<R: Row> Table<R> {
         self.bytes
     }
 
-    /// Without the [`Table::rounding`], because the cluster version decides whether that counts.
+    /// Without the rounding, because the cluster version decides whether that counts.
     pub fn footprint(&self) -> u64 {
         self.bytes + self.overhead
     }
