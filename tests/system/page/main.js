@@ -136,6 +136,8 @@ test('quick: who manages access makes a policy and a token that may do no more',
       await page.sees('Line 1: key_prefix "web/": "raed" is none of deny, read, list, write');
       await page.focus('textarea');
       await page.type('key_prefix "web/" {\n  policy = "read"\n');
+      // This message moves the button.
+      await page.sees('is not closed');
       await page.click('Create');
       await page.sees(/Line \d: .* is missing/);
       await page.focus('textarea');
@@ -477,7 +479,8 @@ test('quick: another datacenter is chosen, changed, and lost', async () => {
     await page.type('new');
     await page.click('Save');
     await agree(page);
-    await page.sees('Saved.', /motd × 3 B/);
+    await page.sees('Saved.');
+    await page.sees(/motd × 3 B/);
     assert.deepEqual([await east.value('motd'), await west.value('motd')], ['of east', 'new']);
     await page.click('Delete');
     await page.sees('Delete motd?');
