@@ -74,6 +74,7 @@ test('quick: a join token from the page adds a host, and the page revokes both',
       await page.sees('web7 is revoked.');
       assert.deepEqual(await enrolled(), ['s1']);
       await page.sees('revoked web7 client agent');
+      await until('its name in a warning', async () => JSON.stringify(await server.get('/v1/agent/problems')).includes('it is web7, and it was revoked'));
       await page.call('Page.reload');
       await page.sees('revoked web7 client agent');
     } finally {

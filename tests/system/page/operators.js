@@ -1,6 +1,10 @@
 // What an operator looks for is on the page, under its own name.
 
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { test } from 'node:test';
 
 import { session } from './agent.js';
@@ -121,4 +125,34 @@ test('a value that can only be read gets no parse error', async () => {
     await sleep(1000);
     assert.equal(await page.run('document.querySelectorAll(".mistake").length'), 1);
   });
+});
+
+test('a host that fails its check shows the revision that it still runs', async () => {
+  const push = async (text) => (await put('/v1/folder/content/rolled/', { Set: [{ Key: 'rolled/k', Value: btoa(text) }] })).Revision;
+  const good = await push('good');
+  const cwd = mkdtempSync(join(tmpdir(), 'quorate-page-'));
+  const env = { ...process.env, CONSUL_HTTP_ADDR: scene.agent.url, CONSUL_HTTP_TOKEN: scene.agent.token, no_proxy: '*' };
+  const sync = spawn(process.env.QUORATE ?? 'quorate', ['kv', 'sync', `-check=test ! -e ${cwd}/broken`, 'rolled/', 'out'], { cwd, env, stdio: 'ignore' });
+  try {
+    await at('keys/rolled/?show=rollout', async (page) => {
+      await page.sees(`1 of 1 host has revision ${good}`);
+      writeFileSync(join(cwd, 'broken'), '');
+      await push('bad');
+      await page.sees('1 failed', `revision ${good} stays`);
+    });
+  } finally {
+    sync.kill('SIGKILL');
+    rmSync(cwd, { recursive: true, force: true });
+  }
+});
+
+test('a token that expires by itself leads to the sign-in', async () => {
+  const { SecretID } = await put('/v1/acl/token', { Policies: [{ Name: 'global-management' }], ExpirationTTL: '1m' });
+  const look = async (page) => {
+    await page.sees('Signed in:');
+    // No token lives for less than a minute.
+    await sleep(55_000);
+    await page.sees('The token is unknown or has expired.');
+  };
+  await at('overview', look, SecretID);
 });
