@@ -62,9 +62,14 @@ def section(title: str, text: str) -> str:
 
 
 def helps(program: Path, words: list[str]) -> Iterator[tuple[str, str]]:
-    # Neither the caller's variables nor the width of a terminal may reach the text.
+    # Neither the name of the program's file, the caller's variables nor the width of a terminal may reach the text.
     text = subprocess.check_output(
-        [program, *words, "-help"], env={"COLUMNS": "120"}, stdin=subprocess.DEVNULL, stderr=subprocess.STDOUT, encoding="utf-8"
+        ["quorate", *words, "-help"],
+        executable=program,
+        env={"COLUMNS": "120"},
+        stdin=subprocess.DEVNULL,
+        stderr=subprocess.STDOUT,
+        encoding="utf-8",
     )
     if words:
         yield " ".join(words), re.sub(r" +$", "", text, flags=re.M)
