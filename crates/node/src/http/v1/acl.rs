@@ -292,7 +292,7 @@ pub async fn tokens(call: ServerCall) -> Outcome {
     let [service, method] =
         ["servicename", "authmethod"].map(|name| call.query.texts(name).next().filter(|name| !name.is_empty()));
     let edge = call.edge.clone();
-    let all = move |state: &State, sight: &Authorizer| {
+    let all = move |state: &State, authorizer: &Authorizer| {
         // The first link is likely to have the fewest tokens.
         let links = [
             service.as_deref().map(Link::Service),
@@ -301,7 +301,7 @@ pub async fn tokens(call: ServerCall) -> Outcome {
             method.as_deref().map(Link::AuthMethod),
         ];
         let links = Vec::from_iter(links.into_iter().flatten());
-        let (acl, now, has_secrets) = (state.acl().clone(), edge.access.time(), may_write(sight));
+        let (acl, now, has_secrets) = (state.acl().clone(), edge.access.time(), may_write(authorizer));
         let mut rows = owned(acl.tokens_with(&links).filter(|(_, row)| !row.has_expired(state, || now)));
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
@@ -336,11 +336,11 @@ pub async fn token(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     let expanded = call.query.switch("expanded")?;
-    let look = |state: &State, sight: &Authorizer| {
+    let look = |state: &State, authorizer: &Authorizer| {
         let acl = state.acl();
         let row =
             acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
-        let token = token_of(acl, id, row, may_write(sight));
+        let token = token_of(acl, id, row, may_write(authorizer));
         let shown = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
         Ok(Found { value: Some((shown, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
     };
@@ -606,8 +606,8 @@ fn everything() -> Scope {
     Scope::Prefix(Subject::Acl, "".into())
 }
 
-fn may_write(sight: &Authorizer) -> bool {
-    sight.rights().allows(Resource::Acl, "", Access::Write)
+fn may_write(authorizer: &Authorizer) -> bool {
+    authorizer.rights().allows(Resource::Acl, "", Access::Write)
 }
 
 fn no_token() -> Failure {

@@ -141,10 +141,10 @@ pub async fn nodes(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (wanted, filter, near) = (Wanted::on_nodes(query), call.filter::<NodeRow>().await?, call.near());
     let table = Table::Nodes(wanted.meta.clone());
-    let nodes = move |state: &State, sight: &Authorizer, part: Part<'_>| {
+    let nodes = move |state: &State, authorizer: &Authorizer, part: Part<'_>| {
         let catalog = state.catalog();
         let nodes = part.nodes(catalog, &wanted.meta);
-        let nodes = nodes.filter(|row| wanted.has_meta(&row.node.meta) && sight.node(&row.node.name));
+        let nodes = nodes.filter(|row| wanted.has_meta(&row.node.meta) && authorizer.node(&row.node.name));
         Document::rows(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
     };
     call.answer_rows(table, nodes).await
@@ -154,15 +154,15 @@ pub async fn nodes(call: ServerCall) -> Outcome {
 pub async fn services(call: ServerCall) -> Outcome {
     let query = &call.query;
     let (wanted, filter) = (Wanted::on_nodes(query), call.filter::<CatalogInstance>().await?);
-    let services = move |state: &State, sight: &Authorizer| {
+    let services = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
         if wanted.meta.is_empty() && filter.wants_all() {
-            let offers = catalog.offers().filter(|offer| sight.service(split_offer(offer).0));
+            let offers = catalog.offers().filter(|offer| authorizer.service(split_offer(offer).0));
             return service_map(offers.cloned(), split_offer);
         }
         let mut found = BTreeMap::new();
         let rows = wanted.nodes(catalog).flat_map(|row| catalog.services_on(&row.node.name));
-        for row in rows.filter(selector(&filter, catalog)).filter(|row| sight.service(&row.service.name)) {
+        for row in rows.filter(selector(&filter, catalog)).filter(|row| authorizer.service(&row.service.name)) {
             for position in (0..row.service.tags.len()).map(Some).chain([None]) {
                 found.insert((&row.service.name, position.map(|at| &row.service.tags[at])), (row, position));
             }
@@ -215,8 +215,8 @@ async fn listed(call: &ServerCall, name: String) -> Outcome {
     let table = Table::Instances(name.clone());
     let (wanted, near) = (Wanted::tagged(query), call.near());
     let filter = call.filter::<CatalogInstance>().await?;
-    let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
+    let instances = move |state: &State, authorizer: &Authorizer, part: Part<'_>| {
+        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         let catalog = catalog.clone();
@@ -241,8 +241,8 @@ pub fn listing(call: &Call, route: &str) -> Result<String, Failure> {
 pub async fn node(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE)?;
     let (scope, filter) = (on_node(&name), call.filter().await?);
-    let found = move |state: &State, sight: &Authorizer| {
-        let Some((node, mut services)) = with_services(state, sight, &name, &filter) else {
+    let found = move |state: &State, authorizer: &Authorizer| {
+        let Some((node, mut services)) = with_services(state, authorizer, &name, &filter) else {
             return Document::value(&());
         };
         services.sort_by(|one, other| one.service.id.cmp(&other.service.id));
@@ -257,8 +257,8 @@ pub async fn node_services(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE_SERVICES)?;
     call.store.warn_if_read_is_exempt(&call.caller, &name);
     let (scope, filter) = (on_node(&name), call.filter().await?);
-    let found = move |state: &State, sight: &Authorizer| {
-        let Some((node, services)) = with_services(state, sight, &name, &filter) else {
+    let found = move |state: &State, authorizer: &Authorizer| {
+        let Some((node, services)) = with_services(state, authorizer, &name, &filter) else {
             return Document::value(&NodeServiceList::default());
         };
         let services = Document::list(services, |row| to_api::service(row));
@@ -270,13 +270,13 @@ pub async fn node_services(call: ServerCall) -> Outcome {
 /// A node and the services on it, as far as the client may see them and wants them.
 fn with_services(
     state: &State,
-    sight: &Authorizer,
+    authorizer: &Authorizer,
     name: &str,
     filter: &Filter<ServiceRow>,
 ) -> Option<(Node, Vec<Arc<ServiceRow>>)> {
-    let row = state.catalog().node_called(name).filter(|row| sight.node(&row.node.name))?;
+    let row = state.catalog().node_called(name).filter(|row| authorizer.node(&row.node.name))?;
     let services = state.catalog().services_on(&row.node.name);
-    let services = services.filter(|row| sight.service(&row.service.name) && filter.wants(row));
+    let services = services.filter(|row| authorizer.service(&row.service.name) && filter.wants(row));
     Some((to_api::node(row), services.cloned().collect()))
 }
 

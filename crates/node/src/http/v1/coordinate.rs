@@ -74,9 +74,9 @@ const SERVERS: &str = "consul";
 pub async fn datacenters(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let pool = call.edge.node.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
-    let look = |state: &State, sight: &Authorizer| {
+    let look = |state: &State, authorizer: &Authorizer| {
         if let Some(pool) = &pool {
-            return Ok(of_wan(pool, sight));
+            return Ok(of_wan(pool, authorizer));
         }
         // There is only one datacenter, so distances within it are right.
         let catalog = state.catalog();
@@ -84,7 +84,7 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
             let at = catalog.place(node).map_or_else(Coordinate::default, |at| **at);
             shown(node, &at)
         };
-        let servers = catalog.instances(SERVERS).filter(|row| sight.node(&row.node_name));
+        let servers = catalog.instances(SERVERS).filter(|row| authorizer.node(&row.node_name));
         let coordinates = servers.map(|row| place(&row.node_name)).collect();
         Ok(vec![Datacenter { datacenter: call.edge.identity.datacenter.clone(), area_id: "wan".into(), coordinates }])
     };
@@ -93,13 +93,13 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
 }
 
 /// The servers of each datacenter that have a coordinate in the WAN pool.
-fn of_wan(pool: &Gossip, sight: &Authorizer) -> Vec<Datacenter> {
+fn of_wan(pool: &Gossip, authorizer: &Authorizer) -> Vec<Datacenter> {
     let mut datacenters: BTreeMap<String, Vec<Place>> = BTreeMap::new();
     for member in pool.members().iter().filter(|member| member.life != Life::Left) {
         let name = super::members::node_name(member);
         let place = pool.coordinate_of(member.id).or((member.life == Life::Alive).then(Coordinate::default));
         let places = datacenters.entry(member.datacenter.clone()).or_default();
-        places.extend(place.filter(|_| sight.node(name)).map(|at| shown(name, &at)));
+        places.extend(place.filter(|_| authorizer.node(name)).map(|at| shown(name, &at)));
     }
     let shown = |(datacenter, coordinates)| Datacenter { datacenter, area_id: "wan".into(), coordinates };
     datacenters.into_iter().map(shown).collect()
@@ -109,8 +109,8 @@ fn of_wan(pool: &Gossip, sight: &Authorizer) -> Vec<Datacenter> {
 pub async fn nodes(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let here = is_of_this_segment(&call);
-    let nodes = move |state: &State, sight: &Authorizer| {
-        let all = state.catalog().places().filter(|(node, _)| here && sight.node(node));
+    let nodes = move |state: &State, authorizer: &Authorizer| {
+        let all = state.catalog().places().filter(|(node, _)| here && authorizer.node(node));
         let all = Vec::from_iter(all.map(|(node, at)| (node.to_owned(), at.clone())));
         let names = all.iter().map(|(node, _)| node.len()).sum();
         Document::list(all, |(node, at)| shown(node, at)).holding(names)
@@ -123,12 +123,12 @@ pub async fn node(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let name = extract::rest(&call.head.uri, NODE)?;
     let here = is_of_this_segment(&call);
-    let look = |state: &State, sight: &Authorizer| {
-        sight.demand(Resource::Node, &name, Access::Read)?;
+    let look = |state: &State, authorizer: &Authorizer| {
+        authorizer.demand(Resource::Node, &name, Access::Read)?;
         let catalog = state.catalog();
         let at = catalog
             .node(&name)
-            .filter(|row| here && sight.node(&row.node.name))
+            .filter(|row| here && authorizer.node(&row.node.name))
             .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
         Ok(Found { value: at.map(|(node, at)| [shown(node, at)]), index: state.index_of(Subject::Place) })
     };

@@ -52,7 +52,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
         return Err(Failure::bad_request("Missing name"));
     }
     let known = call.edge.checks_tokens().await || call.edge.enforces_tokens().is_some();
-    call.demand(&|sight| sight.demand(Resource::Event, &name, Access::Write)).await?;
+    call.demand(&|authorizer| authorizer.demand(Resource::Event, &name, Access::Write)).await?;
     // No server sees an event before it spreads.
     if !known {
         let why = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
@@ -87,11 +87,11 @@ pub async fn list(call: Call) -> Outcome {
     let until = call.edge.world.clock.now() + wait;
     let mut events = call.edge.node.agent.events();
     loop {
-        let sight = call.demand(&|_| Ok(())).await?;
+        let authorizer = call.demand(&|_| Ok(())).await?;
         let heard = events.borrow_and_update().clone();
         // Internal messages of `quorate exec` are not shown.
         let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
-        let found = heard.iter().filter(|event| wanted(event) && sight.event(&event.name));
+        let found = heard.iter().filter(|event| wanted(event) && authorizer.event(&event.name));
         let found: Vec<UserEvent> = found.map(|event| shown(event)).collect();
         // Agents receive different events, so the index comes from the newest event of this agent.
         let index = found.last().map_or(1, |event| index_of(event.id));

@@ -92,8 +92,8 @@ const STATE: &str = "/v1/health/state/";
 pub async fn node(call: ServerCall) -> Outcome {
     let name = named(&call, NODE, "Missing node name")?;
     let (scope, filter) = (Scope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
-    let checks = move |state: &State, sight: &Authorizer| {
-        let mut visible = Visible::new(sight);
+    let checks = move |state: &State, authorizer: &Authorizer| {
+        let mut visible = Visible::new(authorizer);
         let checks = state.catalog().checks_on(&name).filter(|row| visible.check(row) && filter.wants(row));
         Document::rows(checks, to_api::check)
     };
@@ -105,8 +105,8 @@ pub async fn checks(call: ServerCall) -> Outcome {
     let name = named(&call, CHECKS, "Missing service name")?;
     let (wanted, filter, near) = (Wanted::on_nodes(&call.query), call.filter::<CheckRow>().await?, call.near());
     let table = Table::Instances(name.clone());
-    let checks = move |state: &State, sight: &Authorizer, part: Part<'_>| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
+    let checks = move |state: &State, authorizer: &Authorizer, part: Part<'_>| {
+        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
         let rows = part.instances(catalog, &name).filter(|row| wanted.has(catalog, row) && visible.instance(row));
         let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
         Document::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
@@ -135,8 +135,8 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
         Some("" | "true" | "1" | "t" | "T" | "TRUE" | "True") => true,
         Some(_) => return Err(Failure::bad_request("Invalid value for ?passing")),
     };
-    let instances = move |state: &State, sight: &Authorizer, part: Part<'_>| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
+    let instances = move |state: &State, authorizer: &Authorizer, part: Part<'_>| {
+        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
         let well = |row: &ServiceRow| {
             !passing
                 || catalog.checks_of(&row.node_name, &row.service.id).all(|row| row.check.status == Status::Passing)
@@ -171,8 +171,8 @@ pub async fn state(call: ServerCall) -> Outcome {
         Some(status) => Scope::Key(Subject::FailingCheck, status.watch_key()),
         None => Scope::Prefix(Subject::Check, "".into()),
     };
-    let checks = move |state: &State, sight: &Authorizer| {
-        let (catalog, mut visible) = (state.catalog(), Visible::new(sight));
+    let checks = move |state: &State, authorizer: &Authorizer| {
+        let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));
         // An unknown state gives an empty list: some programs ask for Consul's "maintenance".
         let in_state = |row: &CheckRow| name == "any" || status == Some(row.check.status);
         let candidates: Box<dyn Iterator<Item = _>> = match failing {

@@ -136,9 +136,9 @@ impl Name {
 /// Reads one key.
 async fn one(call: &ServerCall, name: Name) -> Outcome {
     let options = call.query.read_options()?;
-    let find = |table: &KvTable, sight: &Authorizer| {
+    let find = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|key| {
-            sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+            authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
             Ok(table.get(key.as_bytes()).map(|row| (key.clone(), row.clone())))
         })
     };
@@ -148,13 +148,13 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         let next = is_exact.then(|| [changed.as_bytes(), b"\0"].concat());
         now.as_of_between(at, changed.as_bytes(), b"", next.as_deref())
     };
-    let answer = if let Some((then, sight)) = past(call, (&prefix, !is_exact), undo).await? {
-        let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &sight)?;
+    let answer = if let Some((then, authorizer)) = past(call, (&prefix, !is_exact), undo).await? {
+        let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
         then.map(|_| found)
     } else {
         let scope = if name.cleaned.is_some() { Scope::Prefix } else { Scope::Key };
-        let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, sight| {
-            let value = find(state.kv(), sight)?;
+        let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, authorizer| {
+            let value = find(state.kv(), authorizer)?;
             let index = match value.as_ref().map_or(name.cleaned.is_none(), |(key, _)| *key == name.exact) {
                 true => state.kv().key_index(name.exact.as_bytes()),
                 false => state.kv().prefix_index(prefix.as_bytes()),
@@ -195,26 +195,26 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
     let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
     // Consul answers `?keys` on an empty store with an empty list, and all other listings without a result with 404.
     let never_missing = matches!(shape, Shape::Names { .. }) && name.exact.as_bytes().is_empty();
-    let selected = |table: &KvTable, sight: &Authorizer| {
+    let selected = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|prefix| {
-            call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
+            call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
             let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
-            let selection = Selection { prefix, shape, start_after, sight: sight.clone() };
+            let selection = Selection { prefix, shape, start_after, authorizer: authorizer.clone() };
             Ok((!selection.is_empty(table)).then(|| (table.clone(), selection)))
         })
     };
     let page = (prefix.clone(), shape.clone(), start_after.clone(), limit.filter(|_| name.cleaned.is_none()));
-    let undo = move |now: &KvTable, at, sight: &Authorizer| {
+    let undo = move |now: &KvTable, at, authorizer: &Authorizer| {
         let (prefix, shape, start_after, limit) = page;
-        Selection { prefix, shape, start_after, sight: sight.clone() }.as_of(now, at, limit)
+        Selection { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
     };
-    let answer = if let Some((then, sight)) = past(call, (&prefix, true), undo).await? {
-        let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &sight))?;
+    let answer = if let Some((then, authorizer)) = past(call, (&prefix, true), undo).await? {
+        let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
         then.map(|_| found)
     } else {
-        let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, sight| {
+        let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, authorizer| {
             let table = state.kv();
-            let value = selected(table, sight)?;
+            let value = selected(table, authorizer)?;
             let is_exact = value.as_ref().is_some_and(|(_, selection)| selection.prefix == name.exact);
             Ok(Found { value, index: table.prefix_index(if is_exact { &name.exact } else { &prefix }.as_bytes()) })
         });
@@ -224,7 +224,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
     let sharing = answer
         .value
         .as_ref()
-        .and_then(|(_, selection)| call.sharing_at((answer.epoch, answer.index), &selection.sight));
+        .and_then(|(_, selection)| call.sharing_at((answer.epoch, answer.index), &selection.authorizer));
     let (table, selection) = match answer.value {
         Some(found) => found,
         None if never_missing => {
@@ -261,13 +261,13 @@ async fn past(
     let Some(at) = query.index("at")? else { return Ok(None) };
     let undone = async {
         let now = call.store.remembering(&call.caller, &query.read_options()?, at).await?;
-        let (now, sight) = match now {
+        let (now, authorizer) = match now {
             Ok(now) => now,
             Err(forgotten) => {
                 return Box::pin(versioned(call, (prefix.clone(), recurse), at)).await?.ok_or(Failure::gone(forgotten));
             }
         };
-        call.offload().run(move || (now.map(|table| Some(undo(&table, at, &sight))), sight)).await
+        call.offload().run(move || (now.map(|table| Some(undo(&table, at, &authorizer))), authorizer)).await
     };
     // Boxed, because the future of a waiting query would have room for it.
     Box::pin(undone).await.map(Some)
@@ -279,11 +279,11 @@ async fn versioned(
     (prefix, recurse): (Key, bool),
     at: u64,
 ) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
-    let seen = |state: &State, sight: &Authorizer| Ok((state.clone(), sight.clone()));
+    let seen = |state: &State, authorizer: &Authorizer| Ok((state.clone(), authorizer.clone()));
     let mut answer = call.glance(&call.query.freshness()?, seen).await?;
-    let Some((state, sight)) = answer.value.take() else { return Ok(None) };
+    let Some((state, authorizer)) = answer.value.take() else { return Ok(None) };
     let then = Box::pin(call.offload().run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
-    Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, sight)))
+    Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, authorizer)))
 }
 
 /// `PUT /v1/kv/:key`
@@ -300,9 +300,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let max_value = call.edge.config.max_value;
     let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
     // Releasing a lock for a session that cannot exist needs no right.
-    let may = |sight: &Authorizer| match lock {
+    let may = |authorizer: &Authorizer| match lock {
         Some(Lock::ReleaseNothing) => Ok(()),
-        _ => sight.rights().demand(Resource::Key, key.as_bytes(), Access::Write),
+        _ => authorizer.rights().demand(Resource::Key, key.as_bytes(), Access::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
     let is_delayed = cas.is_some() && call.store.unchecked().here(|state| state.is_delayed_semaphore(&key));

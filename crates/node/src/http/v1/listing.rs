@@ -28,7 +28,7 @@ pub struct Selection {
     /// The list begins after this name.
     pub start_after: Option<Vec<u8>>,
     /// What the client may see.
-    pub sight: Authorizer,
+    pub authorizer: Authorizer,
 }
 
 impl Selection {
@@ -47,7 +47,7 @@ impl Selection {
         std::iter::from_fn(move || {
             loop {
                 let (key, row) = rows.next()?;
-                if !self.sight.key(key.as_bytes()) {
+                if !self.authorizer.key(key.as_bytes()) {
                     continue;
                 }
                 let cut = self.cut(key.as_bytes());
@@ -89,7 +89,8 @@ impl Selection {
 
     /// Whether the client lacks the right to some key that could be in it.
     pub fn may_hide(&self) -> bool {
-        !self.sight.is_open() && !self.sight.rights().allows_all(Resource::Key, self.prefix.as_bytes(), Access::Read)
+        !self.authorizer.is_open()
+            && !self.authorizer.rights().allows_all(Resource::Key, self.prefix.as_bytes(), Access::Read)
     }
 
     /// The most keys that a page looks at. Hidden keys do not count towards its limit.
@@ -269,7 +270,7 @@ mod tests {
             prefix: prefix.into(),
             shape,
             start_after: start_after.map(<[u8]>::to_vec),
-            sight: Authorizer::open(),
+            authorizer: Authorizer::open(),
         }
     }
 
@@ -304,8 +305,12 @@ mod tests {
         let value = vec![7; limits::LIST_CHUNK / 16];
         let table = table(&keys, &value);
         for style in [Style::Compact, Style::Indented, Style::Pretty] {
-            let selection =
-                Selection { prefix: "a".into(), shape: Shape::Entries, start_after: None, sight: Authorizer::open() };
+            let selection = Selection {
+                prefix: "a".into(),
+                shape: Shape::Entries,
+                start_after: None,
+                authorizer: Authorizer::open(),
+            };
             let chunks: Vec<Vec<u8>> =
                 Listing::new(selection, table.clone(), None, style, limits::LIST_CHUNK).collect();
             assert!(chunks.len() > 2);

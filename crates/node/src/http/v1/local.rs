@@ -194,12 +194,12 @@ const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 /// `GET /v1/agent/services`
 pub async fn services(call: Call) -> Outcome {
     let filter = call.filter::<AgentService>().await?;
-    let sight = call.demand(&|_| Ok(())).await?;
+    let authorizer = call.demand(&|_| Ok(())).await?;
     let (edge, account) = (call.edge.clone(), call.account.clone());
     let is_long = call.is_long(edge.node.agent.look(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
         let services = edge.node.agent.look(|local| {
-            let seen = local.services().filter(|own| sight.service(&own.service.name));
+            let seen = local.services().filter(|own| authorizer.service(&own.service.name));
             seen.map(|own| service_of(&edge, own)).collect()
         });
         let services = filter.of(services).into_iter().map(|service| (service.id.clone(), service));
@@ -211,13 +211,13 @@ pub async fn services(call: Call) -> Outcome {
 /// `GET /v1/agent/checks`
 pub async fn checks(call: Call) -> Outcome {
     let (filter, counted) = (call.filter::<api::Check>().await?, call.query.has("changes"));
-    let sight = call.demand(&|_| Ok(())).await?;
+    let authorizer = call.demand(&|_| Ok(())).await?;
     let (edge, account, now) = (call.edge.clone(), call.account.clone(), call.edge.world.clock.now());
     let is_long = call.is_long(edge.node.agent.look(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
         let seen = |own: &&OwnCheck| match &own.check.service_name {
-            node if node.is_empty() => sight.node(&edge.identity.name),
-            service => sight.service(service),
+            node if node.is_empty() => authorizer.node(&edge.identity.name),
+            service => authorizer.service(service),
         };
         let shown = |own: &OwnCheck| {
             let check = to_api::check_on(&edge.identity.name, &own.check);
@@ -368,10 +368,10 @@ pub async fn health_by_id(call: Call) -> Outcome {
 /// `GET /v1/agent/health/service/name/:name`
 pub async fn health_by_name(call: Call) -> Outcome {
     let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
-    let sight = call.demand(&|sight| sight.demand(Resource::Service, &name, Access::Read)).await?;
+    let authorizer = call.demand(&|authorizer| authorizer.demand(Resource::Service, &name, Access::Read)).await?;
     let all: Vec<ServiceHealth> = call.edge.node.agent.look(|local| {
         let of_it = local.services_named(&name);
-        of_it.filter(|own| sight.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
+        of_it.filter(|own| authorizer.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
     });
     match all.iter().map(|health| health.aggregated_status).max_by_key(|status| rank(status)) {
         Some(worst) => healthy(&call, worst, &all),
@@ -470,14 +470,14 @@ async fn authorize(
     check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Send + Sync + 'static,
 ) -> Result<Guarded, Failure> {
     let edge = call.edge.clone();
-    let check = move |sight: &Authorizer, local: &Local| {
-        check(&LocalAuthorizer { rights: sight.rights(), node: &edge.identity, local })
+    let check = move |authorizer: &Authorizer, local: &Local| {
+        check(&LocalAuthorizer { rights: authorizer.rights(), node: &edge.identity, local })
     };
-    let sight = call.demand(&|sight| call.edge.node.agent.look(|local| check(sight, local))).await?;
+    let authorizer = call.demand(&|authorizer| call.edge.node.agent.look(|local| check(authorizer, local))).await?;
     let denied = Arc::new(OnceLock::new());
     let noted = denied.clone();
     let guard = move |local: &Local| {
-        check(&sight, local).map_err(|denied| Refused::Denied(noted.get_or_init(|| denied).to_string()))
+        check(&authorizer, local).map_err(|denied| Refused::Denied(noted.get_or_init(|| denied).to_string()))
     };
     Ok(Guarded { agent: call.edge.node.agent.guarded(guard), denied })
 }
@@ -501,7 +501,10 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
         let own = local.service(id);
         (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
     });
-    call.demand(&|sight| name.iter().try_for_each(|name| sight.demand(Resource::Service, name, Access::Read))).await?;
+    call.demand(&|authorizer| {
+        name.iter().try_for_each(|name| authorizer.demand(Resource::Service, name, Access::Read))
+    })
+    .await?;
     Ok((found, changes))
 }
 

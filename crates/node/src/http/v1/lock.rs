@@ -64,8 +64,8 @@ pub async fn get(call: ServerCall) -> Outcome {
     let key = named(&call)?;
     let options = query.read_options()?;
     let scope = Scope::Key(Subject::Lock, key.clone());
-    let look = |state: &State, sight: &Authorizer| {
-        sight.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+    let look = |state: &State, authorizer: &Authorizer| {
+        authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
         Ok(Found { value: shown(state, &key), index: state.index_of(Subject::Lock) })
     };
     let answer = call.read(&options, scope, look).await?;
@@ -91,7 +91,7 @@ pub async fn put(call: ServerCall) -> Outcome {
     }
     let look = call.store.unchecked().glance(&Default::default(), |state| shown(state, &key)).await?;
     // The client can have lost its right while it waited.
-    let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|sight| sight.key(key.as_bytes()));
+    let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
     let lock = match look.value.flatten() {
         Some(Lock { key, session, queue, revoked_session, .. }) if may_read => {
             NotGranted { key, session, queue, revoked_session }

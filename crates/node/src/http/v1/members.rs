@@ -85,10 +85,11 @@ pub async fn members(call: Call) -> Outcome {
         servers.iter_mut().for_each(|member| member.name = format!("{}.{}", member.name, member.datacenter));
         members = Arc::new(servers);
     }
-    let sight = call.demand(&|_| Ok(())).await?;
+    let authorizer = call.demand(&|_| Ok(())).await?;
     let (is_long, edge) = (call.is_long(members.len()), edge.clone());
     let select = move || {
-        let seen = current(&members).filter(|member| sight.node(if wide { node_name(member) } else { &member.name }));
+        let seen =
+            current(&members).filter(|member| authorizer.node(if wide { node_name(member) } else { &member.name }));
         let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&shown(&edge, member)));
         let positions = wanted.filter_map(|member| members.element_offset(member));
         let (edge, members) = (edge.clone(), members.clone());

@@ -110,9 +110,9 @@ const QUERY: &str = "/v1/query/";
 
 /// `GET /v1/query`
 pub async fn all(call: ServerCall) -> Outcome {
-    let all = |state: &State, sight: &Authorizer| {
-        let rows = state.queries().iter().filter(|(_, row)| sight.query(&row.query.name, row.query.template));
-        let own = sight.clone();
+    let all = |state: &State, authorizer: &Authorizer| {
+        let rows = state.queries().iter().filter(|(_, row)| authorizer.query(&row.query.name, row.query.template));
+        let own = authorizer.clone();
         Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| shown_to(&own, *id, row))
     };
     call.answer_subject(Scope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
@@ -131,10 +131,10 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
 /// `GET /v1/query/:id`
 pub async fn get(call: ServerCall) -> Outcome {
     let id = id(&call)?;
-    let one = |state: &State, sight: &Authorizer| {
+    let one = |state: &State, authorizer: &Authorizer| {
         let row = state.queries().get(id);
-        row.map_or(Ok(()), |row| readable(sight, &row.query.name, row.query.template))?;
-        Ok(Found { value: row.map(|row| [shown_to(sight, id, row)]), index: state.index_of(Subject::Query) })
+        row.map_or(Ok(()), |row| readable(authorizer, &row.query.name, row.query.template))?;
+        Ok(Found { value: row.map(|row| [shown_to(authorizer, id, row)]), index: state.index_of(Subject::Query) })
     };
     let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
     let answer = call.read(&call.query.read_options()?, scope, one).await?;
@@ -171,10 +171,10 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let token = |state: &State| Some(prepared_query::resolve(state, name.strip_suffix("/execute")?).ok()??.token);
     resolve_token((call.store.unchecked(), &call.edge.access), &token).await?;
-    let found = resolved(&call, "/execute", |state, sight, mut query| {
+    let found = resolved(&call, "/execute", |state, authorizer, mut query| {
         query.service.connect |= in_mesh;
         query.service.near = asked_near.clone().unwrap_or(query.service.near);
-        Ok((seen(state, sight), query))
+        Ok((seen(state, authorizer), query))
     });
     let (origin, headers, found) = found.await?;
     let Some((seen, query)) = found else { return Ok(missing(&origin, headers)) };
@@ -184,8 +184,8 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let (edge, caller, client) = (call.edge.clone(), call.caller.clone(), call.asking().client);
     let agent = call.asking().agent.to_owned();
     let select = move || {
-        let ((state, sight), order) = (&*seen, (Asking { agent: &agent, client }, seed, limit));
-        let rows = find_instances((state, &edge.access), (&caller, sight), &query, order)?;
+        let ((state, authorizer), order) = (&*seen, (Asking { agent: &agent, client }, seed, limit));
+        let rows = find_instances((state, &edge.access), (&caller, authorizer), &query, order)?;
         Ok::<_, Failure>(((!rows.is_empty()).then(|| service_entries(state.catalog(), rows)), query))
     };
     let (nodes, query) = call.offload().run_if(is_long, select).await??;
@@ -203,9 +203,9 @@ pub async fn execute(call: ServerCall) -> Outcome {
 
 /// `GET /v1/query/:name/explain`
 pub async fn explain(call: ServerCall) -> Outcome {
-    let (origin, headers, query) = resolved(&call, "/explain", |_, sight, query| {
-        readable(sight, &query.name, !query.template.kind.is_empty())?;
-        Ok(Query { token: hidden(sight, query.token), ..query })
+    let (origin, headers, query) = resolved(&call, "/explain", |_, authorizer, query| {
+        readable(authorizer, &query.name, !query.template.kind.is_empty())?;
+        Ok(Query { token: hidden(authorizer, query.token), ..query })
     })
     .await?;
     let Some(query) = query else { return Ok(missing(&origin, headers)) };
@@ -220,9 +220,9 @@ async fn resolved<T>(
 ) -> Result<(Origin, HeaderMap, Option<T>), Failure> {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let name = name.strip_suffix(end).unwrap_or(&name);
-    let resolve = |state: &State, sight: &Authorizer| {
+    let resolve = |state: &State, authorizer: &Authorizer| {
         let query = prepared_query::resolve(state, name).map_err(Failure::internal)?;
-        query.map(|query| look(state, sight, query)).transpose()
+        query.map(|query| look(state, authorizer, query)).transpose()
     };
     let answer = call.glance(&call.query.freshness()?, resolve).await?;
     // This is no blocking query, so the index is always 1.
@@ -253,23 +253,23 @@ pub fn origin<T>(answer: &Answer<T>) -> Origin {
 }
 
 /// Checks the right to read a query. A query without a name needs none, because only those who have its id know it.
-fn readable(sight: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
+fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
     let named = !name.is_empty() || template;
     if named {
-        sight.demand(Resource::Query, name, Access::Read)?;
+        authorizer.demand(Resource::Query, name, Access::Read)?;
     }
     Ok(())
 }
 
 /// A query, without its token if the client may not see it.
-fn shown_to(sight: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
+fn shown_to(authorizer: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
     let query = prepared_query::shown(id, row);
-    Query { token: hidden(sight, query.token), ..query }
+    Query { token: hidden(authorizer, query.token), ..query }
 }
 
 /// The token of a query. Only clients that may see all tokens get it.
-fn hidden(sight: &Authorizer, token: String) -> String {
-    let shown = token.is_empty() || sight.rights().allows(Resource::Acl, "", Access::Write);
+fn hidden(authorizer: &Authorizer, token: String) -> String {
+    let shown = token.is_empty() || authorizer.rights().allows(Resource::Acl, "", Access::Write);
     if shown { token } else { acl::HIDDEN.into() }
 }
 

@@ -166,7 +166,8 @@ pub async fn renew(call: ServerCall) -> Outcome {
 pub async fn info(call: ServerCall) -> Outcome {
     let id = named(&call, INFO)?.unwrap_or_default();
     let scope = Scope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
-    let one = move |state: &State, sight: &Authorizer| list(sight, state.sessions().get(id).map(|row| (id, row)));
+    let one =
+        move |state: &State, authorizer: &Authorizer| list(authorizer, state.sessions().get(id).map(|row| (id, row)));
     // A session has one owner, so its watchers have nothing to share.
     call.answer_subject(scope, Reuse::Never, one).await
 }
@@ -178,17 +179,20 @@ pub async fn node(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Missing node name"));
     }
     let scope = Scope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
-    call.answer_subject(scope, Reuse::Watchers, move |state, sight| list(sight, state.sessions().on_node(&node))).await
+    call.answer_subject(scope, Reuse::Watchers, move |state, authorizer| {
+        list(authorizer, state.sessions().on_node(&node))
+    })
+    .await
 }
 
 /// `GET /v1/session/list`
 pub async fn all(call: ServerCall) -> Outcome {
     let scope = Scope::Prefix(Subject::Session, "".into());
-    call.answer_subject(scope, Reuse::Watchers, |state, sight| list(sight, state.sessions().iter())).await
+    call.answer_subject(scope, Reuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter())).await
 }
 
-fn list<'a>(sight: &Authorizer, rows: impl IntoIterator<Item = (Uuid, &'a Arc<SessionRow>)>) -> Document {
-    let rows = rows.into_iter().filter(|(_, row)| sight.session(row)).map(|(id, row)| (id, row.clone()));
+fn list<'a>(authorizer: &Authorizer, rows: impl IntoIterator<Item = (Uuid, &'a Arc<SessionRow>)>) -> Document {
+    let rows = rows.into_iter().filter(|(_, row)| authorizer.session(row)).map(|(id, row)| (id, row.clone()));
     Document::list(rows, |(id, row)| to_api::session(*id, row))
 }
 

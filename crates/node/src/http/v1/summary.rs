@@ -102,25 +102,25 @@ const VERSIONS: &str = "/v1/versions/";
 pub async fn overview(call: ServerCall) -> Outcome {
     let limit = kv::page_limit(&call.query)?.unwrap_or(limits::SUMMARY_ROWS);
     let listing = KeyListing::new(&call, "".into());
-    let overview = move |state: &State, sight: &Authorizer| {
+    let overview = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
-        let offers = offers(catalog, sight, |_| true);
+        let offers = offers(catalog, authorizer, |_| true);
         let mut failing: Vec<_> = {
-            let failing = catalog.checks().filter(|row| row.check.status != Status::Passing && sight.check(row));
+            let failing = catalog.checks().filter(|row| row.check.status != Status::Passing && authorizer.check(row));
             failing.collect()
         };
         failing.sort_by_key(|row| Reverse(row.modify_index));
-        let nodes = catalog.nodes().filter(|row| sight.node(&row.node.name));
-        let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(sight, key));
-        let waiters = state.queues().locks().filter(|key| listing.shows(sight, key));
+        let nodes = catalog.nodes().filter(|row| authorizer.node(&row.node.name));
+        let keys = state.kv().prefix(b"").filter(|(key, _)| listing.shows(authorizer, key));
+        let waiters = state.queues().locks().filter(|key| listing.shows(authorizer, key));
         let overview = api::Overview {
             services: health(offers.values().map(Offer::condition)),
             instances: offers.values().map(|offer| offer.instances).sum(),
             nodes: health(nodes.map(|row| condition_of(catalog, &row.node.name, ""))),
-            checks: health(catalog.checks().filter(|row| sight.check(row)).map(|row| Condition::of(&row.check))),
-            keys: if sight.is_open() { state.kv().len() } else { keys.count() },
-            sessions: state.sessions().iter().filter(|(_, row)| sight.session(row)).count(),
-            locks: state.kv().holds().filter(|(_, key)| listing.shows(sight, key)).count(),
+            checks: health(catalog.checks().filter(|row| authorizer.check(row)).map(|row| Condition::of(&row.check))),
+            keys: if authorizer.is_open() { state.kv().len() } else { keys.count() },
+            sessions: state.sessions().iter().filter(|(_, row)| authorizer.session(row)).count(),
+            locks: state.kv().holds().filter(|(_, key)| listing.shows(authorizer, key)).count(),
             waiting: waiters.count(),
             failing: Vec::new(),
         };
@@ -135,9 +135,9 @@ pub async fn overview(call: ServerCall) -> Outcome {
 pub async fn services(call: ServerCall) -> Outcome {
     let (part, filter) = (Part::of(&call)?, call.filter::<CatalogInstance>().await?);
     let only_failing = call.query.has("failing");
-    let services = move |state: &State, sight: &Authorizer| {
+    let services = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
-        let found = offers(catalog, sight, selector(&filter, catalog));
+        let found = offers(catalog, authorizer, selector(&filter, catalog));
         let wanted =
             found.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
         part.judged(
@@ -158,15 +158,17 @@ pub async fn services(call: ServerCall) -> Outcome {
 pub async fn nodes(call: ServerCall) -> Outcome {
     let (part, filter) = (Part::of(&call)?, call.filter::<NodeRow>().await?);
     let only_failing = call.query.has("failing");
-    let nodes = move |state: &State, sight: &Authorizer| {
+    let nodes = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
         let wanted = catalog.nodes().filter(|row| {
-            sight.node(&row.node.name) && (part.has(&row.node.name) || part.has(&row.node.address)) && filter.wants(row)
+            authorizer.node(&row.node.name)
+                && (part.has(&row.node.name) || part.has(&row.node.address))
+                && filter.wants(row)
         });
         let judged = wanted.map(|row| (condition_of(catalog, &row.node.name, "").status(), row));
         part.judged(only_failing, judged, |row| {
             let name = &row.node.name;
-            let services = catalog.services_on(name).filter(|row| sight.service(&row.service.name));
+            let services = catalog.services_on(name).filter(|row| authorizer.service(&row.service.name));
             let own = condition_of(catalog, name, "");
             let instances = health(services.map(|row| own.max(condition_of(catalog, name, &row.service.id))));
             api::Node {
@@ -187,9 +189,13 @@ pub async fn keys(call: ServerCall) -> Outcome {
     let prefix = extract::bounded(query.bytes("prefix").unwrap_or_default())?;
     let shape = Shape::Names { separator: query.bytes("separator").unwrap_or_default().to_vec() };
     let below = prefix.clone();
-    let keys = move |state: &State, sight: &Authorizer| {
-        let selection =
-            Selection { prefix: below.clone(), shape: shape.clone(), start_after: None, sight: sight.clone() };
+    let keys = move |state: &State, authorizer: &Authorizer| {
+        let selection = Selection {
+            prefix: below.clone(),
+            shape: shape.clone(),
+            start_after: None,
+            authorizer: authorizer.clone(),
+        };
         let (table, beyond) = (state.kv(), selection.prefix.as_bytes().len());
         let elements = selection.elements(table, None);
         let wanted = elements.filter(|element| part.has(&String::from_utf8_lossy(&element.name[beyond..])));
@@ -219,31 +225,32 @@ pub async fn locks(call: ServerCall) -> Outcome {
     let seen = answer.value.clone().ok_or_else(no_state)?;
     let own_part = part.clone();
     let select = move || {
-        let ((state, sight), part) = (&*seen, own_part);
+        let ((state, authorizer), part) = (&*seen, own_part);
         let held = state.kv().holds().map(|(_, key)| key).chain(state.revoked_locks()).cloned();
         let all: BTreeSet<Key> = held.chain(state.queues().locks()).collect();
         let all = all.into_iter();
-        let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(sight, key));
+        let all = all.filter(|key| key.as_bytes().starts_with(prefix.as_bytes()) && listing.shows(authorizer, key));
         let wanted = all.filter(|key| {
             part.has(&key.to_string())
-                || holder(state, key).is_some_and(|holder| part.has_session(state, sight, holder))
+                || holder(state, key).is_some_and(|holder| part.has_session(state, authorizer, holder))
         });
         let page = part.page(wanted);
-        let sessions = page.rows.iter().flat_map(|key| holder(state, key).into_iter().chain(queue(state, sight, key)));
+        let sessions =
+            page.rows.iter().flat_map(|key| holder(state, key).into_iter().chain(queue(state, authorizer, key)));
         // A session appears in the row of each of its locks, but these are visited only once.
         let mut holds = BTreeMap::new();
-        for id in sessions.filter(|id| is_visible(state, sight, *id)) {
-            holds.entry(id).or_insert_with(|| Holds::of(state, sight, &listing, id));
+        for id in sessions.filter(|id| is_visible(state, authorizer, *id)) {
+            holds.entry(id).or_insert_with(|| Holds::of(state, authorizer, &listing, id));
         }
         (page, holds)
     };
     let (page, holds) = call.offload().run(select).await?;
     let leases = Box::pin(leases(&call, holds.keys().copied().collect())).await;
-    let locks = move |state: &State, sight: &Authorizer| {
-        let session = |id| session(state, sight, (holds.get(&id)?, &leases), id);
+    let locks = move |state: &State, authorizer: &Authorizer| {
+        let session = |id| session(state, authorizer, (holds.get(&id)?, &leases), id);
         // Each list is read once, however many of its contenders the page has.
         let lists = BTreeSet::from_iter(page.rows.iter().filter_map(|key| state.semaphore_of(key)));
-        let readable = lists.into_iter().filter(|list| sight.key(list.as_bytes()));
+        let readable = lists.into_iter().filter(|list| authorizer.key(list.as_bytes()));
         let semaphores = BTreeMap::from_iter(readable.filter_map(|list| state.slots(&list).map(|slots| (list, slots))));
         let contention = |key: &Key| {
             let (limit, holders) = semaphores.get(&state.semaphore_of(key)?)?;
@@ -256,7 +263,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
             holder: holder(state, key).and_then(session),
             waiting: state.queues().of(key).count(),
             revoked_session: state.revoked_hold(key).map(|hold| hold.session),
-            queue: queue(state, sight, key).into_iter().filter_map(session).collect(),
+            queue: queue(state, authorizer, key).into_iter().filter_map(session).collect(),
         })
     };
     call.show((answer, headers), true, Reuse::Never, locks).await
@@ -267,13 +274,13 @@ fn holder(state: &State, key: &Key) -> Option<Uuid> {
 }
 
 /// The first waiters for a lock that the client may see.
-fn queue(state: &State, sight: &Authorizer, key: &Key) -> Vec<Uuid> {
+fn queue(state: &State, authorizer: &Authorizer, key: &Key) -> Vec<Uuid> {
     let waiters = state.queues().of(key).map(|(_, waiter)| waiter.session);
-    waiters.filter(|id| is_visible(state, sight, *id)).take(limits::SUMMARY_NAMES).collect()
+    waiters.filter(|id| is_visible(state, authorizer, *id)).take(limits::SUMMARY_NAMES).collect()
 }
 
-fn is_visible(state: &State, sight: &Authorizer, session: Uuid) -> bool {
-    state.sessions().get(session).is_some_and(|row| sight.session(row))
+fn is_visible(state: &State, authorizer: &Authorizer, session: Uuid) -> bool {
+    state.sessions().get(session).is_some_and(|row| authorizer.session(row))
 }
 
 /// `GET /v1/summary/sessions`
@@ -283,13 +290,15 @@ pub async fn sessions(call: ServerCall) -> Outcome {
     let (answer, headers) = wait(&call, &[Subject::Session, Subject::Lock].map(whole)).await?;
     let (seen, own) = (answer.value.clone().ok_or_else(no_state)?, part.clone());
     let select = move || {
-        let (state, sight) = &*seen;
-        own.page(state.sessions().iter().map(|(id, _)| id).filter(|id| own.has_session(state, sight, *id)))
+        let (state, authorizer) = &*seen;
+        own.page(state.sessions().iter().map(|(id, _)| id).filter(|id| own.has_session(state, authorizer, *id)))
     };
     let page = call.offload().run(select).await?;
     let leases = Box::pin(leases(&call, page.rows.iter().copied().collect())).await;
-    let sessions = move |state: &State, sight: &Authorizer| {
-        part.document(&page, |id| session(state, sight, (&Holds::of(state, sight, &listing, *id), &leases), *id))
+    let sessions = move |state: &State, authorizer: &Authorizer| {
+        part.document(&page, |id| {
+            session(state, authorizer, (&Holds::of(state, authorizer, &listing, *id), &leases), *id)
+        })
     };
     call.show((answer, headers), true, Reuse::Never, sessions).await
 }
@@ -303,8 +312,8 @@ pub async fn versions(call: ServerCall) -> Outcome {
     }
     let scope = Scope::Key(Subject::Kv, key.clone());
     let (edge, now) = (call.edge.clone(), call.edge.world.clock.wall().0);
-    let versions = move |state: &State, sight: &Authorizer| {
-        if !sight.key(key.as_bytes()) {
+    let versions = move |state: &State, authorizer: &Authorizer| {
+        if !authorizer.key(key.as_bytes()) {
             return part.list(std::iter::empty(), |&()| ());
         }
         let dated = |version: api::Version, erased| {
@@ -379,12 +388,12 @@ async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(Answer<Seen>, Head
         Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
-    let found = |state: &State, sight: &Authorizer| {
+    let found = |state: &State, authorizer: &Authorizer| {
         if let [Scope::Prefix(Subject::Kv, prefix)] = scopes {
-            call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
+            call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
         }
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
-        Ok(Found { value: Some(seen(state, sight)), index })
+        Ok(Found { value: Some(seen(state, authorizer)), index })
     };
     let answer = call.read_any(&options, scopes, found).await?;
     let headers = reply::indexed(&answer);
@@ -405,9 +414,9 @@ impl KeyListing {
         KeyListing { needs_list: call.edge.access.key_lists && call.edge.access.is_on(), prefix }
     }
 
-    fn shows(&self, sight: &Authorizer, key: &Key) -> bool {
-        let may_list = || sight.rights().allows(Resource::Key, key.as_bytes(), Access::List);
-        sight.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
+    fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {
+        let may_list = || authorizer.rights().allows(Resource::Key, key.as_bytes(), Access::List);
+        authorizer.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
     }
 }
 
@@ -438,9 +447,9 @@ impl Part {
         self.contains.is_empty() || name.to_lowercase().contains(&self.contains)
     }
 
-    fn has_session(&self, state: &State, sight: &Authorizer, id: Uuid) -> bool {
+    fn has_session(&self, state: &State, authorizer: &Authorizer, id: Uuid) -> bool {
         let named = |row: &crate::state::SessionRow| self.has(&row.session.name) || self.has(&row.session.node);
-        state.sessions().get(id).is_some_and(|row| sight.session(row) && (self.has(&id.to_string()) || named(row)))
+        state.sessions().get(id).is_some_and(|row| authorizer.session(row) && (self.has(&id.to_string()) || named(row)))
     }
 
     /// Counts all rows, and keeps those of the wanted part.
@@ -498,9 +507,9 @@ struct Holds {
 }
 
 impl Holds {
-    fn of(state: &State, sight: &Authorizer, listing: &KeyListing, session: Uuid) -> Holds {
+    fn of(state: &State, authorizer: &Authorizer, listing: &KeyListing, session: Uuid) -> Holds {
         let mut held = state.kv().held_by(session);
-        held.retain(|key| listing.shows(sight, key));
+        held.retain(|key| listing.shows(authorizer, key));
         Holds { count: held.len(), first: held.iter().take(limits::SUMMARY_NAMES).cloned().collect() }
     }
 }
@@ -508,11 +517,11 @@ impl Holds {
 /// A session with its locks, if the client may see it.
 fn session(
     state: &State,
-    sight: &Authorizer,
+    authorizer: &Authorizer,
     (holds, leases): (&Holds, &BTreeMap<Uuid, u64>),
     id: Uuid,
 ) -> Option<api::Session> {
-    let session = to_api::session(id, state.sessions().get(id).filter(|row| sight.session(row))?);
+    let session = to_api::session(id, state.sessions().get(id).filter(|row| authorizer.session(row))?);
     let locks = holds.first.iter().map(Key::to_string).collect();
     Some(api::Session { session, lease_ms: leases.get(&id).copied(), holds: holds.count, locks })
 }

@@ -69,13 +69,13 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Ok(answer(&call, Err(refused)));
     }
     if only_reads {
-        let look = |state: &State, sight: &Authorizer| {
+        let look = |state: &State, authorizer: &Authorizer| {
             // The response tells of the lock, and the caller has exercised no permission to write.
             if let Some(fence) = call.caller.fence() {
-                sight.demand(acl::Resource::Key, fence.lock.as_bytes(), Access::Read)?;
+                authorizer.demand(acl::Resource::Key, fence.lock.as_bytes(), Access::Read)?;
             }
             fence::check(&call.caller, state)?;
-            Ok((seen(state, sight), plan(&call, state, sight, &operations)))
+            Ok((seen(state, authorizer), plan(&call, state, authorizer, &operations)))
         };
         let read = call.glance(&options, look).await?;
         let mut headers = reply::indexed(&read);
@@ -105,9 +105,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Ok(response);
     }
     let here = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
-    let look = |state: &State, sight: &Authorizer| {
-        let plan = plan(&call, state, sight, &operations);
-        Ok((plan.is_long().then(|| seen(state, sight)), plan))
+    let look = |state: &State, authorizer: &Authorizer| {
+        let plan = plan(&call, state, authorizer, &operations);
+        Ok((plan.is_long().then(|| seen(state, authorizer)), plan))
     };
     let (seen, plan) = call.glance(&here, look).await?.value.ok_or_else(no_state)?;
     let size = measure(&call, seen, plan).await?.size;
@@ -127,7 +127,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         // The transaction is done. An error because other clients read slowly would be wrong.
         Ok(Reply::Committed(mut given)) => {
             match call.store.authorizer_here(&call.caller) {
-                Ok(sight) => given.retain(|given| sight.given(given)),
+                Ok(authorizer) => given.retain(|given| authorizer.given(given)),
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
                 Err(_) => given.clear(),
             }

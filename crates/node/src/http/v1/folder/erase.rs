@@ -36,8 +36,8 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
     let command = |erasure| Command::from(FolderChange::Erase { prefix: prefix.clone(), recurse, erasure });
     // Before the search, whose result tells of values.
-    let permitted = |state: &State, sight: &Authorizer| {
-        acl::permit(state, sight.rights(), &command(Erasure::default()))?;
+    let permitted = |state: &State, authorizer: &Authorizer| {
+        acl::permit(state, authorizer.rights(), &command(Erasure::default()))?;
         fence::check(&call.caller, state)?;
         Ok(Box::new(state.clone()))
     };

@@ -46,12 +46,12 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer
         Also::Reports => Scope::Key(Subject::Report, prefix.clone()),
         Also::Rollouts => Scope::Prefix(Subject::Report, prefix.clone()),
     };
-    let found = |state: &State, sight: &Authorizer| {
-        call.edge.access.authorize_listing(sight, prefix.as_bytes())?;
+    let found = |state: &State, authorizer: &Authorizer| {
+        call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
         // With the revocations, because a change of rights changes what the client sees.
         let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
         let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
-        Ok(Found { value: Some(seen(state, sight)), index })
+        Ok(Found { value: Some(seen(state, authorizer)), index })
     };
     let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &found));
     let drafts = async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &found)).await };
@@ -110,12 +110,12 @@ pub async fn rules(call: ServerCall) -> Outcome {
     let is_extended = call.query.has("extended");
     let only = call.query.bytes("prefix").map(extract::bounded).transpose()?;
     let (answer, headers) = wait_for_rules(&call).await?;
-    let (state, sight) = answer.value.as_deref().ok_or_else(no_state)?;
-    let tagged = only.clone().filter(|prefix| may_read_rule(sight, prefix));
+    let (state, authorizer) = answer.value.as_deref().ok_or_else(no_state)?;
+    let tagged = only.clone().filter(|prefix| may_read_rule(authorizer, prefix));
     let headers = reply::with_etag(headers, tagged.and_then(|prefix| state.etag(&Editable::Rule(prefix))).as_deref());
-    let rules = move |state: &State, sight: &Authorizer| {
+    let rules = move |state: &State, authorizer: &Authorizer| {
         let wanted = state.rules().under(b"").filter(|(prefix, _)| only.as_ref().is_none_or(|only| only == *prefix));
-        let readable = wanted.filter(|(prefix, _)| may_read_rule(sight, prefix));
+        let readable = wanted.filter(|(prefix, _)| may_read_rule(authorizer, prefix));
         let rules = state.rules().clone();
         Ok(Document::filter_list(readable.map(|(prefix, _)| prefix.clone()), move |prefix| {
             let mut shown = api::ExtendedRule::from(shown_rule(rules.of(prefix.as_bytes())?));
@@ -132,8 +132,8 @@ pub async fn rules(call: ServerCall) -> Outcome {
 }
 
 async fn wait_for_rules(call: &ServerCall) -> Result<(Answer<Seen>, HeaderMap), Failure> {
-    let found = |state: &State, sight: &Authorizer| {
-        Ok(Found { value: Some(seen(state, sight)), index: state.index_of(Subject::Folder) })
+    let found = |state: &State, authorizer: &Authorizer| {
+        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
     };
     let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), found).await?;
     Ok(with_headers(answer))
@@ -194,22 +194,22 @@ pub async fn content(call: ServerCall) -> Outcome {
         selection.contains = Some(Search::new(&call, text).await?);
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few turns.
-    let (state, sight) = answer.value.as_deref().ok_or_else(no_state)?;
+    let (state, authorizer) = answer.value.as_deref().ok_or_else(no_state)?;
     let most = call.edge.world.entropy.portion(limits::INLINE_ROWS);
-    let short = || selection.is_short(state, sight, most).then(|| selection.content(state, sight));
+    let short = || selection.is_short(state, authorizer, most).then(|| selection.content(state, authorizer));
     if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
         return call.send(headers, content?).await;
     }
     // The changes since a revision depend on the age of the token, and no two hosts have one name.
     let reuse = if selection.since.is_some() || selection.host.is_some() { Reuse::Never } else { Reuse::Watchers };
-    call.show((answer, headers), true, reuse, move |state, sight| selection.content(state, sight)).await
+    call.show((answer, headers), true, reuse, move |state, authorizer| selection.content(state, authorizer)).await
 }
 
 impl Selection {
     /// The client's revision, unless new rights can show it old keys, or a new rule can make them secret.
-    fn since(&self, state: &State, sight: &Authorizer) -> Option<u64> {
-        let rights = match sight.rights().bearer() {
-            _ if sight.is_open() => Some(0),
+    fn since(&self, state: &State, authorizer: &Authorizer) -> Option<u64> {
+        let rights = match authorizer.rights().bearer() {
+            _ if authorizer.is_open() => Some(0),
             Bearer::Token(accessor) => state.acl().changed_at(*accessor),
             _ => None,
         };
@@ -219,13 +219,13 @@ impl Selection {
         let overlaps = |rule: &[u8]| rule.starts_with(folder) || folder.starts_with(rule);
         // The indexes reach further back than the revocations, but do not tell one folder from another.
         let is_current = rights.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder)) <= seen
-            || !state.is_revoked_since(seen, sight.accessor(), &overlaps);
+            || !state.is_revoked_since(seen, authorizer.accessor(), &overlaps);
         is_current.then_some(since)
     }
 
     /// Whether the answer has only a few small changes, which are found at once.
-    fn is_short(&self, state: &State, sight: &Authorizer, most: usize) -> bool {
-        let (prefix, Some(since)) = (self.prefix.as_bytes(), self.since(state, sight)) else { return false };
+    fn is_short(&self, state: &State, authorizer: &Authorizer, most: usize) -> bool {
+        let (prefix, Some(since)) = (self.prefix.as_bytes(), self.since(state, authorizer)) else { return false };
         let sizes = state.kv().written_since(prefix, since).map(|(key, row)| key.as_bytes().len() + row.value.len());
         let sizes = Vec::from_iter(sizes.take(most + 1));
         sizes.len() <= most
@@ -235,11 +235,11 @@ impl Selection {
             && matches!(self.draft(state), Ok(None))
     }
 
-    fn content(&self, state: &State, sight: &Authorizer) -> Result<Document, Failure> {
+    fn content(&self, state: &State, authorizer: &Authorizer) -> Result<Document, Failure> {
         let prefix = self.prefix.as_bytes();
         // A part of the folder in place of a refusal would make a host delete its other files.
-        if self.host.is_some() || !sight.rights().allows_some(Resource::Key, prefix, Access::Read) {
-            sight.demand(Resource::Key, prefix, Access::Read)?;
+        if self.host.is_some() || !authorizer.rights().allows_some(Resource::Key, prefix, Access::Read) {
+            authorizer.demand(Resource::Key, prefix, Access::Read)?;
         }
         let table = match self.at {
             None => state.kv().clone(),
@@ -248,11 +248,11 @@ impl Selection {
                 return Err(Failure::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
             }
             Some(at) => {
-                state.keys_at(prefix, true, at).map_err(|why| gone(&why, at, |key| sight.key(key.as_bytes())))?
+                state.keys_at(prefix, true, at).map_err(|why| gone(&why, at, |key| authorizer.key(key.as_bytes())))?
             }
         };
         let draft = self.draft(state)?;
-        let since = self.since(state, sight).filter(|_| draft.is_none());
+        let since = self.since(state, authorizer).filter(|_| draft.is_none());
         let deleted = since.and_then(|since| state.deleted_since(prefix, since));
         let (revision, after) = (state.folder_revision(prefix), since.filter(|_| deleted.is_some()).unwrap_or(0));
 
@@ -268,7 +268,7 @@ impl Selection {
         // The keys of locks are no files. A search still finds them.
         let is_left_out = |row: &KvRow| self.contains.is_none() && state.is_lock_key(row);
         // Unlike `Authorizer::key`, this does not say that a file is hidden.
-        let may_read = |key: &Key| sight.rights().allows(Resource::Key, key.as_bytes(), Access::Read);
+        let may_read = |key: &Key| authorizer.rights().allows(Resource::Key, key.as_bytes(), Access::Read);
         let mut locks = Vec::new();
         let stored = stored.filter_map(|(key, row)| {
             if !is_left_out(row) {
@@ -281,8 +281,8 @@ impl Selection {
         });
         let all = stored.chain(edits.iter().filter_map(|(key, row)| Some((*key, (*row)?))));
         let matches = |bytes: &[u8]| self.contains.as_ref().is_none_or(|search| search.is_match(bytes));
-        let wanted =
-            all.filter(|(key, (value, ..))| sight.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
+        let wanted = all
+            .filter(|(key, (value, ..))| authorizer.key(key.as_bytes()) && (matches(key.as_bytes()) || matches(value)));
         let (mut rows, mut size) = (Vec::new(), 0);
         for (key, row @ (value, ..)) in wanted {
             size += key.as_bytes().len() + value.len() + size_of::<api::Entry>();
@@ -360,10 +360,10 @@ pub(super) fn accessor(stamp: &Stamp) -> String {
 pub async fn drafts(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
     let (folder, account) = (prefix.clone(), call.account.clone());
-    let drafts = move |state: &State, sight: &Authorizer| {
+    let drafts = move |state: &State, authorizer: &Authorizer| {
         let shown = |draft: &Draft| {
-            let keys = state.edits_of(draft).filter(|edit| sight.key(edit.key.as_bytes())).count() as u64;
-            (keys > 0 || sight.key(draft.prefix.as_bytes())).then(|| api::Draft {
+            let keys = state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes())).count() as u64;
+            (keys > 0 || authorizer.key(draft.prefix.as_bytes())).then(|| api::Draft {
                 prefix: draft.prefix.to_string(),
                 name: draft.name.clone(),
                 base: draft.base,
@@ -385,9 +385,9 @@ pub async fn drafts(call: ServerCall) -> Outcome {
 pub async fn status(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
     let (folder, account) = (prefix.clone(), call.account.clone());
-    let status = move |state: &State, sight: &Authorizer| {
+    let status = move |state: &State, authorizer: &Authorizer| {
         let folder = folder.as_bytes();
-        sight.demand(Resource::Key, folder, Access::Read)?;
+        authorizer.demand(Resource::Key, folder, Access::Read)?;
         let revision = state.folder_revision(folder);
         // The revision of a folder can rise without a change of its keys. Such hosts are not behind.
         let reported = state.reports(folder).map(|(_, row)| row.report.revision).filter(|own| *own < revision);
