@@ -154,7 +154,7 @@ pub fn state(commands: impl IntoIterator<Item = Command>) -> State {
 }
 
 /// Encodes a value with this version and a valid checksum.
-pub fn sealed(version: u8, body: &[u8]) -> Vec<u8> {
+pub fn with_header(version: u8, body: &[u8]) -> Vec<u8> {
     let sum = crc32c::crc32c_append(crc32c::crc32c(&[version]), body);
     [&[version], &sum.to_le_bytes()[..], body].concat()
 }

@@ -11,7 +11,7 @@ use libfuzzer_sys::fuzz_target;
 use quorate::archive::{self, Capacity, Origin, Purpose};
 use quorate::import::Decoder;
 use quorate::state::{Command, Key};
-use quorate_fuzz::{edit, packed, sealed, state};
+use quorate_fuzz::{edit, packed, state, with_header};
 use uuid::Uuid;
 
 /// The length of the first line. `HEAD` is the length of a chunk's size, version and checksum.
@@ -51,7 +51,7 @@ fuzz_target!(|data: &[u8]| {
                 edit(&mut rows, rest);
                 let version = content[LINE + 4];
                 content.truncate(LINE + 4);
-                content.extend(sealed(version, &rows));
+                content.extend(with_header(version, &rows));
             } else {
                 edit(content, rest);
             }

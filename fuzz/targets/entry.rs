@@ -9,7 +9,7 @@ use libfuzzer_sys::fuzz_target;
 use quorate::codec::{self, Stored};
 use quorate::state::catalog::{Check, Node, Service};
 use quorate::state::{Command, Entry, Key, LogTime, Registration, State};
-use quorate_fuzz::{edit, sealed, state};
+use quorate_fuzz::{edit, state, with_header};
 
 fn commands() -> Vec<Command> {
     let key = |text: &str| Key::from(text);
@@ -30,8 +30,8 @@ fn commands() -> Vec<Command> {
 
 /// The state, and valid entries to change.
 static KNOWN: LazyLock<(State, Vec<Vec<u8>>)> = LazyLock::new(|| {
-    let seal = |command| codec::seal(&Entry::new(LogTime(2), command)).expect("it is small");
-    (state(commands().into_iter().take(3)), commands().into_iter().map(seal).collect())
+    let encode = |command| codec::encode(&Entry::new(LogTime(2), command)).expect("it is small");
+    (state(commands().into_iter().take(3)), commands().into_iter().map(encode).collect())
 });
 
 fuzz_target!(|data: &[u8]| {
@@ -47,7 +47,7 @@ fuzz_target!(|data: &[u8]| {
         }
     };
     // An entry without a guard has version 4.
-    let open = |version| codec::open::<Entry>(&sealed(version, &body));
+    let decode = |version| codec::decode::<Entry>(&with_header(version, &body));
     if let Ok(entry) = open(4).or_else(|_| open(Entry::VERSION)) {
         let mut state = state.clone();
         state.apply(1, &entry, &mut Vec::new());

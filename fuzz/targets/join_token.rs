@@ -10,12 +10,12 @@ use quorate_agent::config::enrollment::init_file::InitFile;
 fuzz_target!(|bytes: &[u8]| {
     let _bound = quorate_fuzz::Bound::CODEC.enforce(bytes.len());
     let _ = format!("quorate-join-{}", String::from_utf8_lossy(bytes)).parse::<JoinToken>();
-    if let Ok(token) = codec::open::<JoinToken>(&quorate_fuzz::sealed(1, bytes))
+    if let Ok(token) = codec::decode::<JoinToken>(&quorate_fuzz::with_header(1, bytes))
         && let Some(text) = token.encode()
     {
         assert_eq!(text.parse(), Ok(token));
     }
-    if let Ok(file) = codec::open::<InitFile>(&quorate_fuzz::sealed(1, bytes))
+    if let Ok(file) = codec::decode::<InitFile>(&quorate_fuzz::with_header(1, bytes))
         && let Some(text) = file.encode()
     {
         let _ = (file.window(), file.rows());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use libfuzzer_sys::fuzz_target;
 use quorate::rpc::{Client, Identity};
-use quorate_fuzz::{Node, RPC, at, sealed};
+use quorate_fuzz::{Node, RPC, at, with_header};
 use uuid::Uuid;
 
 thread_local! {
@@ -24,7 +24,7 @@ fuzz_target!(|data: &[u8]| {
     let [kind, version, message @ ..] = data else { return };
     HOST.with_borrow_mut(|(node, client)| {
         // Some calls wait for something that never happens.
-        let body = sealed(*version, message).into();
+        let body = with_header(*version, message).into();
         let _ = node.run(async |_| client.call(*kind, body, Duration::from_millis(30)).await);
         node.must_run();
     });

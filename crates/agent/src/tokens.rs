@@ -54,7 +54,7 @@ impl Tokens {
             None => None,
         };
         let given = match (kept, &file) {
-            (Some(bytes), Some(path)) => codec::open::<Given>(&bytes).map_err(|error| {
+            (Some(bytes), Some(path)) => codec::decode::<Given>(&bytes).map_err(|error| {
                 Error::Operator(format!(
                     "{} holds no tokens: {error}. Remove it, and give the agent its tokens again",
                     path.display()
@@ -75,7 +75,7 @@ impl Tokens {
 
     /// Writes the file, as if these tokens had come from the API.
     pub async fn import(world: &World, tokens: Named, path: &Path) -> Result<()> {
-        let bytes = codec::seal(&Given(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
+        let bytes = codec::encode(&Given(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
         small::replace(world, path, |_| bytes)
             .await
             .map_err(|e| Error::io(format!("cannot write {}", path.display()), &e))
@@ -129,7 +129,7 @@ impl Tokens {
             parts.given.insert(purpose, secret);
         });
         let Some(path) = path else { return Ok(()) };
-        let bytes = codec::seal(&Given(given)).map_err(|error| Error::Request(error.to_string()))?;
+        let bytes = codec::encode(&Given(given)).map_err(|error| Error::Request(error.to_string()))?;
         // A client that goes away must not free the file in the middle of a write.
         let world = self.world.clone();
         let written = self.world.spawn(async move { small::replace(&world, &path, |_| bytes).await }).await;

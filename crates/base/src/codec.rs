@@ -1,17 +1,17 @@
 //! The binary encoding of everything that is stored or sent between nodes. No other file names the codec library.
 //!
-//! [`seal`] and [`open`] use one version byte, a CRC-32C of the rest, and bincode. Damaged bytes cause an error, never
-//! a panic, and never an allocation above eight times [`MAX_SEALED`].
+//! [`encode`] and [`decode`] use one version byte, a CRC-32C of the rest, and bincode. Damaged bytes cause an error,
+//! never a panic, and never an allocation above eight times [`MAX_ENCODED`].
 //!
 //! **Later versions can read everything.** An enum gains variants only at its end. A struct gains fields only at its
 //! end, with `#[serde(default)]`. Then every stored type that contains the struct gets the next version, and its
 //! [`Stored::GROWN`] says how many fields the struct had before. For any other change, the type implements
 //! [`Stored::upgrade`].
 //!
-//! **Earlier versions can read what uses nothing new.** [`seal`] writes the oldest version that holds the whole value,
-//! from [`Stored::OLDEST`] on. So the bytes depend on the value alone, and a node can send them to an older one. A type
-//! that changes takes the next cluster version (`state::STATE_FORMAT`) as its version. The first byte then says which
-//! nodes can read a value.
+//! **Earlier versions can read what uses nothing new.** [`encode`] writes the oldest version that holds the whole
+//! value, from [`Stored::OLDEST`] on. So the bytes depend on the value alone, and a node can send them to an older one.
+//! A type that changes takes the next cluster version (`state::STATE_FORMAT`) as its version. The first byte then says
+//! which nodes can read a value.
 
 mod downgrade;
 mod grown;
@@ -28,7 +28,7 @@ use grown::Older;
 pub use grown::Grown;
 
 /// The largest encoded value in bytes: the largest node of ZooKeeper, with all else in its entry.
-pub const MAX_SEALED: usize = limits::MAX_ZNODE_DATA + 2 * limits::MIB;
+pub const MAX_ENCODED: usize = limits::MAX_ZNODE_DATA + 2 * limits::MIB;
 
 /// The version byte and the checksum.
 const HEAD: usize = 5;
@@ -91,13 +91,13 @@ pub enum CodecError {
     /// The checksum is right, but the bytes do not contain exactly one value of this type.
     #[error("{0} says what this quorate does not know ({1}): start the version that wrote it")]
     Unknown(&'static str, String),
-    #[error("{0} is too large: {1} bytes, the limit is {MAX_SEALED}")]
+    #[error("{0} is too large: {1} bytes, the limit is {MAX_ENCODED}")]
     TooLarge(&'static str, usize),
 }
 
 /// The limit stops a length that lies. bincode counts eight bytes for each number and length, also if it is encoded in one.
 fn config() -> impl bincode::config::Config {
-    bincode::config::standard().with_limit::<{ 8 * MAX_SEALED }>()
+    bincode::config::standard().with_limit::<{ 8 * MAX_ENCODED }>()
 }
 
 /// Encodes a value with its version and checksum.
@@ -106,17 +106,17 @@ fn config() -> impl bincode::config::Config {
 /// [`CodecError::TooLarge`]. [`CodecError::Decode`] if the type cannot be encoded, which is a bug.
 // Not inlined, so that an optimized build shares each instance with the crates above.
 #[inline(never)]
-pub fn seal<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
+pub fn encode<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
     // A constant, so that no code is generated for types that have not changed.
     if const { T::OLDEST < T::VERSION } {
         for version in T::OLDEST..T::VERSION {
             let older = Older { version, grown: T::GROWN };
-            if let Ok(bytes) = encode(T::NAME, version, &downgrade::to(older, value)) {
+            if let Ok(bytes) = encode_as(T::NAME, version, &downgrade::to(older, value)) {
                 return Ok(bytes);
             }
         }
     }
-    encode(T::NAME, value.written_version(), value)
+    encode_as(T::NAME, value.written_version(), value)
 }
 
 /// Two lower-case digits for each byte.
@@ -124,7 +124,7 @@ pub fn hex(bytes: &[u8]) -> String {
     base16ct::lower::encode_string(bytes)
 }
 
-/// The version in the bytes of [`seal`].
+/// The version in the bytes of [`encode`].
 pub fn version(encoded: &[u8]) -> u8 {
     encoded.first().copied().unwrap_or_default()
 }
@@ -138,7 +138,7 @@ fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
 /// The length of a value's encoding, without a head.
 pub fn size(value: &impl Serialize) -> usize {
     let mut size = 0;
-    // Sealing the value reports the error.
+    // Encoding the value reports the error.
     let _ = value.write_to(Output::Count(&mut size));
     size
 }
@@ -171,12 +171,12 @@ impl<T: Serialize + ?Sized> Encode for T {
     }
 }
 
-fn encode(name: &'static str, version: u8, value: &dyn Encode) -> Result<Vec<u8>, CodecError> {
+fn encode_as(name: &'static str, version: u8, value: &dyn Encode) -> Result<Vec<u8>, CodecError> {
     let failed = |error: EncodeError| CodecError::Decode(name, error.to_string());
     // A vector that grows would take up to twice the memory, and the log keeps its newest entries in memory.
     let mut size = HEAD;
     value.write_to(Output::Count(&mut size)).map_err(failed)?;
-    if size > MAX_SEALED {
+    if size > MAX_ENCODED {
         return Err(CodecError::TooLarge(name, size));
     }
     let mut bytes = Vec::with_capacity(size);
@@ -187,12 +187,12 @@ fn encode(name: &'static str, version: u8, value: &dyn Encode) -> Result<Vec<u8>
     Ok(bytes)
 }
 
-/// Decodes the bytes of [`seal`], from this version or an older one.
+/// Decodes the bytes of [`encode`], from this version or an older one.
 ///
 /// # Errors
 /// [`CodecError`] if the bytes are not exactly one value of this type.
 #[inline(never)]
-pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
+pub fn decode<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
     let (version, body) = verify(T::NAME, T::VERSION, bytes)?;
     if const { T::VERSION > 1 } && version < T::VERSION {
         return T::upgrade(version, body);
@@ -203,7 +203,7 @@ pub fn open<T: Stored>(bytes: &[u8]) -> Result<T, CodecError> {
 
 /// Checks the size, the checksum and the version. Returns the version and the body.
 fn verify<'a>(name: &'static str, known: u8, bytes: &'a [u8]) -> Result<(u8, &'a [u8]), CodecError> {
-    if bytes.len() > MAX_SEALED {
+    if bytes.len() > MAX_ENCODED {
         return Err(CodecError::TooLarge(name, bytes.len()));
     }
     let Some((head, body)) = bytes.split_first_chunk::<HEAD>() else {
@@ -225,15 +225,15 @@ fn verify<'a>(name: &'static str, known: u8, bytes: &'a [u8]) -> Result<(u8, &'a
 /// # Errors
 /// [`CodecError::Unknown`], also if bytes are left over.
 pub fn decode_body<T: DeserializeOwned>(name: &'static str, body: &[u8]) -> Result<T, CodecError> {
-    decode(name, body, Older { version: 0, grown: &[] })
+    decode_as(name, body, Older { version: 0, grown: &[] })
 }
 
 /// Decodes the body of an older version that differs only as [`Stored::GROWN`] says.
 pub fn decode_grown<T: Stored>(version: u8, body: &[u8]) -> Result<T, CodecError> {
-    decode(T::NAME, body, Older { version, grown: T::GROWN })
+    decode_as(T::NAME, body, Older { version, grown: T::GROWN })
 }
 
-fn decode<T: DeserializeOwned>(name: &'static str, body: &[u8], older: Older) -> Result<T, CodecError> {
+fn decode_as<T: DeserializeOwned>(name: &'static str, body: &[u8], older: Older) -> Result<T, CodecError> {
     match bincode::serde::seed_decode_from_slice(older.of::<T>(), body, config()) {
         Ok((value, used)) if used == body.len() => Ok(value),
         Ok((_, used)) => Err(CodecError::Unknown(name, format!("{} bytes too many", body.len() - used))),
@@ -267,7 +267,7 @@ mod tests {
 
     #[test]
     fn what_is_sealed_opens() {
-        assert_eq!(open::<Sample>(&seal(&sample()).unwrap()), Ok(sample()));
+        assert_eq!(decode::<Sample>(&encode(&sample()).unwrap()), Ok(sample()));
     }
 
     #[test]
@@ -278,30 +278,30 @@ mod tests {
             const NAME: &'static str = "numbers";
             const VERSION: u8 = 1;
         }
-        let numbers = Numbers(vec![1; MAX_SEALED - 10]);
-        assert!(open::<Numbers>(&seal(&numbers).unwrap()).unwrap() == numbers);
+        let numbers = Numbers(vec![1; MAX_ENCODED - 10]);
+        assert!(decode::<Numbers>(&encode(&numbers).unwrap()).unwrap() == numbers);
     }
 
     #[test]
     fn every_flipped_bit_and_every_cut_is_refused() {
-        let bytes = seal(&sample()).unwrap();
+        let bytes = encode(&sample()).unwrap();
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
-            assert!(open::<Sample>(&bad).is_err(), "bit {bit}");
+            assert!(decode::<Sample>(&bad).is_err(), "bit {bit}");
         }
         for len in 0..bytes.len() {
-            assert!(open::<Sample>(&bytes[..len]).is_err(), "cut at {len}");
+            assert!(decode::<Sample>(&bytes[..len]).is_err(), "cut at {len}");
         }
     }
 
     #[test]
     fn a_newer_version_is_named() {
-        let mut bytes = seal(&sample()).unwrap();
+        let mut bytes = encode(&sample()).unwrap();
         bytes[0] = 9;
         let sum = checksum(9, &bytes[HEAD..]);
         bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
-        assert_eq!(open::<Sample>(&bytes), Err(CodecError::Version { name: "sample", found: 9, known: 3 }));
+        assert_eq!(decode::<Sample>(&bytes), Err(CodecError::Version { name: "sample", found: 9, known: 3 }));
     }
 
     #[test]
@@ -311,7 +311,7 @@ mod tests {
         bytes.extend_from_slice(&(1u64 << 60).to_le_bytes());
         let sum = checksum(3, &bytes[HEAD..]);
         bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
-        assert!(matches!(open::<Sample>(&bytes), Err(CodecError::Unknown("sample", _))));
+        assert!(matches!(decode::<Sample>(&bytes), Err(CodecError::Unknown("sample", _))));
     }
 
     /// The old form and the new form of a type.
@@ -362,12 +362,12 @@ mod tests {
     fn a_struct_that_has_grown_is_read_wherever_it_stands() {
         let then = |name: &str| then::Part { name: name.into() };
         let pieces = vec![then::Piece::One(then("a")), then::Piece::Two { part: then("b"), more: 7 }];
-        let stored = seal(&then::Whole(pieces, Some(then("c")), [(1, then("d"))].into())).unwrap();
+        let stored = encode(&then::Whole(pieces, Some(then("c")), [(1, then("d"))].into())).unwrap();
         let now = |name: &str| Part { name: name.into(), weight: 0, tags: Vec::new() };
         let pieces = vec![Piece::One(now("a")), Piece::Two { part: now("b"), more: 7 }];
         let whole = Whole(pieces, Some(now("c")), [(1, now("d"))].into());
-        assert_eq!(open::<Whole>(&stored).unwrap(), whole);
-        assert_eq!(seal(&whole).unwrap(), stored, "the old program reads what uses nothing new");
+        assert_eq!(decode::<Whole>(&stored).unwrap(), whole);
+        assert_eq!(encode(&whole).unwrap(), stored, "the old program reads what uses nothing new");
     }
 
     #[test]
@@ -381,10 +381,10 @@ mod tests {
         for place in places {
             for (weight, tags, oldest) in [(0, vec![], 1), (5, vec![], 2), (0, vec![String::new()], 3)] {
                 let whole = place(Part { name: "a".into(), weight, tags });
-                let bytes = seal(&whole).unwrap();
+                let bytes = encode(&whole).unwrap();
                 assert_eq!(version(&bytes), oldest, "{whole:?}");
-                assert_eq!(open::<then::Whole>(&bytes).is_ok(), oldest == 1);
-                assert_eq!(open::<Whole>(&bytes), Ok(whole));
+                assert_eq!(decode::<then::Whole>(&bytes).is_ok(), oldest == 1);
+                assert_eq!(decode::<Whole>(&bytes), Ok(whole));
             }
         }
     }

@@ -216,7 +216,7 @@ pub const SEGMENT_BYTES: usize = 32 * MIB;
 /// Largest segment that is read. It limits how much memory a damaged file can make a server allocate.
 pub const MAX_SEGMENT_BYTES: usize = 8 * SEGMENT_BYTES;
 /// Largest record in a log with small segments. A record that exceeds a segment gets a segment of its own.
-pub(crate) const MAX_LOG_RECORD: usize = crate::codec::MAX_SEALED + KIB;
+pub(crate) const MAX_LOG_RECORD: usize = crate::codec::MAX_ENCODED + KIB;
 /// A new segment is filled with zeros and synced in steps of this size. A concurrent write waits for only one step.
 pub const PREPARE_STEP_BYTES: usize = 256 * KIB;
 /// Largest batch of entries for one fsync. A larger entry is a batch by itself.

@@ -61,7 +61,7 @@ impl Target {
         let mut next = first.clone();
         let mut records = Records::new();
         loop {
-            let Page(page) = codec::open(&self.send(Request::new(Method::GET, next.into())).await?)?;
+            let Page(page) = codec::decode(&self.send(Request::new(Method::GET, next.into())).await?)?;
             let Some((last, _)) = page.last() else { return Ok(records) };
             next = first.clone().with_bytes("after", Some(last.as_bytes()));
             records.extend(page.into_iter().filter(|(name, _)| scope.covers(name.as_bytes())));
@@ -88,7 +88,8 @@ impl Target {
     }
 
     fn step(&self, route: String, importer: Uuid, action: Action) -> anyhow::Result<Request> {
-        let body = codec::seal(&Change { protocol: self.protocol, root: self.root.clone(), importer, action })?.into();
+        let body =
+            codec::encode(&Change { protocol: self.protocol, root: self.root.clone(), importer, action })?.into();
         Ok(Request { body, ..Request::new(Method::PUT, route) })
     }
 

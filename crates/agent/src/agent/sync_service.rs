@@ -389,7 +389,7 @@ fn validated(command: Command, datacenter: &str) -> Result<Command, String> {
 }
 
 fn encoded_size(value: &impl Stored) -> usize {
-    match codec::seal(value) {
+    match codec::encode(value) {
         Ok(bytes) => bytes.len(),
         Err(codec::CodecError::TooLarge(_, size)) => size,
         Err(_) => usize::MAX,

@@ -33,11 +33,11 @@ stored!(Testimony, "testimony", version 1);
 
 impl Testimony {
     pub fn of(header: &HeaderValue) -> Option<Testimony> {
-        codec::open(&BASE64_STANDARD.decode(header).ok()?).ok()
+        codec::decode(&BASE64_STANDARD.decode(header).ok()?).ok()
     }
 
     pub fn header(self) -> HeaderValue {
-        let bytes = codec::seal(&self).expect("an id and numbers can be encoded");
+        let bytes = codec::encode(&self).expect("an id and numbers can be encoded");
         BASE64_STANDARD.encode(bytes).try_into().expect("base64 is valid in a header")
     }
 }

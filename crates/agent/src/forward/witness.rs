@@ -45,13 +45,14 @@ impl Memory {
             Error::Operator(format!("cannot read {}: {why}. {cure}", path.display()))
         };
         let bytes = small::read(world, &path).await.map_err(|error| unreadable(error.to_string()))?;
-        bytes.map_or(Ok(Memory::default()), |bytes| codec::open(&bytes).map_err(|error| unreadable(error.to_string())))
+        bytes
+            .map_or(Ok(Memory::default()), |bytes| codec::decode(&bytes).map_err(|error| unreadable(error.to_string())))
     }
 
     /// # Errors
     /// Those of the disk.
     pub async fn store(&self, world: &World, dir: &Path) -> io::Result<()> {
-        let bytes = codec::seal(self).map_err(io::Error::other)?;
+        let bytes = codec::encode(self).map_err(io::Error::other)?;
         small::replace(world, &dir.join(Self::FILE), |_| bytes).await
     }
 

@@ -92,14 +92,14 @@ stored!(Message, "message to a replica", version 1);
 stored!(Newest, "position of the source of a replica", version 1);
 
 pub(super) async fn send(stream: &Sender, message: &impl Stored) -> Result<()> {
-    let bytes = codec::seal(message).map_err(|error| Error::TooLarge(error.to_string()))?;
+    let bytes = codec::encode(message).map_err(|error| Error::TooLarge(error.to_string()))?;
     Ok(stream.send(bytes.into()).await?)
 }
 
 pub(super) async fn receive<T: Stored>(stream: &mut Receiver) -> Result<T> {
     let bytes =
         stream.receive().await?.ok_or_else(|| Error::Retry("the other datacenter has ended the stream".into()))?;
-    codec::open(&bytes)
+    codec::decode(&bytes)
         .map_err(|error| Error::Request(format!("the other datacenter sent an invalid message: {error}")))
 }
 

@@ -81,7 +81,7 @@ impl Inner {
     async fn send_digest(&self, to: SocketAddr, is_response: bool) -> Option<Digest> {
         let run_id = swim::run_id(&self.core().swim, to)?;
         let digest = self.digest()?;
-        self.send_sealed(&[&MARK[..], &write(&Message { is_response, digest })].concat(), to, run_id).await;
+        self.send_encrypted(&[&MARK[..], &write(&Message { is_response, digest })].concat(), to, run_id).await;
         Some(digest)
     }
 

@@ -126,7 +126,7 @@ impl Inner {
     async fn say(&self, word: &Word, to: SocketAddr, run_id: u64) {
         let mut datagram = vec![MARK];
         postcard::to_extend(word, &mut datagram).expect("numbers can be written");
-        self.send_sealed(&datagram, to, run_id).await;
+        self.send_encrypted(&datagram, to, run_id).await;
     }
 }
 

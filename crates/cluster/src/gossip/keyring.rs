@@ -7,8 +7,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::Mutex as AsyncMutex;
 
+use super::encryption::Keys;
 use super::ring::Ring;
-use super::seal::Keys;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::gossip::Encrypt;
@@ -111,7 +111,7 @@ impl Keyring {
     /// # Errors
     /// They cannot be encoded, which is a bug.
     pub fn export(&self) -> Result<Vec<u8>> {
-        codec::seal(&*self.ring()).map_err(|error| Error::Bug(error.to_string()))
+        codec::encode(&*self.ring()).map_err(|error| Error::Bug(error.to_string()))
     }
 
     /// Merges what a server has exported, and stores the result.
@@ -123,7 +123,7 @@ impl Keyring {
     }
 
     async fn merge_as(&self, exported: &[u8], is_client: bool) -> Result<()> {
-        let other: Ring = codec::open(exported).map_err(|error| Error::Operator(error.to_string()))?;
+        let other: Ring = codec::decode(exported).map_err(|error| Error::Operator(error.to_string()))?;
         let join = |ring: &mut Ring| {
             if is_client && ring.is_unrelated(&other) {
                 *ring = Ring::default();
@@ -206,7 +206,7 @@ async fn read(world: &World, file: &Path) -> Result<Ring> {
         ))
     };
     match small::read(world, file).await.map_err(|error| failed(&error))? {
-        Some(kept) => codec::open(&kept).map_err(|error| failed(&error)),
+        Some(kept) => codec::decode(&kept).map_err(|error| failed(&error)),
         None => Ok(Ring::default()),
     }
 }
@@ -234,7 +234,7 @@ impl Inner {
 }
 
 async fn write(world: &World, file: &Path, ring: &Ring) -> Result<()> {
-    let sealed = codec::seal(ring).map_err(|error| Error::Bug(error.to_string()))?;
-    let kept = small::replace(world, file, |_| sealed).await;
+    let encoded = codec::encode(ring).map_err(|error| Error::Bug(error.to_string()))?;
+    let kept = small::replace(world, file, |_| encoded).await;
     kept.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))
 }

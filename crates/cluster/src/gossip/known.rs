@@ -48,7 +48,7 @@ impl FormerCluster {
     /// The file cannot be read.
     pub async fn load(world: &World, dir: &Path) -> io::Result<Option<FormerCluster>> {
         let bytes = small::read(world, &dir.join(Self::FILE)).await?;
-        bytes.map(|bytes| codec::open(&bytes).map_err(io::Error::other)).transpose()
+        bytes.map(|bytes| codec::decode(&bytes).map_err(io::Error::other)).transpose()
     }
 
     /// Whether the agent has last left this cluster. If it returns there by itself, the way back must not lead to the fork.
@@ -92,7 +92,7 @@ async fn store_cluster(inner: &Inner, stored: &mut Option<Uuid>) {
         && !FormerCluster::is(&inner.world, file.parent().unwrap_or(&file), cluster).await
     {
         let WallTime(left) = inner.world.clock.wall();
-        let former = codec::seal(&FormerCluster { id, left, members: load(inner).await }).unwrap_or_default();
+        let former = codec::encode(&FormerCluster { id, left, members: load(inner).await }).unwrap_or_default();
         if let Err(error) = small::replace(&inner.world, &file.with_file_name(FormerCluster::FILE), |_| former).await {
             tracing::warn!(%error, "cannot store the former cluster, so quorate operator unfollow cannot go back to it");
         }

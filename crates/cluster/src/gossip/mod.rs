@@ -3,7 +3,7 @@
 //!
 //! Each node describes itself with a `Card`. Datagrams check whether nodes are alive and spread changes (`swim`).
 //! Connections exchange everything at once (`exchange`), if two nodes differ (`digest`). If the datacenter has a key, a node
-//! without it cannot take part (`keyring`, `seal`). Nodes measure the round-trip times between them (`distance`).
+//! without it cannot take part (`keyring`, `encryption`). Nodes measure the round-trip times between them (`distance`).
 //!
 //! Each node decides for itself which members have failed (`detector`, `probe`), and which host keeps an id that
 //! two have (`conflict`). A node without a server looks for one (`join`, `successor`).
@@ -24,6 +24,7 @@ pub mod diagnosis;
 mod digest;
 mod discover;
 mod distance;
+mod encryption;
 pub(crate) mod enrollment;
 mod events;
 mod exchange;
@@ -34,7 +35,6 @@ mod operate;
 mod probe;
 mod ring;
 mod run;
-mod seal;
 mod settings;
 pub mod successor;
 mod swim;
@@ -68,7 +68,7 @@ use card::{Card, Gone};
 use conflict::Standing;
 use detector::Detector;
 use distance::Place;
-use seal::Seal;
+use encryption::Encryption;
 use successor::Servers;
 use swim::{Swim, Wishes};
 
@@ -235,7 +235,7 @@ struct Inner {
     /// The cluster of a client agent before its restart.
     last_cluster: Option<Uuid>,
     keyring: Keyring,
-    seal: Mutex<Seal>,
+    encryption: Mutex<Encryption>,
     settings: Settings,
     socket: Arc<dyn Socket>,
     core: Mutex<Core>,
@@ -373,7 +373,7 @@ impl Gossip {
             server: own.server,
             last_cluster,
             keyring,
-            seal: Mutex::new(Seal::new(&*world.entropy)),
+            encryption: Mutex::new(Encryption::new(&*world.entropy)),
             core: Mutex::new(Core::new(swim, timing, settings.reconnect)),
             settings,
             socket,
@@ -562,20 +562,20 @@ impl Inner {
         self.core.locked()
     }
 
-    fn seal(&self) -> MutexGuard<'_, Seal> {
-        self.seal.locked()
+    fn encryption(&self) -> MutexGuard<'_, Encryption> {
+        self.encryption.locked()
     }
 
     /// Decrypts a datagram. `None` if it was not encrypted with one of our keys, or if it is a repeat.
-    fn opened(&self, datagram: &[u8]) -> Option<Vec<u8>> {
+    fn decrypt(&self, datagram: &[u8]) -> Option<Vec<u8>> {
         let run_id = self.run_id();
-        self.seal().open(&self.keyring.keys(), run_id, datagram)
+        self.encryption().decrypt(&self.keyring.keys(), run_id, datagram)
     }
 
     /// Sends a datagram to the node with this `run_id`. It may be lost.
-    async fn send_sealed(&self, datagram: &[u8], to: SocketAddr, run_id: u64) {
-        let sealed = self.seal().close(&self.keyring.keys(), run_id, datagram);
-        if let Err(error) = self.socket.send_to(&sealed, to).await {
+    async fn send_encrypted(&self, datagram: &[u8], to: SocketAddr, run_id: u64) {
+        let encrypted = self.encryption().encrypt(&self.keyring.keys(), run_id, datagram);
+        if let Err(error) = self.socket.send_to(&encrypted, to).await {
             tracing::trace!(%error, %to, "cannot send gossip");
         }
     }
@@ -657,7 +657,7 @@ impl Inner {
 
     async fn send_all(&self, datagrams: Vec<swim::Outgoing>) {
         for (to, run_id, datagram) in datagrams {
-            self.send_sealed(&datagram, to, run_id).await;
+            self.send_encrypted(&datagram, to, run_id).await;
         }
     }
 

@@ -28,7 +28,7 @@ pub(super) async fn receive(inner: Opaque<Inner>) {
                 if len > limits::GOSSIP_DATAGRAM || !inner.hears(from.ip()) || (full && !known()) {
                     continue;
                 }
-                let Some(datagram) = inner.opened(&buffer[..len]) else {
+                let Some(datagram) = inner.decrypt(&buffer[..len]) else {
                     tracing::trace!(%from, "ignored a datagram that was not encrypted with our key, or is a repeat");
                     continue;
                 };

@@ -13,9 +13,9 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::card::{Card, Gone};
+use super::encryption::ENCRYPTION_OVERHEAD;
 use super::events::Heard;
 use super::exchange::write;
-use super::seal::SEALED;
 use super::{Life, Member};
 use crate::gossip::GossipLan;
 use crate::limits;
@@ -43,7 +43,7 @@ pub fn config(timing: &GossipLan, members: usize) -> Config {
         // `detector` fails and removes members.
         suspect_to_down_after: Duration::ZERO,
         remove_down_after: None,
-        max_packet_size: NonZeroUsize::new(limits::GOSSIP_DATAGRAM - SEALED).unwrap_or(NonZeroUsize::MIN),
+        max_packet_size: NonZeroUsize::new(limits::GOSSIP_DATAGRAM - ENCRYPTION_OVERHEAD).unwrap_or(NonZeroUsize::MIN),
         notify_down_members: true,
         // Nodes exchange everything over connections instead: see `exchange`.
         periodic_announce: None,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::questions::{open_response, seal};
+use super::questions::{decode_response, encode};
 use super::requests::{self, Request};
 use super::{Inner, Question};
 use crate::codec::{self, CodecError, Stored, stored};
@@ -44,7 +44,7 @@ impl Stored for GuardedQuestion {
 
 #[derive(Debug, Serialize, Deserialize)]
 enum GuardedResponse {
-    /// The sealed response to the question.
+    /// The encoded response to the question.
     Executed(Bytes),
     /// The request must be authorized again, in a state with this revision.
     RightsChanged(u64),
@@ -60,9 +60,9 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
     if guard.is_none() {
         return requests::send(raft, request).await.map(Some);
     }
-    let response = raft.ask(seal(&GuardedQuestion { guard, question: request.into() })?).await?;
-    match open_response(&response)? {
-        GuardedResponse::Executed(response) => open_response(&response).map(Some),
+    let response = raft.ask(encode(&GuardedQuestion { guard, question: request.into() })?).await?;
+    match decode_response(&response)? {
+        GuardedResponse::Executed(response) => decode_response(&response).map(Some),
         GuardedResponse::RightsChanged(revision) => raft.reach(revision).await.map(|()| None),
     }
 }
@@ -78,10 +78,10 @@ impl Inner {
             state.is_revoked_since(rights, token, &|_| false).then(|| GuardedResponse::RightsChanged(state.revision()))
         };
         if let Some(refusal) = refusal() {
-            return seal(&refusal);
+            return encode(&refusal);
         }
         let response = self.execute(question).await?;
         // A new leader may have applied its predecessor's revocations only while it confirmed its leadership.
-        seal(&refusal().unwrap_or(GuardedResponse::Executed(response)))
+        encode(&refusal().unwrap_or(GuardedResponse::Executed(response)))
     }
 }

@@ -69,7 +69,7 @@ stored!(Noted, "note of the leader", version 1);
 impl Duties for Inner {
     async fn answer(&self, question: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
-        self.execute_unless_revoked(codec::open(&question).map_err(unknown)?).await
+        self.execute_unless_revoked(codec::decode(&question).map_err(unknown)?).await
     }
 }
 
@@ -103,7 +103,7 @@ impl Inner {
 }
 
 fn respond<R: Request>(response: &R::Response) -> Result<Bytes> {
-    seal(response)
+    encode(response)
 }
 
 /// Asks the leader, from any server. `A` must be the type that the question names. Inside this crate, use
@@ -112,13 +112,13 @@ fn respond<R: Request>(response: &R::Response) -> Result<Bytes> {
 /// # Errors
 /// Those of [`Raft::ask`].
 pub async fn ask<A: Stored + DeserializeOwned>(raft: &Raft, question: &Question) -> Result<A> {
-    open_response(&raft.ask(seal(question)?).await?)
+    decode_response(&raft.ask(encode(question)?).await?)
 }
 
-pub(super) fn open_response<A: Stored>(response: &[u8]) -> Result<A> {
-    codec::open(response).map_err(|error| Error::Retry(format!("the leader speaks another version: {error}")))
+pub(super) fn decode_response<A: Stored>(response: &[u8]) -> Result<A> {
+    codec::decode(response).map_err(|error| Error::Retry(format!("the leader speaks another version: {error}")))
 }
 
-pub(super) fn seal<T: Stored>(message: &T) -> Result<Bytes> {
-    codec::seal(message).map(Bytes::from).map_err(|e| Error::TooLarge(e.to_string()))
+pub(super) fn encode<T: Stored>(message: &T) -> Result<Bytes> {
+    codec::encode(message).map(Bytes::from).map_err(|e| Error::TooLarge(e.to_string()))
 }

@@ -23,7 +23,7 @@ use tokio::sync::Mutex;
 use super::Raft;
 use super::compaction::Compactor;
 use super::retention::Trimmer;
-use super::types::{SnapshotMeta, open_kept, seal_kept};
+use super::types::{SnapshotMeta, decode_kept, encode_kept};
 use super::view::View;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -75,7 +75,7 @@ impl Checkpointer {
         let stored = match meta {
             None => View::default(),
             Some(meta) => {
-                let (meta, batch) = open_kept(&meta).map_err(|e| Error::Operator(e.to_string()))?;
+                let (meta, batch) = decode_kept(&meta).map_err(|e| Error::Operator(e.to_string()))?;
                 let newest = wal.durable().batch;
                 if newest < batch {
                     return Err(Error::Operator(format!(
@@ -162,7 +162,7 @@ impl Checkpointer {
 
     /// Whether the store is known to have exactly this view.
     async fn is_on_disk(&self, view: &View) -> bool {
-        let meta = self.store.meta().await.and_then(|meta| open_kept(&meta).ok());
+        let meta = self.store.meta().await.and_then(|meta| decode_kept(&meta).ok());
         meta.is_some_and(|(meta, _)| meta.last_log_id == view.applied)
     }
 
@@ -192,7 +192,7 @@ impl Checkpointer {
     /// Encoding fails only if the membership has megabytes, which is impossible.
     fn meta(&self, view: &View) -> Result<Vec<u8>> {
         let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
-        seal_kept(&meta, self.wal.durable().batch).map_err(|e| Error::Bug(e.to_string()))
+        encode_kept(&meta, self.wal.durable().batch).map_err(|e| Error::Bug(e.to_string()))
     }
 
     /// Tries to write once. After a failure it reports the problem, pauses, and returns `false`.

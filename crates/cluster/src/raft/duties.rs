@@ -116,7 +116,7 @@ impl Raft {
         let inner = &*self.inner;
         inner.world.fault_point(FaultPoint::LeaderProposal).await?;
         let clock = inner.leadership.borrow().filter(|clock| clock.term == term).ok_or_else(no_leader)?;
-        let proposal = inner.seal(clock, None.into(), command)?;
+        let proposal = inner.encode_entry(clock, None.into(), command)?;
         let (responder, answer) = ProgressResponder::complete_only();
         let write = inner.raft.write(proposal).with_leader(term).responder(responder);
         write.await.map_err(|fatal| stopped(&inner.wal, &fatal))?;

@@ -106,7 +106,7 @@ impl Raft {
 fn scan(before: &LeaseEnds, state: &State, entries: &[LogEntry]) -> Option<LeaseEnds> {
     let mut ends = before.clone();
     for entry in entries.iter().filter(|entry| entry.kind == EntryKind::Command) {
-        ends.add(state, &codec::open::<Entry>(&entry.bytes).ok()?.command);
+        ends.add(state, &codec::decode::<Entry>(&entry.bytes).ok()?.command);
     }
     Some(ends)
 }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::contact::News;
 use super::types::{
-    LogId, Member, SnapshotMeta, TypeConfig, Vote, open_meta, seal_meta, to_log_entry, to_log_id, to_position,
+    LogId, Member, SnapshotMeta, TypeConfig, Vote, decode_meta, encode_meta, to_log_entry, to_log_id, to_position,
     to_raft_entry,
 };
 use crate::codec::{self, CodecError, Grown, Stored, stored};
@@ -101,16 +101,16 @@ fn refused(why: impl std::fmt::Display) -> Error {
 ///
 /// # Errors
 /// [`Error::Request`] if the bytes are not such a message.
-pub(super) fn open<T: Stored>(bytes: &[u8]) -> Result<T> {
-    codec::open(bytes).map_err(refused)
+pub(super) fn decode<T: Stored>(bytes: &[u8]) -> Result<T> {
+    codec::decode(bytes).map_err(refused)
 }
 
 /// Encodes a message.
 ///
 /// # Errors
 /// [`Error::TooLarge`].
-pub(super) fn seal<T: Stored>(message: &T) -> Result<Bytes> {
-    codec::seal(message).map(Bytes::from).map_err(|e| Error::TooLarge(e.to_string()))
+pub(super) fn encode<T: Stored>(message: &T) -> Result<Bytes> {
+    codec::encode(message).map(Bytes::from).map_err(|e| Error::TooLarge(e.to_string()))
 }
 
 /// A vote of raft. A leader's messages contain one, too.
@@ -402,12 +402,12 @@ pub(super) struct SnapshotHead {
 
 impl SnapshotHead {
     pub fn of(vote: &Vote, meta: &SnapshotMeta) -> Result<Self, CodecError> {
-        Ok(SnapshotHead { vote: Ticket::of(vote), meta: seal_meta(meta)?.into() })
+        Ok(SnapshotHead { vote: Ticket::of(vote), meta: encode_meta(meta)?.into() })
     }
 
     /// Checks the snapshot: `peer` must be allowed to send it, and it must not be older than `committed`.
     pub fn check(&self, peer: Uuid, committed: Option<LogId>) -> Result<(Vote, SnapshotMeta)> {
-        let meta = open_meta(&self.meta).map_err(refused)?;
+        let meta = decode_meta(&self.meta).map_err(refused)?;
         let last = meta.last_log_id.ok_or_else(|| refused("a snapshot of nothing"))?;
         let membership = meta.last_membership.log_id().as_ref().map(at);
         self.vote.leads(peer, &[Some(at(&last)), membership])?;
@@ -624,7 +624,7 @@ mod tests {
 
     #[test]
     fn entries_arrive_as_they_were_sent() {
-        let message = open::<Append>(&seal(&append()).unwrap()).unwrap();
+        let message = decode::<Append>(&encode(&append()).unwrap()).unwrap();
         assert_eq!(message.news(), (5, NEWS));
         let request = message.check(LEADER).unwrap();
         assert_eq!(request.vote, Vote::new_committed(5, LEADER));
@@ -641,27 +641,27 @@ mod tests {
             const NAME: &'static str = "message";
             const VERSION: u8 = VERSION;
         }
-        seal(&Fields::<_, VERSION>(fields)).unwrap()
+        encode(&Fields::<_, VERSION>(fields)).unwrap()
     }
 
     #[test]
     fn the_short_forms_of_the_previous_release_are_read() {
         let answer = Answered { appended: Appended::Through(None), clock: 7, is_patient: false };
-        assert_eq!(open(&of_previous_release::<2>((Appended::Through(None), 7_u64))), Ok(answer));
+        assert_eq!(decode(&of_previous_release::<2>((Appended::Through(None), 7_u64))), Ok(answer));
         let write = Write { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };
         assert_eq!(
-            open(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))),
+            decode(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))),
             Ok(write.clone())
         );
         let guard = Some(Guard::default());
         let guarded = of_previous_release::<10>((None::<RequestId>, Command::LockPass, Some(3_u64), guard));
-        assert_eq!(open(&guarded), Ok(Write { guard, ..write }));
+        assert_eq!(decode(&guarded), Ok(Write { guard, ..write }));
         assert_eq!(
-            open(&of_previous_release::<1>(String::from("0.5.0"))),
+            decode(&of_previous_release::<1>(String::from("0.5.0"))),
             Ok(Version { text: "0.5.0".into(), profile: None })
         );
         let role = Role { read_replica: true, unfit: false, stalled: false, fit_peers: 0, peak_sync: 0 };
-        assert_eq!(open(&of_previous_release::<1>(true)), Ok(role));
+        assert_eq!(decode(&of_previous_release::<1>(true)), Ok(role));
     }
 
     #[test]

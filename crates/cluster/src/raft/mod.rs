@@ -531,7 +531,7 @@ impl Inner {
     }
 
     /// Stamps and encodes an entry, once for the log and every follower.
-    fn seal(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
+    fn encode_entry(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
         let Origin { request, rights, guard } = origin;
         let command = match self.published.view().state.needs_time(&command) {
             true => command.annotated(Stamp { time: self.world.clock.wall().0, ..Stamp::default() }, None)?,
@@ -540,20 +540,20 @@ impl Inner {
         let version = command.first_version();
         let most = max_entry(&command);
         let entry = Entry { time: clock.at(self.world.clock.now()), request, command, rights, guard };
-        let sealed = codec::seal(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
+        let encoded = codec::encode(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
-        if sealed.len() > most - limits::KIB {
-            return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", sealed.len())));
+        if encoded.len() > most - limits::KIB {
+            return Err(Error::TooLarge(format!("the write has {} bytes in the log: split it", encoded.len())));
         }
-        upgrade::require(&self.published.view().state, version.max(codec::version(&sealed)))?;
-        Ok(Proposal(sealed.into()))
+        upgrade::require(&self.published.view().state, version.max(codec::version(&encoded)))?;
+        Ok(Proposal(encoded.into()))
     }
 }
 
 /// The most bytes of a command's entry. Only the commands that can carry a large node of ZooKeeper exceed the usual size.
 fn max_entry(command: &Command) -> usize {
     match command {
-        Command::ZooKeeper(_) | Command::Restore { .. } => codec::MAX_SEALED,
+        Command::ZooKeeper(_) | Command::Restore { .. } => codec::MAX_ENCODED,
         _ => limits::MAX_PORTABLE_ENCODING,
     }
 }

@@ -332,7 +332,7 @@ async fn pipeline(
         while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
             let news = contact.news(answered.load(Ordering::Relaxed), request.leader_commit);
-            let body = message::seal(&Append::of(request, news).map_err(fault)?).map_err(fault)?;
+            let body = message::encode(&Append::of(request, news).map_err(fault)?).map_err(fault)?;
             if open.send((between, Sent { at: world.clock.now(), was_held })).await.is_err() {
                 return Ok(());
             }
@@ -350,7 +350,7 @@ async fn pipeline(
             probe!(answer.is_none(), "a follower does not answer a stream of entries in time");
             let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
-            let answer: Answered = message::open(&answer).map_err(fault)?;
+            let answer: Answered = message::decode(&answer).map_err(fault)?;
             answered.store(answer.clock, Ordering::Relaxed);
             patience.send_if_modified(|old| std::mem::replace(old, answer.is_patient) != answer.is_patient);
             let answer = answer.appended.check(prev, last).map_err(fault)?;

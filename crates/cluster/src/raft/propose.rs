@@ -68,7 +68,7 @@ impl Raft {
         let cost = Cost::of(&self.view().state, command, size);
         let permit = inner.admission.admit(&inner.world, client, cost).await?;
         let clock = self.log_clock().await?;
-        let proposal = inner.seal(clock, origin, command.clone())?;
+        let proposal = inner.encode_entry(clock, origin, command.clone())?;
         let mut in_flight = InFlight { world: &inner.world, permit: Some(permit), outcome: None };
         let began = inner.world.clock.now();
         let write = async {

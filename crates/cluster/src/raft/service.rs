@@ -181,7 +181,7 @@ impl rpc::Service for Service {
                 call::StateVersion::encode_response(&ClusterVersionResponse(version))
             }
             Some(CallType::MemoryLimit) => call::MemoryLimit::encode_response(&self.raft()?.memory_limit()),
-            Some(CallType::Recovery) => message::seal(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
+            Some(CallType::Recovery) => message::encode(&RecoveryResponse::Running { cluster: self.raft()?.cluster() }),
             _ => Err(unknown_call(kind)),
         }
     }
@@ -240,7 +240,7 @@ impl Raft {
             if !has_entries && result.is_ok() {
                 answers.await_company(results.as_mut()).await;
             }
-            outgoing.send(message::seal(&answer)?).await?;
+            outgoing.send(message::encode(&answer)?).await?;
         }
         Ok(outgoing.end().await?)
     }
@@ -280,7 +280,7 @@ fn requests(
     futures_util::stream::unfold((incoming, raft, unanswered), move |(mut incoming, raft, unanswered)| async move {
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
-        let request = message::open::<Append>(&body).and_then(|append| {
+        let request = message::decode::<Append>(&body).and_then(|append| {
             let told = append.news();
             let request = append.check(peer)?;
             unanswered.locked().push_back(Unanswered { news: told, has_entries: !request.entries.is_empty() });

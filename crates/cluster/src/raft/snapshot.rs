@@ -46,7 +46,7 @@ pub(super) async fn send(
         world.timeout(limits::SNAPSHOT_WAIT, sender.send(body)).await.ok_or_else(late)?.map_err(Error::from)
     };
     let sending = async {
-        put(message::seal(&head)?).await?;
+        put(message::encode(&head)?).await?;
         let mut done = None;
         loop {
             // A window limits the memory.
@@ -70,7 +70,7 @@ pub(super) async fn send(
     };
     let answering = async {
         let answer = receiver.receive().await?.ok_or_else(late)?;
-        Ok(message::open::<SnapshotTaken>(&answer)?.vote.vote())
+        Ok(message::decode::<SnapshotTaken>(&answer)?.vote.vote())
     };
     let mut answering = std::pin::pin!(answering);
     tokio::select! {
@@ -148,7 +148,7 @@ impl Filling {
             assert_eq!(self.bytes, bytes, "the size of a chunk is wrong");
         });
         if !self.rows.rows.is_empty() {
-            self.chunks.push(message::seal(&self.rows)?);
+            self.chunks.push(message::encode(&self.rows)?);
         }
         self.rows.rows.clear();
         self.bytes = 0;
@@ -169,7 +169,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
         item.ok_or_else(|| Error::Retry("the leader stopped sending its snapshot".into()))?.map_err(Error::from)
     };
     let head = next(&mut incoming).await?.ok_or_else(|| Error::Request("an empty snapshot".into()))?;
-    let head: SnapshotHead = message::open(&head)?;
+    let head: SnapshotHead = message::decode(&head)?;
     let committed = raft.data_metrics().borrow_watched().local_committed;
     let (vote, meta) = head.check(peer, committed)?;
     terms.believe(&vote)?;
@@ -182,7 +182,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
         let owner = world.clone();
         let load = move || {
             let mut loader = loading.into_inner();
-            for (table, key, row) in message::open::<SnapshotRows>(&chunk)?.rows {
+            for (table, key, row) in message::decode::<SnapshotRows>(&chunk)?.rows {
                 loader.row(StoredRow { table, key: key.into(), row: Some(row.into()) })?;
             }
             Ok::<_, Error>(Large::new(&owner, loader))
@@ -211,6 +211,6 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
     probe!("a snapshot is installed, and the leader does not know that yet");
     world.fault_point(FaultPoint::SnapshotResult).await?;
-    outgoing.send(message::seal(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
+    outgoing.send(message::encode(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
     Ok(outgoing.end().await?)
 }

@@ -76,7 +76,7 @@ impl StateMachine {
     fn decode(&self, entry: RaftEntry) -> io::Result<(Payload, usize)> {
         Ok(match entry.payload {
             EntryPayload::Normal(Proposal(bytes)) => {
-                let command: Entry = codec::open(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
+                let command: Entry = codec::decode(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
                 let work = self.view.state.work(&command, self.max_work) + bytes.len() / limits::APPLY_ROW_BYTES;
                 (Payload::Command(command), work)
             }

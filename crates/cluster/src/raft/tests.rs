@@ -197,7 +197,7 @@ fn commits_and_rounds_go_on_behind_a_heavy_entry() {
         let raft = machine.start().await.unwrap();
         let clock = raft.log_clock().await.unwrap();
         is_endless.store(true, std::sync::atomic::Ordering::Relaxed);
-        let heavy = raft.inner.seal(clock, None.into(), Command::KeepHistory(Default::default())).unwrap();
+        let heavy = raft.inner.encode_entry(clock, None.into(), Command::KeepHistory(Default::default())).unwrap();
         let first = raft.inner.reads.confirmed_index().await.unwrap();
         for index in first..first + 2_100 {
             raft.inner.raft.write(heavy.clone()).await.unwrap();
@@ -572,7 +572,7 @@ fn an_entry_of_a_newer_version_stops_a_server_with_the_cure_and_stays() {
         let raft = machine.start().await.unwrap();
         raft.submit(None, set("a", "1")).await.unwrap();
         let newer = Newer { time: raft.view().state.log_time(), request: None, command: 250 };
-        let write = raft.inner.raft.client_write(Proposal(codec::seal(&newer).unwrap().into()));
+        let write = raft.inner.raft.client_write(Proposal(codec::encode(&newer).unwrap().into()));
         let (_, failed) = futures_util::join!(write, raft.failed());
         let last = raft.inner.wal.last();
         raft.shutdown().await;

@@ -142,23 +142,23 @@ impl CheckpointMeta {
 }
 
 /// Encodes what another server needs to know about a state.
-pub(super) fn seal_meta(meta: &SnapshotMeta) -> Result<Vec<u8>, CodecError> {
-    codec::seal(&CheckpointMeta::of(meta))
+pub(super) fn encode_meta(meta: &SnapshotMeta) -> Result<Vec<u8>, CodecError> {
+    codec::encode(&CheckpointMeta::of(meta))
 }
 
-/// Decodes the bytes of [`seal_meta`].
-pub(super) fn open_meta(bytes: &[u8]) -> Result<SnapshotMeta, CodecError> {
-    codec::open::<CheckpointMeta>(bytes)?.restore()
+/// Decodes the bytes of [`encode_meta`].
+pub(super) fn decode_meta(bytes: &[u8]) -> Result<SnapshotMeta, CodecError> {
+    codec::decode::<CheckpointMeta>(bytes)?.restore()
 }
 
 /// Encodes the meta bytes of a checkpoint: which state it is, and the last batch of the log that was on disk then.
-pub(super) fn seal_kept(meta: &SnapshotMeta, batch: u64) -> Result<Vec<u8>, CodecError> {
-    codec::seal(&KeptMeta { checkpoint: CheckpointMeta::of(meta), batch })
+pub(super) fn encode_kept(meta: &SnapshotMeta, batch: u64) -> Result<Vec<u8>, CodecError> {
+    codec::encode(&KeptMeta { checkpoint: CheckpointMeta::of(meta), batch })
 }
 
-/// Decodes the bytes of [`seal_kept`]. In older versions the batch is missing, and is 0.
-pub(super) fn open_kept(bytes: &[u8]) -> Result<(SnapshotMeta, u64), CodecError> {
-    let KeptMeta { checkpoint, batch } = codec::open(bytes)?;
+/// Decodes the bytes of [`encode_kept`]. In older versions the batch is missing, and is 0.
+pub(super) fn decode_kept(bytes: &[u8]) -> Result<(SnapshotMeta, u64), CodecError> {
+    let KeptMeta { checkpoint, batch } = codec::decode(bytes)?;
     Ok((checkpoint.restore()?, batch))
 }
 
@@ -168,7 +168,7 @@ pub(super) fn open_kept(bytes: &[u8]) -> Result<(SnapshotMeta, u64), CodecError>
 /// # Errors
 /// If the bytes are not the meta bytes of a checkpoint.
 pub fn checkpoint_index(meta: &[u8]) -> Result<u64, CodecError> {
-    Ok(open_kept(meta)?.0.last_log_id.map_or(0, |log_id| log_id.index))
+    Ok(decode_kept(meta)?.0.last_log_id.map_or(0, |log_id| log_id.index))
 }
 
 pub(super) fn to_position(log_id: &LogId) -> wal::Position {
@@ -194,8 +194,8 @@ pub(super) fn to_log_entry(entry: RaftEntry) -> io::Result<wal::LogEntry> {
         openraft::EntryPayload::Blank => (wal::EntryKind::Blank, Bytes::new()),
         openraft::EntryPayload::Normal(proposal) => (wal::EntryKind::Command, proposal.0),
         openraft::EntryPayload::Membership(membership) => {
-            let sealed = codec::seal(&MembershipRecord::of(&membership)).map_err(io::Error::other)?;
-            (wal::EntryKind::Membership, sealed.into())
+            let encoded = codec::encode(&MembershipRecord::of(&membership)).map_err(io::Error::other)?;
+            (wal::EntryKind::Membership, encoded.into())
         }
     };
     Ok(wal::LogEntry { at: to_position(&entry.log_id), kind, bytes })
@@ -207,7 +207,7 @@ pub(super) fn to_raft_entry(entry: wal::LogEntry) -> io::Result<RaftEntry> {
         wal::EntryKind::Blank => openraft::EntryPayload::Blank,
         wal::EntryKind::Command => openraft::EntryPayload::Normal(Proposal(entry.bytes)),
         wal::EntryKind::Membership => {
-            let record: MembershipRecord = codec::open(&entry.bytes).map_err(io::Error::other)?;
+            let record: MembershipRecord = codec::decode(&entry.bytes).map_err(io::Error::other)?;
             openraft::EntryPayload::Membership(record.restore().map_err(io::Error::other)?)
         }
     };
@@ -230,13 +230,13 @@ mod tests {
             last_log_id: Some(LogId::new_term_index(3, 9)),
             last_membership: StoredMembership::new(Some(LogId::new_term_index(1, 0)), membership()),
         };
-        let (sent, kept) = (seal_meta(&meta).unwrap(), seal_kept(&meta, 7).unwrap());
+        let (sent, kept) = (encode_meta(&meta).unwrap(), encode_kept(&meta, 7).unwrap());
         assert_eq!(checkpoint_index(&kept), Ok(9));
-        assert_eq!(open_kept(&kept), Ok((meta.clone(), 7)));
-        assert_eq!(open_meta(&sent), Ok(meta.clone()));
-        assert_eq!(open_kept(&sent), Ok((meta, 0)), "as older versions kept it");
+        assert_eq!(decode_kept(&kept), Ok((meta.clone(), 7)));
+        assert_eq!(decode_meta(&sent), Ok(meta.clone()));
+        assert_eq!(decode_kept(&sent), Ok((meta, 0)), "as older versions kept it");
         let empty = SnapshotMeta::default();
-        assert_eq!(open_meta(&seal_meta(&empty).unwrap()), Ok(empty));
+        assert_eq!(decode_meta(&encode_meta(&empty).unwrap()), Ok(empty));
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub(super) fn due_before_ready(state: &State, first_version: u8) -> Option<Clust
 /// Writes a change that comes before those of clients. `None` if this server no longer leads in `term`, or has no majority.
 pub(super) async fn write_before_ready(raft: &OpenRaft, term: u64, state: &State, change: ClusterChange) -> Option<()> {
     let entry = Entry::new(state.log_time(), Command::Cluster(change));
-    let proposal = Proposal(codec::seal(&entry).expect("a version can be encoded").into());
+    let proposal = Proposal(codec::encode(&entry).expect("a version can be encoded").into());
     let (responder, outcome) = ProgressResponder::complete_only();
     raft.write(proposal).with_leader(term).responder(responder).await.ok()?;
     outcome.await.ok()?.ok().map(drop)

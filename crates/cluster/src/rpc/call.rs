@@ -40,15 +40,15 @@ pub trait TypedCall {
 }
 
 pub(super) fn decode_request<T: Stored>(body: &[u8]) -> Result<T> {
-    codec::open(body).map_err(|error| Error::Request(format!("a node sent an invalid request: {error}")))
+    codec::decode(body).map_err(|error| Error::Request(format!("a node sent an invalid request: {error}")))
 }
 
 pub(super) fn decode_response<T: Stored>(body: &[u8]) -> Result<T> {
-    codec::open(body).map_err(|error| Error::Unknown(format!("a server sent an invalid response: {error}")))
+    codec::decode(body).map_err(|error| Error::Unknown(format!("a server sent an invalid response: {error}")))
 }
 
 pub(super) fn encode(message: &impl Stored) -> Result<Bytes> {
-    codec::seal(message).map(Bytes::from).map_err(|error| Error::TooLarge(error.to_string()))
+    codec::encode(message).map(Bytes::from).map_err(|error| Error::TooLarge(error.to_string()))
 }
 
 /// Why a typed call has no response.

@@ -84,7 +84,7 @@ fn body(message: &[u8]) -> Result<&[u8], Lost> {
     }
 }
 
-fn sealed(mut message: Vec<u8>) -> Vec<u8> {
+fn with_checksum(mut message: Vec<u8>) -> Vec<u8> {
     message.put_u32_le(crc32c::crc32c(&message));
     message
 }
@@ -108,7 +108,7 @@ impl Hello {
         put_id(&mut bytes, self.cluster);
         put_id(&mut bytes, Some(self.node));
         put_id(&mut bytes, self.target);
-        sealed(bytes)
+        with_checksum(bytes)
     }
 
     pub(super) fn decode(message: &[u8; HELLO]) -> Result<Self, Lost> {
@@ -178,7 +178,7 @@ impl Reply {
         bytes.put_u16_le(self.versions.1);
         put_id(&mut bytes, self.cluster);
         put_id(&mut bytes, Some(self.node));
-        sealed(bytes)
+        with_checksum(bytes)
     }
 
     fn decode(message: &[u8; REPLY]) -> Result<Self, Lost> {

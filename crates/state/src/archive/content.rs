@@ -74,7 +74,7 @@ impl Content {
         }
         while fill(&mut self.pending, 4, &mut input) {
             let len = self.pending.first_chunk().map_or(0, |len| u32::from_le_bytes(*len)) as usize;
-            if len > codec::MAX_SEALED {
+            if len > codec::MAX_ENCODED {
                 return Err(broken(format!("a part of it claims to have {len} bytes")));
             }
             self.pending.reserve_exact(4 + len - self.pending.len());

@@ -270,7 +270,7 @@ fn what_unpacks_to_too_much_is_refused() {
         const NAME: &'static str = "empty rows";
         const VERSION: u8 = 1;
     }
-    let part = crate::codec::seal(&Empty(vec![(0, 0, 0); 210_000])).unwrap();
+    let part = crate::codec::encode(&Empty(vec![(0, 0, 0); 210_000])).unwrap();
     let error = crate::state::restore::unpack(&part, &mut State::loader()).unwrap_err();
     assert!(error.to_string().contains("at most 209715 rows"), "{error}");
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::digest::Digest;
 use super::history::{self, History, Recorded, Replaced};
 use super::lifecycle::{AtQuota, Backup, Import, Lifecycle, Promotion, Replication, Restore, Restoring};
-use super::stored::open;
+use super::stored::decode;
 use super::table::{Row, Table, row_digest, stored_digest};
 use super::{Key, Loader, Mismatch, State, StoredRow};
 use crate::error::{Error, Result};
@@ -216,7 +216,7 @@ impl<R: Row> Declared for Rows<R> {
 
 impl<R: Row> Insert for Rows<R> {
     fn insert(&self, state: &mut State, key: Key, bytes: &[u8], revision: Option<u64>) -> Result<Digest> {
-        let mut row: R = open(bytes)?;
+        let mut row: R = decode(bytes)?;
         let stamp = match self.lifecycle.restore {
             Restore::Adopt { stamp, .. } => stamp.zip(revision),
             Restore::Share { stamp, .. } => Some(stamp).zip(revision),
@@ -288,7 +288,7 @@ impl<R: Recorded> Declared for Changes<R> {
     fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
         let place = history::place(&key);
         let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a place in the history"));
-        (self.loaded)(loader).insert(place.ok_or_else(damaged)?, open(bytes)?);
+        (self.loaded)(loader).insert(place.ok_or_else(damaged)?, decode(bytes)?);
         Ok(())
     }
 

@@ -68,7 +68,7 @@ impl DepartedServices {
 /// A cryptographic hash of a service and of its node's id, because the agent chooses what it sends.
 fn fingerprint(node: &Node, service: &Service) -> [u8; 16] {
     let row = ServiceRow { service: service.clone(), node_name: String::new(), create_index: 0, modify_index: 0 };
-    let hash = Sha256::new().chain_update(node.id.unwrap_or_default()).chain_update(table::seal(&row)).finalize();
+    let hash = Sha256::new().chain_update(node.id.unwrap_or_default()).chain_update(table::encode(&row)).finalize();
     std::array::from_fn(|at| hash[at])
 }
 

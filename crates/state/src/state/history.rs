@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::digest::{Digest, RowHash};
 use super::footprint::rounding;
-use super::table::{self, Row, Table, seal};
+use super::table::{self, Row, Table, encode};
 use super::{Key, KvRow, StoredRow};
 use crate::limits::{HISTORY_BYTES, HISTORY_OVERHEAD, HISTORY_REVISIONS, LARGE_REVISION};
 
@@ -379,7 +379,7 @@ impl<R: Recorded> Change<R> {
     }
 
     fn stored(&self, kept: bool) -> StoredRow {
-        let row = kept.then(|| seal(&Replaced { key: self.key.clone(), before: self.before.clone() }));
+        let row = kept.then(|| encode(&Replaced { key: self.key.clone(), before: self.before.clone() }));
         StoredRow { table: R::HISTORY, key: self.place().to_vec(), row }
     }
 }

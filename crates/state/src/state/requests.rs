@@ -178,7 +178,7 @@ impl Requests {
         });
         // An answer can be larger than a row, which must also fit into a part of a snapshot.
         let row = response.clone().encode_under(semantics);
-        let fits = codec::seal(&row).is_ok_and(|row| row.len() <= semantics.max_response());
+        let fits = codec::encode(&row).is_ok_and(|row| row.len() <= semantics.max_response());
         let forgotten = Response { revision: response.revision, reply: Ok(Reply::Forgotten) };
         self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode_under(semantics) });
         self.update_share(id.incarnation.as_bytes());

@@ -179,7 +179,7 @@ stored!(Rows, "rows of a backup", version 1);
 
 impl Rows {
     fn decode(part: &[u8]) -> Result<Rows, Error> {
-        codec::open(part).map_err(|e| Error::Operator(format!("a backup cannot be read: {e}")))
+        codec::decode(part).map_err(|e| Error::Operator(format!("a backup cannot be read: {e}")))
     }
 }
 
@@ -220,7 +220,7 @@ impl Iterator for Parts {
             }
             rows.0.push((row.table, row.key.into(), row.row.unwrap_or_default().into()));
         }
-        Some(table::seal(&rows).into())
+        Some(table::encode(&rows).into())
     }
 }
 

@@ -313,11 +313,11 @@ mod tests {
     #[test]
     fn the_row_and_the_refusal_of_a_twin_have_pinned_bytes() {
         assert_eq!(
-            codec::hex(&codec::seal(&hold(1)).unwrap()),
+            codec::hex(&codec::encode(&hold(1)).unwrap()),
             "0dfe56f2f61000000000000000000000000000000001070900020001"
         );
         let response = Response { revision: 1, reply: Err(Refusal::LockHasTwin { key: "a".into(), twin: "b".into() }) };
-        let found = codec::hex(&codec::seal(&response.encode()).unwrap());
+        let found = codec::hex(&codec::encode(&response.encode()).unwrap());
         assert!(found.ends_with("fbfc0001610162"), "{found}");
     }
 

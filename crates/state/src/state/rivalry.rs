@@ -233,8 +233,8 @@ mod tests {
     #[test]
     fn the_row_and_the_command_have_pinned_bytes() {
         let original = Original { roll: Roll::default().into(), servers: vec![("a".into(), 2)] };
-        let row = codec::seal(&RivalryRow { originals: vec![original], rival: Some(rival()) }).unwrap();
-        let entry = codec::seal(&Entry::new(LogTime(0), ForkChange::Yield(rival()).into())).unwrap();
+        let row = codec::encode(&RivalryRow { originals: vec![original], rival: Some(rival()) }).unwrap();
+        let entry = codec::encode(&Entry::new(LogTime(0), ForkChange::Yield(rival()).into())).unwrap();
         assert_eq!(
             [&row, &entry].map(|bytes| codec::hex(bytes)),
             [

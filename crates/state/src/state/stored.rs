@@ -15,7 +15,7 @@ use super::formats::check_layout;
 use super::history::{self, History, Replaced};
 use super::lifecycle::Backup;
 use super::subject::Indexes;
-use super::table::{id, seal};
+use super::table::{encode, id};
 use super::tables::TABLES;
 use super::{Key, LogTime, STATE_FORMAT, State, etcd, restore};
 use crate::codec::{self, Stored};
@@ -152,7 +152,7 @@ impl State {
             digest: self.digest().0,
             cluster: self.cluster,
         };
-        StoredRow { table: id::HEADER, key: Vec::new(), row: Some(seal(&header)) }
+        StoredRow { table: id::HEADER, key: Vec::new(), row: Some(encode(&header)) }
     }
 }
 
@@ -181,7 +181,7 @@ impl Loader {
             return Err(Error::Operator(format!("the stored state is damaged: row {key:?} has no content")));
         };
         if row.table == id::HEADER {
-            self.header = Some(open(&bytes)?);
+            self.header = Some(decode(&bytes)?);
             return Ok(());
         }
         check_layout(self.format, row.table, &bytes).map_err(damaged)?;
@@ -259,8 +259,8 @@ impl Loader {
     }
 }
 
-pub(super) fn open<R: Stored + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<R> {
-    codec::open(bytes).map_err(damaged)
+pub(super) fn decode<R: Stored + serde::de::DeserializeOwned>(bytes: &[u8]) -> Result<R> {
+    codec::decode(bytes).map_err(damaged)
 }
 
 fn damaged(error: codec::CodecError) -> Error {

@@ -166,8 +166,8 @@ impl<R: Row> Dated for Arc<R> {
 }
 
 /// Encodes a row for a checkpoint.
-pub(super) fn seal<R: Stored>(row: &R) -> Vec<u8> {
-    codec::seal(row).expect("apply bounds the size of every row, and rows are plain data that always encodes")
+pub(super) fn encode<R: Stored>(row: &R) -> Vec<u8> {
+    codec::encode(row).expect("apply bounds the size of every row, and rows are plain data that always encodes")
 }
 
 /// The rows of a table with their keys, in the order of the keys.
@@ -366,7 +366,7 @@ impl<R: Row> Table<R> {
 fn hash<R: Row>(key: &[u8], row: &R) -> RowHash {
     let mut hash = RowHash::new(R::TABLE, key);
     if !row.fields(&mut hash) {
-        hash.bytes(&seal(row));
+        hash.bytes(&encode(row));
     }
     hash
 }
@@ -385,7 +385,7 @@ pub(super) fn row_digest<R: Row>(key: &Key, row: &R) -> Digest {
 }
 
 fn stored<R: Row>(key: &Key, row: Option<&Arc<R>>) -> StoredRow {
-    StoredRow { table: R::TABLE, key: key.as_bytes().to_vec(), row: row.map(|row| seal(&**row)) }
+    StoredRow { table: R::TABLE, key: key.as_bytes().to_vec(), row: row.map(|row| encode(&**row)) }
 }
 
 impl<R: Row> Table<R> {

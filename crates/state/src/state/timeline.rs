@@ -265,8 +265,8 @@ mod tests {
         let cause = TimelineCause::Acceptance;
         let changes =
             [ClusterChange::BeginTimeline { id: 1, time: 2, cause }, ClusterChange::LiftFences { seen: 3, time: 4 }];
-        let entries = changes.map(|change| codec::seal(&Entry::new(LogTime(0), Command::Cluster(change))).unwrap());
-        let row = codec::seal(&Timeline { id: 1, accepted: 2, cause, began: 3, log_time: LogTime(4) }).unwrap();
+        let entries = changes.map(|change| codec::encode(&Entry::new(LogTime(0), Command::Cluster(change))).unwrap());
+        let row = codec::encode(&Timeline { id: 1, accepted: 2, cause, began: 3, log_time: LogTime(4) }).unwrap();
         assert_eq!(
             [&entries[0], &entries[1], &row].map(|bytes| codec::hex(bytes)),
             ["04ce4509620000190901020200", "04c1d4e6320000190a030400", "0d5d198d510102020304"]

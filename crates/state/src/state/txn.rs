@@ -266,15 +266,15 @@ impl State {
             _ if operation.deletes() => None,
             Operation::Node { node, .. } => {
                 let row = node.id.and_then(|id| catalog.node_by_id(id)).or_else(|| catalog.node(&node.name));
-                row.filter(|row| shows(&Given::Node(NodeRow::clone(row)))).map(|row| codec::seal(&**row))
+                row.filter(|row| shows(&Given::Node(NodeRow::clone(row)))).map(|row| codec::encode(&**row))
             }
             Operation::Service { node, service, .. } => {
                 let row = catalog.service(node, &service.id);
-                row.filter(|row| shows(&Given::Service(ServiceRow::clone(row)))).map(|row| codec::seal(&**row))
+                row.filter(|row| shows(&Given::Service(ServiceRow::clone(row)))).map(|row| codec::encode(&**row))
             }
             Operation::Check { node, check, .. } => {
                 let row = catalog.check(node, &check.id);
-                row.filter(|row| shows(&Given::Check(CheckRow::clone(row)))).map(|row| codec::seal(&**row))
+                row.filter(|row| shows(&Given::Check(CheckRow::clone(row)))).map(|row| codec::encode(&**row))
             }
         };
         Box::new(encoded.into_iter().flatten().map(|row| row.len()))

@@ -202,7 +202,7 @@ impl Player {
             options.body = self.saved.get(&name).ok_or("no such body")?.clone();
         }
         if let Some(json) = named.take("import") {
-            options.body = codec::seal(&serde_json::from_str::<migration::Change>(&json)?)?;
+            options.body = codec::encode(&serde_json::from_str::<migration::Change>(&json)?)?;
         }
         named.0.drain(..).try_for_each(|(key, value)| options.set(&key, value))?;
         self.http.execute(name, words, &options)

@@ -238,7 +238,7 @@ impl Testbed {
         #[derive(serde::Serialize, serde::Deserialize)]
         struct Created(Option<u64>);
         quorate_node::codec::stored!(Created, "time at which a file was created", version 1);
-        self.write_bytes(to, "raft/wal/original", quorate_node::codec::seal(&Created(Some(1))).unwrap()).await;
+        self.write_bytes(to, "raft/wal/original", quorate_node::codec::encode(&Created(Some(1))).unwrap()).await;
     }
 
     /// Restarts a client agent in the cluster that it has last left.

@@ -57,12 +57,12 @@ impl FromStr for JoinToken {
 }
 
 pub(super) fn encode(prefix: &str, value: &impl Stored, longest: usize) -> Option<String> {
-    let text = format!("{prefix}{}", URL_SAFE_NO_PAD.encode(codec::seal(value).ok()?));
+    let text = format!("{prefix}{}", URL_SAFE_NO_PAD.encode(codec::encode(value).ok()?));
     (text.len() <= longest).then_some(text)
 }
 
 /// `None` if the text is something else, and `Some(None)` if it is damaged.
 pub(super) fn decode<T: Stored>(prefix: &str, text: &str, longest: usize) -> Option<Option<T>> {
     let encoded = text.trim().strip_prefix(prefix).filter(|_| text.trim().len() <= longest)?;
-    Some(URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| codec::open(&bytes).ok()))
+    Some(URL_SAFE_NO_PAD.decode(encoded).ok().and_then(|bytes| codec::decode(&bytes).ok()))
 }

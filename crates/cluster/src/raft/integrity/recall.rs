@@ -143,7 +143,7 @@ pub async fn records(world: &World, dir: &Path) -> Result<Records> {
     };
     let refused = read(REFUSED).await?.map(|why| String::from_utf8_lossy(&why).into_owned());
     // If this file is missing, the other servers tell everything again.
-    let kept = read(FILE).await?.and_then(|bytes| codec::open::<Told>(&bytes).ok());
+    let kept = read(FILE).await?.and_then(|bytes| codec::decode::<Told>(&bytes).ok());
     Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
 }
 
@@ -344,7 +344,7 @@ impl Recall {
         let path = self.links.cluster.file(FILE);
         let told = Told { members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).collect(), state: None };
         // The number and the size of the rows are limited, so encoding cannot fail.
-        let bytes = codec::seal(&told).unwrap_or_default();
+        let bytes = codec::encode(&told).unwrap_or_default();
         if let Err(error) = small::replace(&self.links.world, &path, |_| bytes).await {
             tracing::warn!(%error, path = %path.display(), "cannot keep how far the other servers are");
         }

@@ -40,7 +40,7 @@ impl Service for Follower {
                 },
                 Some(index) = answers.recv() => {
                     let answer = Answered { appended: Appended::of(&Ok(Some(log_id((1, index))))), clock: 0, is_patient: false };
-                    outgoing.send(message::seal(&answer).unwrap()).await.unwrap();
+                    outgoing.send(message::encode(&answer).unwrap()).await.unwrap();
                 }
             }
         }

@@ -97,7 +97,7 @@ impl Candidate {
 impl rpc::Service for Candidate {
     async fn call(&self, peer: rpc::Peer, kind: u8, _: Bytes) -> Result<Bytes> {
         match CallType::from_number(kind) {
-            Some(CallType::Recovery) if peer.server => message::seal(&RecoveryResponse::Waiting(self.clone())),
+            Some(CallType::Recovery) if peer.server => message::encode(&RecoveryResponse::Waiting(self.clone())),
             _ => Err(Error::Retry("No cluster leader: this server waits for a recovery".into())),
         }
     }
@@ -192,7 +192,7 @@ impl<'a> Election<'a> {
                 .call(CallType::Recovery.number(), Bytes::new(), limits::GREETING_WAIT)
                 .await
             {
-                Ok(body) => return message::open(&body).map_err(|error| error.to_string()),
+                Ok(body) => return message::decode(&body).map_err(|error| error.to_string()),
                 // It is starting, or too old to know this call.
                 Err(RpcError::Answered(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
                 Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => {

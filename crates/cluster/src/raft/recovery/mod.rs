@@ -65,7 +65,7 @@ impl Survivor {
                 EntryPayload::Blank => {}
                 EntryPayload::Membership(members) => view.membership = StoredMembership::new(view.applied, members),
                 EntryPayload::Normal(proposal) => {
-                    let entry: Entry = codec::open(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
+                    let entry: Entry = codec::decode(&proposal.0).map_err(|error| unreadable(error.to_string()))?;
                     view.state.apply(term, &entry, &mut Vec::new());
                     view.state.check_version()?;
                 }

@@ -250,10 +250,10 @@ async fn lie(client: &rpc::Client, term: u64) {
     let append = AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
     let transfer = TransferLeaderRequest::new(leader, STRANGER, None);
     let said: [(u8, Bytes); 4] = [
-        (CallType::PreVote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
-        (CallType::Vote.number(), message::seal(&Ballot::of(&ballot)).unwrap()),
-        (CallType::Append.number(), message::seal(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
-        (CallType::Transfer.number(), message::seal(&Transfer::of(&transfer)).unwrap()),
+        (CallType::PreVote.number(), message::encode(&Ballot::of(&ballot)).unwrap()),
+        (CallType::Vote.number(), message::encode(&Ballot::of(&ballot)).unwrap()),
+        (CallType::Append.number(), message::encode(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
+        (CallType::Transfer.number(), message::encode(&Transfer::of(&transfer)).unwrap()),
     ];
     for (kind, body) in said {
         let _ = client.call(kind, body, limits::GREETING_WAIT).await;
@@ -261,9 +261,9 @@ async fn lie(client: &rpc::Client, term: u64) {
     let members = Membership::new(vec![BTreeSet::from([STRANGER])], BTreeMap::from([(STRANGER, Member::default())]));
     let membership = StoredMembership::new(Some(log_id((1, 0))), members.unwrap());
     let head = SnapshotMeta { last_log_id: Some(log_id((term, 1))), last_membership: membership };
-    let head = message::seal(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
+    let head = message::encode(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
     for (kind, body) in [
-        (StreamType::Append.number(), message::seal(&Append::of(append, News::default()).unwrap()).unwrap()),
+        (StreamType::Append.number(), message::encode(&Append::of(append, News::default()).unwrap()).unwrap()),
         (StreamType::Snapshot.number(), head),
     ] {
         let (sender, mut receiver) = client.stream(kind).await.unwrap();
@@ -311,10 +311,10 @@ fn a_stranger_that_speaks_for_members_moves_none() {
                 let (id, member) = (*id, nowhere.clone());
                 let greeting = Greeting { id, member: member.clone(), initialized: true, expect: 0, sees: Vec::new() };
                 client
-                    .call(CallType::Greet.number(), message::seal(&greeting).unwrap(), limits::GREETING_WAIT)
+                    .call(CallType::Greet.number(), message::encode(&greeting).unwrap(), limits::GREETING_WAIT)
                     .await
                     .unwrap();
-                let join = message::seal(&Join { id, member, moves: true }).unwrap();
+                let join = message::encode(&Join { id, member, moves: true }).unwrap();
                 client.call(CallType::Join.number(), join, limits::MEMBERSHIP_WAIT).await.unwrap_err();
             }
         }

@@ -199,8 +199,8 @@ impl CheckpointStore for FjallCheckpoint {
             Some(current) => Ok(current.rows.get(META)?),
             None => Ok(None),
         };
-        let sealed = self.with_open("read", read).await.ok()??;
-        codec::open::<Meta>(&sealed).ok().map(|meta| meta.bytes)
+        let encoded = self.with_open("read", read).await.ok()??;
+        codec::decode::<Meta>(&encoded).ok().map(|meta| meta.bytes)
     }
 
     fn failures(&self) -> u64 {
@@ -333,7 +333,7 @@ impl Generations {
         let mut rows = current.rows.iter();
         let first = rows.next().map(fjall::Guard::into_inner).transpose()?;
         let meta: Meta = match first {
-            Some((key, bytes)) if &*key == META => codec::open(&bytes)?,
+            Some((key, bytes)) if &*key == META => codec::decode(&bytes)?,
             _ => return Err(Failure::Damaged("its meta row is missing".into())),
         };
         for row in rows {
@@ -476,7 +476,7 @@ impl Generation {
     /// Writes the meta bytes and ascending rows. They become visible together, and are on disk when this returns.
     /// Returns the size of the largest row.
     fn ingest(&self, meta: Vec<u8>, rows: &dyn Rows) -> Result<u64, Failure> {
-        let meta = codec::seal(&Meta { bytes: meta })?;
+        let meta = codec::encode(&Meta { bytes: meta })?;
         let mut ingestion = self.rows.start_ingestion()?;
         ingestion.write(META, meta)?;
         let mut put = |key: &[u8], row: Option<Vec<u8>>| match row {

@@ -134,7 +134,7 @@ async fn status(call: ServerCall, protocol: Protocol) -> Outcome {
 async fn records(call: ServerCall, protocol: Protocol) -> Outcome {
     let root = call.query.text("root").unwrap_or_default();
     let page = read(&call, protocol, |state| state.migration_page(protocol, &root, call.query.bytes("after"))).await?;
-    let respond = || match codec::seal(&page) {
+    let respond = || match codec::encode(&page) {
         Ok(bytes) => reply::raw(&call.head.headers, HeaderMap::new(), bytes.into()),
         Err(error) => Failure::internal(error.to_string()).into_response(),
     };
@@ -146,7 +146,7 @@ async fn read_change(call: &ServerCall, protocol: Protocol, body: Body) -> Resul
     let may = |authorizer: &Authorizer| authorize(authorizer, protocol, Access::Write);
     let body = call.read_body_if(body, &limit, &may).await?;
     call.demand(&may).await?;
-    codec::open::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
+    codec::decode::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {
         Failure::bad_request("The body is no step of such an import: use the import command of the servers' release")
     })
 }

@@ -13,7 +13,7 @@ use super::{Catalog, CheckRow, NodeRow, ServiceRow, count_on, inner_key, node_ke
 use crate::limits::CATALOG_REMOVALS;
 use crate::state::Key;
 use crate::state::index::OrdSet;
-use crate::state::table::{Row, Table, seal};
+use crate::state::table::{Row, Table, encode};
 
 /// The ids of the last removed instances and checks. They are not stored, so servers differ in them.
 #[derive(Debug, Clone, Default)]
@@ -81,7 +81,7 @@ impl Catalog {
     ) -> Option<TableDelta<R>> {
         let mut delta = TableDelta { written: Vec::new(), absent: Vec::new(), count: count_on(table, node) as u64 };
         for (_, row) in table.newer(inner_key(node, "").as_bytes(), since) {
-            *bytes_left = bytes_left.checked_sub(seal(&**row).len())?;
+            *bytes_left = bytes_left.checked_sub(encode(&**row).len())?;
             delta.written.push(R::clone(row));
         }
         for id in self.removals.since(node_key(node), since).map(Key::to_string) {

@@ -90,11 +90,11 @@ fn expired_join_tokens_make_room() {
 fn commands_rows_and_refusals_keep_their_bytes() {
     let mut bytes = Sha256::new();
     for (_, command) in commands("12345678") {
-        bytes.update(codec::seal(&Entry::new(LogTime(0), command)).unwrap());
+        bytes.update(codec::encode(&Entry::new(LogTime(0), command)).unwrap());
     }
     let taken = Refusal::HostNameTaken { name: "a".into() };
     for refusal in [Refusal::InvalidJoinToken, Refusal::JoinTokenForClients, taken, Refusal::TooManyJoinTokens] {
-        bytes.update(codec::seal(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap());
+        bytes.update(codec::encode(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap());
     }
     assert_eq!(codec::hex(&bytes.finalize()[..8]), "df8159307e22b3e9");
 }

@@ -467,8 +467,8 @@ fn the_stored_bytes_stay_the_same() {
     let mut bytes = Vec::new();
     for change in changes {
         let entry = Entry::new(LogTime(0), Command::Etcd(change.into()));
-        bytes.extend(crate::codec::seal(&entry).unwrap());
-        bytes.extend(crate::codec::seal(&state.apply(1, &entry, &mut Vec::new()).encode()).unwrap());
+        bytes.extend(crate::codec::encode(&entry).unwrap());
+        bytes.extend(crate::codec::encode(&state.apply(1, &entry, &mut Vec::new()).encode()).unwrap());
     }
     state.rows(&mut |row| bytes.extend(row.row.unwrap()));
     assert_eq!((bytes.len(), twox_hash::XxHash3_128::oneshot(&bytes) as u64), (269, 15_071_742_919_641_101_479));
@@ -487,7 +487,7 @@ fn no_lock_of_consul_has_the_key_of_a_delay_of_claims() {
         let entry = Entry::new(LogTime(0), command);
         let response = state.apply(1, &entry, &mut Vec::new());
         assert_eq!(response.reply, Err(crate::state::refusal::Refusal::ReservedLock));
-        assert_eq!(crate::codec::seal(&response.encode()).unwrap().last(), Some(&179));
+        assert_eq!(crate::codec::encode(&response.encode()).unwrap().last(), Some(&179));
     }
 }
 

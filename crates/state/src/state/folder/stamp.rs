@@ -47,7 +47,7 @@ pub struct Annotated {
 impl Annotated {
     pub(in crate::state) fn new(command: Command, stamp: Stamp, expire: Option<Duration>) -> Result<Annotated, Error> {
         let entry = Entry::new(LogTime(0), command);
-        let entry = codec::seal(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
+        let entry = codec::encode(&entry).map_err(|error| Error::TooLarge(error.to_string()))?.into();
         Ok(Annotated { stamp: stamp.into(), expire, entry })
     }
 
@@ -58,7 +58,9 @@ impl Annotated {
     /// # Errors
     /// [`Error::Request`] if it does not contain one.
     pub fn command(&self) -> Result<Command, Error> {
-        codec::open::<Entry>(&self.entry).map(|entry| entry.command).map_err(|error| Error::Request(error.to_string()))
+        codec::decode::<Entry>(&self.entry)
+            .map(|entry| entry.command)
+            .map_err(|error| Error::Request(error.to_string()))
     }
 }
 

@@ -53,7 +53,7 @@ codec::stored!(FirstKvRow, "key row", version 1);
 /// Refuses a later layout of a key row in a backup as a cluster of format 9 did, which has stored the refusal's sentence.
 pub(in crate::state) fn check_layout(format: u8, table: u8, row: &[u8]) -> Result<(), CodecError> {
     if format <= 9 && table == id::KV && codec::version(row) > FirstKvRow::VERSION {
-        codec::open::<FirstKvRow>(row)?;
+        codec::decode::<FirstKvRow>(row)?;
     }
     Ok(())
 }

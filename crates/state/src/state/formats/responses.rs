@@ -87,14 +87,18 @@ impl Response {
             Err(refusal) => Code::Refused(refusal),
         };
         // A code that is too large is forgotten, like every response of that size.
-        EncodedResponse { revision, reply: StoredReply::Forgotten, code: codec::seal(&code).unwrap_or_default().into() }
+        EncodedResponse {
+            revision,
+            reply: StoredReply::Forgotten,
+            code: codec::encode(&code).unwrap_or_default().into(),
+        }
     }
 }
 
 impl EncodedResponse {
     /// A code that this program does not know gives [`Reply::Forgotten`].
     pub fn decode(self) -> Response {
-        let reply = match (!self.code.is_empty()).then(|| codec::open(&self.code)) {
+        let reply = match (!self.code.is_empty()).then(|| codec::decode(&self.code)) {
             None => self.reply.decode(),
             Some(Ok(Code::Refused(refusal))) => Err(refusal),
             Some(Ok(Code::RolledBack(failed))) => Err(Refusal::RolledBack(failed)),

@@ -128,7 +128,7 @@ fn the_refusals_have_pinned_bytes() {
         (Refusal::ImportedLeaseExists { lease: 7 }, "02fbfb000e"),
     ] {
         let response = Response { revision: 1, reply: Err(refusal) }.encode();
-        let found = codec::hex(&codec::seal(&response).unwrap());
+        let found = codec::hex(&codec::encode(&response).unwrap());
         assert!(found.ends_with(pinned), "{found}");
     }
 }

@@ -120,7 +120,7 @@ impl State {
         }
         self.staging.set_plan(plan);
         self.check_restore_fits(self.staged_footprint())?;
-        Ok(table::seal(&rest).into())
+        Ok(table::encode(&rest).into())
     }
 
     fn staged_footprint(&self) -> u64 {

@@ -101,8 +101,9 @@ fn a_small_row_does_not_pin_the_entry_that_wrote_it() {
     let mut state = empty();
     let measurement = Measurement::start();
     {
-        let bytes = crate::codec::seal(&entry(Command::Txn(vec![put("small", 2_000), put("large", 500_000)]))).unwrap();
-        state.apply(1, &crate::codec::open(&bytes).unwrap(), &mut Vec::new());
+        let bytes =
+            crate::codec::encode(&entry(Command::Txn(vec![put("small", 2_000), put("large", 500_000)]))).unwrap();
+        state.apply(1, &crate::codec::decode(&bytes).unwrap(), &mut Vec::new());
     }
     must(&mut state, Command::KvDelete { key: "large".into(), cas: None });
     state = state.backup();

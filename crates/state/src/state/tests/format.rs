@@ -18,10 +18,10 @@ use crate::state::subject::Indexes;
 use crate::state::tombstones::Tombstone;
 
 fn check<T: Stored + PartialEq + std::fmt::Debug>(value: T, hex: &str) {
-    let bytes = codec::seal(&value).unwrap();
+    let bytes = codec::encode(&value).unwrap();
     let found: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
     assert_eq!(found, hex, "{}", T::NAME);
-    assert_eq!(codec::open::<T>(&bytes).unwrap(), value);
+    assert_eq!(codec::decode::<T>(&bytes).unwrap(), value);
 }
 
 /// A type that has gained fields, or contains such structs. The bytes of the first version must still be readable, and
@@ -29,12 +29,12 @@ fn check<T: Stored + PartialEq + std::fmt::Debug>(value: T, hex: &str) {
 fn since_the_first<T: Stored + PartialEq + std::fmt::Debug>(value: T, first: &str) {
     let then: Vec<u8> =
         (0..first.len()).step_by(2).map(|at| u8::from_str_radix(&first[at..at + 2], 16).unwrap()).collect();
-    assert_eq!(codec::open::<T>(&then).unwrap(), value, "{}: what the first version wrote", T::NAME);
-    let now = codec::seal(&value).unwrap();
+    assert_eq!(codec::decode::<T>(&then).unwrap(), value, "{}: what the first version wrote", T::NAME);
+    let now = codec::encode(&value).unwrap();
     assert_eq!((then[0], now[0]), (1, value.written_version().min(T::OLDEST)));
     let gained = now[5..].strip_prefix(&then[5..]).expect("what there was stays as it was");
     assert!(gained.iter().all(|byte| *byte == 0), "{}: the fields that it gained are empty", T::NAME);
-    assert_eq!(codec::open::<T>(&now).unwrap(), value);
+    assert_eq!(codec::decode::<T>(&now).unwrap(), value);
 }
 
 fn bytes(hex: &str) -> Vec<u8> {
@@ -140,7 +140,7 @@ fn a_check_is_read_that_was_stored_before_it_had_an_interval() {
     let check = catalog::Check { id: "c".into(), definition: "{}".into(), ..Default::default() };
     let row = CheckRow { check, node_name: "n".into(), create_index: 2, modify_index: 300 };
     let second = "02b898646001630002000000000000027b7d016e02fb2c01";
-    assert_eq!(codec::open::<CheckRow>(&bytes(second)).unwrap(), row);
+    assert_eq!(codec::decode::<CheckRow>(&bytes(second)).unwrap(), row);
 }
 
 #[test]
@@ -160,12 +160,12 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
         cluster: None,
     };
     let sixth = "069576b5e4020304050600000000000000000809fb2c010a00fe00000000000000000700000000000000";
-    assert_eq!(codec::open::<Header>(&bytes(sixth)).unwrap(), header);
+    assert_eq!(codec::decode::<Header>(&bytes(sixth)).unwrap(), header);
     let cluster = Some(cluster::ClusterSettings { version: 8, enforce_agent_tokens: true, quota: 5 });
     let eighth = Header { cluster, ..header.clone() };
-    let (before, after) = (codec::seal(&header).unwrap(), codec::seal(&eighth).unwrap());
+    let (before, after) = (codec::encode(&header).unwrap(), codec::encode(&eighth).unwrap());
     assert_eq!((after[0], after[5..].strip_prefix(&before[5..])), (8, Some(&[1, 8, 1, 5][..])));
-    assert_eq!(codec::open::<Header>(&after).unwrap(), eighth);
+    assert_eq!(codec::decode::<Header>(&after).unwrap(), eighth);
     // Each new subject makes the header longer.
     let with_fewer_subjects = [
         "075e051cdb020304050608000001000200030004000500060007000809fb2c010a00fe00000000000000000700000000000000",
@@ -173,7 +173,7 @@ fn the_header_keeps_its_format_and_its_former_one_is_read() {
         "07350cc37202030405060d00000100020003000400050006000700080009000a000b000c000809fb2c010a00fe00000000000000000700000000000000",
     ];
     for former in with_fewer_subjects {
-        assert_eq!(codec::open::<Header>(&bytes(former)).unwrap(), header);
+        assert_eq!(codec::decode::<Header>(&bytes(former)).unwrap(), header);
     }
     check(
         header,
@@ -336,9 +336,9 @@ fn replicas_keep_their_format() {
     let (after, position) = (row.cursor, Position { cluster: id(), index: 9 });
     let apply = command(ReplicaChange::Apply { after, position, staged: None, updates: Vec::new() });
     let hex = |bytes: Vec<u8>| bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>();
-    let entries = [start, stage, apply].map(|command| hex(codec::seal(&entry(command)).unwrap()));
+    let entries = [start, stage, apply].map(|command| hex(codec::encode(&entry(command)).unwrap()));
     assert_eq!(
-        format!("{} {} {}", entries.join(" "), hex(codec::seal(&row).unwrap()), state.digest()),
+        format!("{} {} {}", entries.join(" "), hex(codec::encode(&row).unwrap()), state.digest()),
         "04b5e0c65a00001a010167000164010000 041bf1368800001a01016702100102030405060708090a0b0c0d0e0f100004000\
          001670176010001100102030405060708090a0b0c0d0e0f10000000000000000000000002100102030405060708090a0b0c0\
          d0e0f10000000000103100102030405060708090a0b0c0d0e0f1000 048c3a356200001a0101670301001001020304050607\
@@ -354,7 +354,7 @@ fn identities_keep_their_format() {
     let identity = Identity::new(id(), "n".into());
     let extension = Extension::default();
     let change = IdentityChange::CreateToken { accessor: id(), token, life: None, extension, identity };
-    let encoded = codec::seal(&entry(Command::Acl(Change::Identity(change).into()))).unwrap();
+    let encoded = codec::encode(&entry(Command::Acl(Change::Identity(change).into()))).unwrap();
     // Behind the version and the checksum. The identity is also the row.
     assert_eq!(
         codec::hex(&encoded[5..]),
@@ -379,7 +379,7 @@ fn login_keeps_its_format() {
     .map(|change| {
         let entry = entry(Command::Acl(change.into()));
         assert_eq!(state.apply(1, &entry, &mut Vec::new()).reply, Ok(Reply::Done(true)));
-        codec::hex(&codec::seal(&entry).unwrap())
+        codec::hex(&codec::encode(&entry).unwrap())
     });
     assert_eq!(
         format!("{} {}", entries.join(" "), state.digest()),
@@ -410,7 +410,7 @@ fn the_mesh_keeps_its_format() {
     ]
     .map(|command| {
         assert_eq!(state.apply(1, &entry(command.clone()), &mut Vec::new()).reply, Ok(Reply::Done(true)));
-        codec::hex(&codec::seal(&entry(command)).unwrap())
+        codec::hex(&codec::encode(&entry(command)).unwrap())
     });
     assert_eq!(load(rows(&state)).unwrap().config().intentions().count(), 1);
     assert_eq!(
@@ -431,7 +431,7 @@ fn the_delay_of_a_restore_keeps_its_format() {
     let restore_delay = Some(RestoreDelay { duration, is_chosen: true });
     let facts = Facts { chosen_delay: Some(duration), restore_delay, ..Facts::default() };
     let command = entry(Command::Cluster(ClusterChange::ChooseLockDelay(duration)));
-    let encoded = [codec::seal(&command), codec::seal(&facts)].map(|bytes| codec::hex(&bytes.unwrap()));
+    let encoded = [codec::encode(&command), codec::encode(&facts)].map(|bytes| codec::hex(&bytes.unwrap()));
     assert_eq!(encoded, ["048632d55d00001908070000", "0d734bd6aa000000000107000107000100"]);
 }
 
@@ -450,10 +450,10 @@ fn facts_and_lineages_keep_their_format() {
         replica(ReplicaChange::SetLineage { cluster: id(), lineage: lineage.clone() }),
         replica(ReplicaChange::Promote(owner)),
     ]
-    .map(|command| codec::hex(&codec::seal(&entry(command)).unwrap()));
+    .map(|command| codec::hex(&codec::encode(&entry(command)).unwrap()));
     let restore = Some(RestoreOrigin { id: id(), time: 7, cluster: None });
     let facts = Facts { acl: AclMode::Deny, first_cluster: Some(id()), jumped_at: 8, restore, ..Facts::default() };
-    let rows = [codec::seal(&facts), codec::seal(&lineage)].map(|row| codec::hex(&row.unwrap()));
+    let rows = [codec::encode(&facts), codec::encode(&lineage)].map(|row| codec::hex(&row.unwrap()));
     assert_eq!(
         format!("{} {}", entries.join(" "), rows.join(" ")),
         "043cb591b4000019020200 04db8f3725000019030100 04b175004500001904100102030405060708090a0b0c0d0e0f1007\
@@ -489,7 +489,7 @@ fn folders_keep_their_format() {
     state.upgrade(9, true);
     let entries = commands.map(|command| {
         state.apply(1, &entry(command.clone()), &mut Vec::new());
-        codec::hex(&codec::seal(&entry(command)).unwrap())
+        codec::hex(&codec::encode(&entry(command)).unwrap())
     });
     let stored = rows(&state).into_iter().filter(|row| row.table >= crate::state::table::id::RULES);
     let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
@@ -527,7 +527,7 @@ fn merges_and_extended_rules_keep_their_format() {
     let entries = changes.map(|change| {
         let entry = entry(change.into());
         state.apply(1, &entry, &mut Vec::new());
-        codec::hex(&codec::seal(&entry).unwrap())
+        codec::hex(&codec::encode(&entry).unwrap())
     });
     let stored = rows(&state).into_iter().filter(|row| [36, 71, 72, 73].contains(&row.table));
     let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
@@ -567,7 +567,7 @@ fn zookeepers_key_space_keeps_its_format() {
     let entries = changes.map(|change| {
         let entry = entry(Command::ZooKeeper(change.into()));
         let response = state.apply(1, &entry, &mut Vec::new());
-        codec::hex(&[codec::seal(&entry).unwrap(), codec::seal(&response.encode()).unwrap()].concat())
+        codec::hex(&[codec::encode(&entry).unwrap(), codec::encode(&response.encode()).unwrap()].concat())
     });
     let stored = rows(&state).into_iter().filter(|row| row.key == b"\0a" || row.table > table::id::ZNODES);
     let stored = Vec::from_iter(stored.map(|row| codec::hex(&[row.key, row.row.unwrap()].concat())));
@@ -600,8 +600,8 @@ fn reports_of_instances_keep_their_bytes() {
     state.apply(1, &entry, &mut Vec::new());
     let (_, row) = state.reports(b"a").next().unwrap();
     let (_, incident) = (crate::state::folder::tables::INCIDENTS.of)(&state).prefix(b"", None).next().unwrap();
-    let found =
-        [codec::seal(&entry), codec::seal(row), codec::seal(&**incident)].map(|bytes| codec::hex(&bytes.unwrap()));
+    let found = [codec::encode(&entry), codec::encode(row), codec::encode(&**incident)]
+        .map(|bytes| codec::hex(&bytes.unwrap()));
     assert_eq!(
         found,
         [
@@ -622,9 +622,9 @@ fn rollouts_keep_their_bytes() {
         state.apply(1, &entry(report.into()), &mut Vec::new());
     }
     let rows = (crate::state::folder::tables::INCIDENTS.of)(&state).prefix(b"", None);
-    let mut found = Vec::from_iter(rows.map(|(_, row)| codec::hex(&codec::seal(&**row).unwrap())));
+    let mut found = Vec::from_iter(rows.map(|(_, row)| codec::hex(&codec::encode(&**row).unwrap())));
     let retire = Command::from(FolderChange::RetireHost { prefix: "a".into(), host: "h".into() });
-    found.push(codec::hex(&codec::seal(&entry(retire)).unwrap()));
+    found.push(codec::hex(&codec::encode(&entry(retire)).unwrap()));
     assert_eq!(
         found,
         [

@@ -145,13 +145,13 @@ fn a_request_id_belongs_to_one_request_and_one_token() {
 
 #[test]
 fn a_guard_follows_the_bytes_of_its_entry() {
-    let plain = codec::seal(&entry(set("a", "1"))).unwrap();
+    let plain = codec::encode(&entry(set("a", "1"))).unwrap();
     let pinned = "0101100000000000000000000000000000000a0101";
     for (guard, version, tail) in [(None, 4, ""), (Some(GUARD), 10, pinned)] {
         let guarded = Entry { guard, ..entry(set("a", "1")) };
-        let bytes = codec::seal(&guarded).unwrap();
+        let bytes = codec::encode(&guarded).unwrap();
         assert_eq!((bytes[0], codec::hex(&bytes[5..])), (version, codec::hex(&plain[5..]) + tail));
-        assert_eq!(codec::open(&bytes), Ok(guarded));
+        assert_eq!(codec::decode(&bytes), Ok(guarded));
     }
 }
 
@@ -163,7 +163,7 @@ fn a_revocation_and_the_refusals_of_an_id_have_pinned_bytes() {
     assert_eq!(codec::hex(&row.key), "00000000000000090000000000000000");
     assert_eq!(&row.row.unwrap()[5..], b"\x00\x06rule:a");
     for (refusal, code) in [(Refusal::RequestIdReused, 142), (Refusal::RequestIdOfAnotherToken, 143)] {
-        let bytes = codec::seal(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap();
+        let bytes = codec::encode(&Response { revision: 1, reply: Err(refusal) }.encode()).unwrap();
         assert_eq!(bytes.last(), Some(&code));
     }
 }

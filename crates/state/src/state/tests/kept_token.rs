@@ -121,6 +121,6 @@ fn the_command_belongs_to_one_restore_and_keeps_its_format() {
     let backup = state.backup();
     stage(&mut state, &backup);
     assert_eq!(run(&mut state, keep(Uuid::nil())), Ok(Reply::Done(false)));
-    let encoded = crate::codec::hex(&table::seal(&entry(keep(RESTORE))));
+    let encoded = crate::codec::hex(&table::encode(&entry(keep(RESTORE))));
     assert_eq!(&encoded[10..], format!("0000190710{}10{}00", RESTORE.simple(), ADMIN.simple()));
 }

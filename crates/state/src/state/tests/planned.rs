@@ -166,11 +166,11 @@ fn the_commands_the_rows_and_the_refusal_keep_their_format() {
     let mut encoded = Vec::new();
     for change in [ClusterChange::PlanRestore(RestorePlan::new(ID, &state, 7)), ClusterChange::ServerMemory(9)] {
         must(&mut state, Command::Cluster(change));
-        encoded.push(table::seal(&entry(Command::Cluster(change))));
+        encoded.push(table::encode(&entry(Command::Cluster(change))));
     }
     encoded.extend(rows(&state).into_iter().skip(1).filter_map(|row| row.row));
     let refused = Response { revision: 1, reply: Err(Refusal::BackupExceedsMemory { capacity: 5 }) };
-    encoded.push(table::seal(&refused.encode()));
+    encoded.push(table::encode(&refused.encode()));
     assert_eq!(
         Vec::from_iter(encoded.iter().map(|bytes| crate::codec::hex(bytes))),
         [

@@ -66,8 +66,8 @@ fn disabling_replaces_the_tokens_only_if_authentication_was_on() {
     let after = changed(state.clone(), [Change::Enable, disable.clone(), Change::Enable]);
     assert!(after.users().by_token(&token(&state).0).is_none() && after.users().by_token(&token(&after).0).is_some());
     assert!(after == load(rows(&after)).unwrap());
-    let sealed = codec::hex(&codec::seal(&entry(Command::Users(disable.into()))).unwrap());
-    assert_eq!(sealed[10..], *"0000230b100000000000000000000000000000000a00");
+    let encoded = codec::hex(&codec::encode(&entry(Command::Users(disable.into()))).unwrap());
+    assert_eq!(encoded[10..], *"0000230b100000000000000000000000000000000a00");
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn changes_rows_and_refusals_keep_their_format() {
     let mut state = changed(changed(empty(), add(ROOT, ADMIN)), [Change::Enable]);
     must(&mut state, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Deny)));
     let changes = add("a", SHOP).into_iter().chain(revocations("a")).chain([Change::Enable, Change::Disable]);
-    let entries = changes.map(|change| codec::seal(&entry(Command::Users(change.into()))).unwrap());
+    let entries = changes.map(|change| codec::encode(&entry(Command::Users(change.into()))).unwrap());
     let is_own = |row: &StoredRow| (table::id::USERS..=table::id::AUTHENTICATION).contains(&row.table);
     let stored = rows(&state).into_iter().filter(is_own).map(|row| row.row.unwrap());
     let refused = [
@@ -94,7 +94,7 @@ fn changes_rows_and_refusals_keep_their_format() {
     let refusals = refused.map(|change| {
         let response = state.apply(1, &entry(Command::Users(change.into())), &mut Vec::new());
         assert!(response.reply.is_err());
-        codec::seal(&response.encode()).unwrap()
+        codec::encode(&response.encode()).unwrap()
     });
     let lines = String::from_iter(entries.chain(stored).chain(refusals).map(|bytes| codec::hex(&bytes) + "\n"));
     assert_eq!(lines, include_str!("users.txt"));

@@ -100,7 +100,7 @@ impl Importer {
     pub async fn records(&self, client: &mut Client) -> Result<Vec<(Key, Record)>, String> {
         let path = format!("{}/records?root={}", route(self.protocol), self.root);
         let body = send(client, Method::GET, &path, Bytes::new()).await?;
-        codec::open::<Page>(&body).map(|page| page.0).map_err(|error| error.to_string())
+        codec::decode::<Page>(&body).map(|page| page.0).map_err(|error| error.to_string())
     }
 
     async fn find(&self, client: &mut Client) -> Result<Option<Migration>, String> {
@@ -121,7 +121,7 @@ impl Importer {
 
     async fn step(&self, client: &mut Client, importer: Uuid, action: Action) -> Result<(), String> {
         let change = Change { protocol: self.protocol, root: self.root.clone(), importer, action };
-        let body = codec::seal(&change).map_err(|error| error.to_string())?;
+        let body = codec::encode(&change).map_err(|error| error.to_string())?;
         let reply = send(client, Method::PUT, route(self.protocol), body.into()).await?;
         if reply.trim_ascii() == b"true" { Ok(()) } else { Err("the import has changed meanwhile".into()) }
     }

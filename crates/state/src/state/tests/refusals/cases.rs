@@ -414,7 +414,7 @@ fn restores(script: &mut Script) {
     script.state.staging.bytes = MAX_RESTORE;
     script.refuses(restore(Stage::Part { number: 0, rows: "x".into() }));
 
-    let part = |rows| Bytes::from(codec::seal(&Rows(rows)).unwrap());
+    let part = |rows| Bytes::from(codec::encode(&Rows(rows)).unwrap());
     let backup = |change| Parts::new(changed(State::default(), change)).next().unwrap();
     let header = script.state.rows_after(None).next().unwrap().row.unwrap();
     for rows in [

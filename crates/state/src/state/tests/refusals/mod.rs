@@ -55,7 +55,7 @@ fn upgraded() -> impl Iterator<Item = (State, &'static Entry)> {
 
 /// What a server reads from the bytes that a cluster of this version stores.
 fn stored(response: &Response, version: u8) -> Response {
-    codec::open::<EncodedResponse>(&codec::seal(&response.clone().encode_under(Semantics::of(version))).unwrap())
+    codec::decode::<EncodedResponse>(&codec::encode(&response.clone().encode_under(Semantics::of(version))).unwrap())
         .unwrap()
         .decode()
 }
@@ -71,7 +71,7 @@ fn names(refusal: &Refusal) -> String {
 fn from_format_10_on_each_refusal_has_pinned_bytes() {
     let line = |Case { state, entry }: &Case| {
         let response = state.clone().apply(1, entry, &mut Vec::new());
-        let bytes = codec::seal(&response.clone().encode()).unwrap();
+        let bytes = codec::encode(&response.clone().encode()).unwrap();
         assert_eq!(codec::version(&bytes), 10, "{response:?}");
         format!("{} {}", codec::hex(&bytes), names(&response.reply.unwrap_err()))
     };
@@ -163,7 +163,7 @@ fn rows_of_both_formats_are_loaded_and_outlive_a_restore() {
 #[test]
 fn a_code_that_is_too_large_for_a_row_is_forgotten() {
     let request = Some(RequestId { incarnation: Uuid::max(), born: 0, sequence: 1, acknowledged_below: 1 });
-    for length in [codec::MAX_SEALED - 100, codec::MAX_SEALED] {
+    for length in [codec::MAX_ENCODED - 100, codec::MAX_ENCODED] {
         let get = txn::Operation::Kv { key: Key::from(&*"k".repeat(length)), verb: txn::KvVerb::Get };
         let entry = Entry { request, ..entry(Command::Txn(vec![get])) };
         let mut state = State::default();

@@ -14,7 +14,7 @@ use crate::world::Entropy;
 /// The length of a nonce: the sender, and the number of the datagram.
 const NONCE: usize = 24;
 /// How many bytes the encryption adds to a datagram.
-pub const SEALED: usize = NONCE + 16;
+pub const ENCRYPTION_OVERHEAD: usize = NONCE + 16;
 
 /// Identifies the sender. It is drawn at every start, so no nonce is ever used twice.
 type Sender = [u8; 16];
@@ -41,7 +41,7 @@ impl Keys {
 }
 
 /// Encrypts the datagrams of this node, and decrypts those of others.
-pub struct Seal {
+pub struct Encryption {
     own: Sender,
     sent: u64,
     /// Only a datagram that decrypts adds a sender, so forged ones cannot evict the replay window of a member.
@@ -71,48 +71,50 @@ impl Heard {
     }
 }
 
-impl Seal {
+impl Encryption {
     /// Draws the id of this node as a sender.
-    pub fn new(entropy: &dyn Entropy) -> Seal {
+    pub fn new(entropy: &dyn Entropy) -> Encryption {
         let mut own = Sender::default();
         entropy.fill(&mut own);
-        Seal { own, sent: 0, heard: Lru::counting(limits::MAX_MEMBERS) }
+        Encryption { own, sent: 0, heard: Lru::counting(limits::MAX_MEMBERS) }
     }
 
     /// Encrypts a datagram for the node with this `run_id`.
-    pub fn close(&mut self, keys: &Keys, run_id: u64, message: &[u8]) -> Vec<u8> {
+    pub fn encrypt(&mut self, keys: &Keys, run_id: u64, message: &[u8]) -> Vec<u8> {
         let Some(cipher) = keys.ciphers.first().filter(|_| !keys.connects_plain) else { return message.into() };
         self.sent += 1;
         let mut nonce = [0; NONCE];
         nonce[..16].copy_from_slice(&self.own);
         nonce[16..].copy_from_slice(&self.sent.to_be_bytes());
         let payload = Payload { msg: message, aad: &run_id.to_be_bytes() };
-        let sealed = cipher.encrypt(&XNonce::from(nonce), payload).expect("a datagram is far below the cipher's limit");
-        [&nonce[..], &sealed].concat()
+        let encrypted =
+            cipher.encrypt(&XNonce::from(nonce), payload).expect("a datagram is far below the cipher's limit");
+        [&nonce[..], &encrypted].concat()
     }
 
     /// Decrypts a datagram. `None` if it was not encrypted with one of the keys and for this `run_id`, or if it is a
     /// repeat.
-    pub fn open(&mut self, keys: &Keys, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
-        let opened = self.unseal(keys, run_id, datagram);
-        match opened {
+    pub fn decrypt(&mut self, keys: &Keys, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
+        let plain = self.decrypt_once(keys, run_id, datagram);
+        match plain {
             None if keys.ciphers.is_empty() || keys.accepts_plain => Some(datagram.into()),
-            opened => opened,
+            plain => plain,
         }
     }
 
-    fn unseal(&mut self, keys: &Keys, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
-        let (nonce, sealed) = datagram.split_first_chunk::<NONCE>()?;
+    fn decrypt_once(&mut self, keys: &Keys, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
+        let (nonce, encrypted) = datagram.split_first_chunk::<NONCE>()?;
         let run_id = run_id.to_be_bytes();
-        let open =
-            |cipher: &XChaCha20Poly1305| cipher.decrypt(&XNonce::from(*nonce), Payload { msg: sealed, aad: &run_id });
-        let opened = keys.ciphers.iter().find_map(|cipher| open(cipher).ok())?;
+        let decrypt_with = |cipher: &XChaCha20Poly1305| {
+            cipher.decrypt(&XNonce::from(*nonce), Payload { msg: encrypted, aad: &run_id })
+        };
+        let plain = keys.ciphers.iter().find_map(|cipher| decrypt_with(cipher).ok())?;
         let (sender, number) = nonce.split_first_chunk::<16>()?;
         let number = u64::from_be_bytes(number.try_into().ok()?);
         if self.heard.peek(sender).is_none() {
             self.heard.insert(*sender, Heard { highest: 0, seen: 0 }, 0);
         }
-        self.heard.get(sender)?.take(number).then_some(opened)
+        self.heard.get(sender)?.take(number).then_some(plain)
     }
 }
 
@@ -128,43 +130,43 @@ mod tests {
     #[test]
     fn only_who_has_the_key_reads_and_writes() {
         let (own, other, none) = (keys(&[b"a key"]), keys(&[b"another"]), keys(&[]));
-        let (mut from, mut to) = (Seal::new(&RealEntropy), Seal::new(&RealEntropy));
-        let sealed = from.close(&own, 7, b"hello");
-        assert_eq!((sealed.len(), to.open(&other, 7, &sealed)), (5 + SEALED, None));
-        assert_eq!((to.open(&own, 7, b"hello"), to.open(&own, 7, b"")), (None, None));
-        for at in 0..sealed.len() {
-            let mut changed = sealed.clone();
+        let (mut from, mut to) = (Encryption::new(&RealEntropy), Encryption::new(&RealEntropy));
+        let encrypted = from.encrypt(&own, 7, b"hello");
+        assert_eq!((encrypted.len(), to.decrypt(&other, 7, &encrypted)), (5 + ENCRYPTION_OVERHEAD, None));
+        assert_eq!((to.decrypt(&own, 7, b"hello"), to.decrypt(&own, 7, b"")), (None, None));
+        for at in 0..encrypted.len() {
+            let mut changed = encrypted.clone();
             changed[at] ^= 1;
-            assert_eq!(to.open(&own, 7, &changed), None, "byte {at}");
+            assert_eq!(to.decrypt(&own, 7, &changed), None, "byte {at}");
         }
-        assert_eq!(to.open(&own, 7, &sealed).as_deref(), Some(&b"hello"[..]));
-        let open = from.close(&none, 7, b"hello");
-        assert_eq!((&open[..], to.open(&none, 7, &open).as_deref()), (&b"hello"[..], Some(&b"hello"[..])));
+        assert_eq!(to.decrypt(&own, 7, &encrypted).as_deref(), Some(&b"hello"[..]));
+        let plain = from.encrypt(&none, 7, b"hello");
+        assert_eq!((&plain[..], to.decrypt(&none, 7, &plain).as_deref()), (&b"hello"[..], Some(&b"hello"[..])));
     }
 
     #[test]
     fn a_datagram_counts_once_and_only_where_it_was_sent() {
         let key = keys(&[b"a key"]);
-        let (mut from, mut to) = (Seal::new(&RealEntropy), Seal::new(&RealEntropy));
-        let sent: Vec<_> = (0..100).map(|_| from.close(&key, 7, b"hello")).collect();
-        assert_eq!(to.open(&key, 8, &sent[0]), None, "it was for somebody else, or for this one before its restart");
+        let (mut from, mut to) = (Encryption::new(&RealEntropy), Encryption::new(&RealEntropy));
+        let sent: Vec<_> = (0..100).map(|_| from.encrypt(&key, 7, b"hello")).collect();
+        assert_eq!(to.decrypt(&key, 8, &sent[0]), None, "it was for somebody else, or for this one before its restart");
         for at in [1, 0, 63, 2] {
-            assert!(to.open(&key, 7, &sent[at]).is_some(), "{at} overtook another");
-            assert!(to.open(&key, 7, &sent[at]).is_none(), "{at} again");
+            assert!(to.decrypt(&key, 7, &sent[at]).is_some(), "{at} overtook another");
+            assert!(to.decrypt(&key, 7, &sent[at]).is_none(), "{at} again");
         }
-        assert!(to.open(&key, 7, &sent[99]).is_some());
-        assert!(to.open(&key, 7, &sent[3]).is_none(), "nobody knows any more whether it has come");
+        assert!(to.decrypt(&key, 7, &sent[99]).is_some());
+        assert!(to.decrypt(&key, 7, &sent[3]).is_none(), "nobody knows any more whether it has come");
         // After a restart, the numbers of a sender begin again.
-        assert!(to.open(&key, 7, &Seal::new(&RealEntropy).close(&key, 7, b"")).is_some());
+        assert!(to.decrypt(&key, 7, &Encryption::new(&RealEntropy).encrypt(&key, 7, b"")).is_some());
     }
 
     #[test]
     fn a_key_is_replaced_while_both_are_in_use() {
         let (old, both, new) = (keys(&[b"old"]), keys(&[b"new", b"old"]), keys(&[b"new"]));
-        let (mut from, mut to) = (Seal::new(&RealEntropy), Seal::new(&RealEntropy));
+        let (mut from, mut to) = (Encryption::new(&RealEntropy), Encryption::new(&RealEntropy));
         for (one, other, hears) in [(&old, &both, true), (&both, &new, true), (&both, &old, false), (&old, &new, false)]
         {
-            assert_eq!(to.open(other, 7, &from.close(one, 7, b"hello")).is_some(), hears);
+            assert_eq!(to.decrypt(other, 7, &from.encrypt(one, 7, b"hello")).is_some(), hears);
         }
     }
 
@@ -172,29 +174,29 @@ mod tests {
     fn a_running_cluster_gets_its_first_key() {
         let (none, key): (_, &[&[u8]]) = (keys(&[]), &[b"a key"]);
         let (hears, speaks) = (Keys::new(key, true, true), Keys::new(key, true, false));
-        let (mut from, mut to) = (Seal::new(&RealEntropy), Seal::new(&RealEntropy));
+        let (mut from, mut to) = (Encryption::new(&RealEntropy), Encryption::new(&RealEntropy));
         // Operators change one node after the other, so nodes before and after each step must understand each other.
         for (one, other) in [(&none, &hears), (&hears, &speaks), (&speaks, &keys(key))] {
             for (one, other) in [(one, other), (other, one)] {
-                let sent = from.close(one, 7, b"hello");
-                assert_eq!(to.open(other, 7, &sent).as_deref(), Some(&b"hello"[..]));
+                let sent = from.encrypt(one, 7, b"hello");
+                assert_eq!(to.decrypt(other, 7, &sent).as_deref(), Some(&b"hello"[..]));
             }
         }
-        assert_eq!(to.open(&keys(key), 7, &from.close(&none, 7, b"hello")), None);
+        assert_eq!(to.decrypt(&keys(key), 7, &from.encrypt(&none, 7, b"hello")), None);
     }
 
     #[test]
     fn only_a_sender_with_the_key_evicts_the_one_that_was_silent_longest() {
         let key = keys(&[b"a key"]);
-        let mut receiver = Seal { heard: Lru::counting(2), ..Seal::new(&RealEntropy) };
-        let mut accepts = |datagram: &[u8]| receiver.open(&key, 7, datagram).is_some();
-        let from_new_sender = |keys: &Keys| Seal::new(&RealEntropy).close(keys, 7, b"");
-        let mut active = Seal::new(&RealEntropy);
-        let from_active = active.close(&key, 7, b"");
+        let mut receiver = Encryption { heard: Lru::counting(2), ..Encryption::new(&RealEntropy) };
+        let mut accepts = |datagram: &[u8]| receiver.decrypt(&key, 7, datagram).is_some();
+        let from_new_sender = |keys: &Keys| Encryption::new(&RealEntropy).encrypt(keys, 7, b"");
+        let mut active = Encryption::new(&RealEntropy);
+        let from_active = active.encrypt(&key, 7, b"");
         let from_silent = from_new_sender(&key);
         assert!(accepts(&from_active) && accepts(&from_silent));
         assert!(!accepts(&from_new_sender(&keys(&[b"another"]))));
-        assert!(accepts(&active.close(&key, 7, b"")));
+        assert!(accepts(&active.encrypt(&key, 7, b"")));
         assert!(accepts(&from_new_sender(&key)));
         assert!(!accepts(&from_active), "the active sender keeps its replay window");
         assert!(accepts(&from_silent), "the silent sender was evicted");
