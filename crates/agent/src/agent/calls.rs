@@ -25,8 +25,8 @@ macro_rules! calls {
 }
 
 calls! {
-    SyncCatalog: SyncRequest => Response<()>;
-    ReadNode: ReadNodeRequest => Response<NodePage>;
+    SyncCatalog: SyncCatalogRequest => Response<()>;
+    ReadNode: ReadNodeRequest => Response<ReadNodeResponse>;
     ReadNodeDelta: ReadNodeDeltaRequest => Response<ReadNodeDeltaResponse>;
     UpdateCoordinate: UpdateCoordinateRequest => Response<()>;
 }
@@ -43,13 +43,13 @@ macro_rules! stored {
 }
 
 stored! {
-    SyncRequest: "request to sync the catalog";
+    SyncCatalogRequest: "request to sync the catalog";
     ReadNodeRequest: "request to read a node";
     UpdateCoordinateRequest: "request to update a coordinate";
     ReadNodeDeltaRequest: "request for the changes of a node";
     Response<ReadNodeDeltaResponse>: "changes of a node";
     Response<()>: "response to a sync";
-    Response<NodePage>: "page of a node";
+    Response<ReadNodeResponse>: "page of a node";
 }
 
 /// The agent that sends a request.
@@ -62,7 +62,7 @@ pub(super) struct Sender {
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct SyncRequest {
+pub(super) struct SyncCatalogRequest {
     pub sender: Sender,
     pub id: Option<RequestId>,
     /// A registration or a deregistration.
@@ -128,7 +128,7 @@ pub(super) enum Cursor {
 
 /// Rows of a node, as far as the token may read them. A node can have more of them than fit into a message.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(super) struct NodePage {
+pub(super) struct ReadNodeResponse {
     pub index: u64,
     /// See [`Seen::epoch`].
     pub epoch: u64,
@@ -142,12 +142,12 @@ pub(super) struct NodePage {
     pub next: Option<Cursor>,
 }
 
-impl NodePage {
+impl ReadNodeResponse {
     /// Adds the next page. The lowest index counts, so the next wait notices what changed between them.
-    pub fn followed_by(mut self, page: NodePage) -> NodePage {
+    pub fn followed_by(mut self, page: ReadNodeResponse) -> ReadNodeResponse {
         self.services.extend(page.services);
         self.checks.extend(page.checks);
-        NodePage {
+        ReadNodeResponse {
             index: self.index.min(page.index),
             filtered: self.filtered || page.filtered,
             next: page.next,
@@ -156,7 +156,7 @@ impl NodePage {
     }
 
     pub fn into_view(self) -> NodeView {
-        let NodePage { index, epoch, filtered, node, services, checks, .. } = self;
+        let ReadNodeResponse { index, epoch, filtered, node, services, checks, .. } = self;
         let catalog = node.map_or_else(Catalog::default, |node| Catalog::of_node(node, services, checks));
         NodeView { seen: Seen { index, epoch, catalog }, filtered }
     }

@@ -3,8 +3,8 @@
 use async_trait::async_trait;
 
 use super::calls::{
-    NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, Response, Sender, SyncCatalog,
-    SyncRequest, UpdateCoordinate, UpdateCoordinateRequest,
+    ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeRequest, ReadNodeResponse, Response, Sender, SyncCatalog,
+    SyncCatalogRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
 use super::servers::{NodeView, Seen, Servers, SyncError};
 use crate::coordinate::Coordinate;
@@ -34,7 +34,7 @@ impl Distant {
     async fn read(&self, node: &str, index: Option<u64>, token: &Secret) -> Result<NodeView, SyncError> {
         let (sender, stale) = (self.sender(token), index.is_none());
         let mut request = ReadNodeRequest { sender, node: node.into(), stale, index: index.unwrap_or(0), after: None };
-        let mut pages: Option<NodePage> = None;
+        let mut pages: Option<ReadNodeResponse> = None;
         for _ in 0..limits::MAX_NODE_ANSWER / limits::NODE_PAGE {
             let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
             let timeout = wait + limits::SYNC_TIMEOUT;
@@ -58,7 +58,7 @@ impl Distant {
 #[async_trait]
 impl Servers for Distant {
     async fn sync(&self, command: Command, token: &Secret) -> Result<(), SyncError> {
-        let request = |id| SyncRequest { sender: self.sender(token), id, command };
+        let request = |id| SyncCatalogRequest { sender: self.sender(token), id, command };
         let is_done = |response: &Response<()>| *response == Response::Done(());
         Response::result(self.forwarder.invoke_write::<SyncCatalog>(request, is_done, limits::SYNC_TIMEOUT).await)
     }

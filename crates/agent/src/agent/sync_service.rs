@@ -18,8 +18,8 @@ use quorate_base::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::calls::{
-    Cursor, NodePage, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse, ReadNodeRequest, Response,
-    Sender, SyncCatalog, SyncRequest, UpdateCoordinate, UpdateCoordinateRequest,
+    Cursor, ReadNode, ReadNodeDelta, ReadNodeDeltaRequest, ReadNodeDeltaResponse, ReadNodeRequest, ReadNodeResponse,
+    Response, Sender, SyncCatalog, SyncCatalogRequest, UpdateCoordinate, UpdateCoordinateRequest,
 };
 use super::distant::Distant;
 use super::servers::{NodeView, Seen, Servers, SyncError};
@@ -147,7 +147,7 @@ impl SyncService {
         Error::TooLarge(format!("Request of {size} bytes is too large, the limit is {limit} (limits.txn_max_req_len)"))
     }
 
-    async fn write(&self, request: SyncRequest) -> Result<(), SyncError> {
+    async fn write(&self, request: SyncCatalogRequest) -> Result<(), SyncError> {
         let path = match request.command {
             Command::Deregister { .. } => "/v1/catalog/deregister",
             _ => "/v1/catalog/register",
@@ -189,11 +189,11 @@ impl SyncService {
     }
 
     /// Reads a page of about this many bytes, or the whole node.
-    async fn read(&self, request: ReadNodeRequest, size: Option<usize>) -> Result<NodePage, SyncError> {
+    async fn read(&self, request: ReadNodeRequest, size: Option<usize>) -> Result<ReadNodeResponse, SyncError> {
         let ReadNodeRequest { sender, node, stale, index, after } = request;
         let (seen, authorizer, caller) = self.read_catalog(sender, &node, stale, index).await?;
         let rows = page(&seen.catalog, &authorizer, &node, after.as_ref(), size);
-        Ok(NodePage { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows })
+        Ok(ReadNodeResponse { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows })
     }
 
     async fn read_delta(&self, request: ReadNodeDeltaRequest) -> Result<ReadNodeDeltaResponse, SyncError> {
@@ -286,7 +286,8 @@ impl SyncService {
             return Ok(NodeView { seen: Seen { catalog: seen.catalog.rows_on(node), ..seen }, filtered: false });
         }
         let rows = page(&seen.catalog, &authorizer, node, None, None);
-        Ok(NodePage { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows }.into_view())
+        Ok(ReadNodeResponse { index: seen.index, epoch: seen.epoch, filtered: caller.filtered().get(), ..rows }
+            .into_view())
     }
 
     /// Runs a blocking read here. While this server lags, the other servers answer it.
@@ -330,7 +331,7 @@ impl Servers for SyncService {
         probe!(self.context.diversion().is_some(), "a lagging server syncs through another one");
         match self.remote() {
             Some(remote) => remote.sync(command, token).await,
-            None => self.write(SyncRequest { sender: self.own(token), id: None, command }).await,
+            None => self.write(SyncCatalogRequest { sender: self.own(token), id: None, command }).await,
         }
     }
 
@@ -407,9 +408,17 @@ fn reads_all(catalog: &Catalog, sees: &Authorizer, node: &str) -> bool {
 }
 
 /// The rows of a node after a cursor. With a size, the page ends with the row that fills it.
-fn page(catalog: &Catalog, sees: &Authorizer, node: &str, after: Option<&Cursor>, size: Option<usize>) -> NodePage {
-    let Some(own) = catalog.node(node).filter(|row| sees.node(&row.node.name)) else { return NodePage::default() };
-    let mut page = NodePage { node: after.is_none().then(|| (**own).clone()), ..NodePage::default() };
+fn page(
+    catalog: &Catalog,
+    sees: &Authorizer,
+    node: &str,
+    after: Option<&Cursor>,
+    size: Option<usize>,
+) -> ReadNodeResponse {
+    let Some(own) = catalog.node(node).filter(|row| sees.node(&row.node.name)) else {
+        return ReadNodeResponse::default();
+    };
+    let mut page = ReadNodeResponse { node: after.is_none().then(|| (**own).clone()), ..ReadNodeResponse::default() };
     let (mut filled, mut last) = (0, None);
     // Returns the end of the page if this row does not belong to it any more.
     let mut end_before = |cursor: Cursor, row_size: &dyn Fn() -> usize| {

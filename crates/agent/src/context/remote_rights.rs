@@ -23,8 +23,8 @@ struct RightsCall;
 
 impl TypedCall for RightsCall {
     const TYPE: CallType = CallType::Rights;
-    type Request = Question;
-    type Response = Answer;
+    type Request = PermissionsRequest;
+    type Response = PermissionsResponse;
 }
 
 struct ResolveToken;
@@ -37,15 +37,15 @@ impl TypedCall for ResolveToken {
 
 /// The secret of the token.
 #[derive(Debug, Serialize, Deserialize)]
-struct Question(Secret);
+struct PermissionsRequest(Secret);
 
-stored!(Question, "question for the rights of a token", version 1);
+stored!(PermissionsRequest, "question for the rights of a token", version 1);
 
 /// The rights, or `None` if no token has the secret.
 #[derive(Debug, Serialize, Deserialize)]
-struct Answer(Option<Rights>);
+struct PermissionsResponse(Option<Rights>);
 
-stored!(Answer, "rights of a token", version 1);
+stored!(PermissionsResponse, "rights of a token", version 1);
 
 #[derive(Debug, Serialize, Deserialize)]
 struct ResolveTokenRequest {
@@ -95,8 +95,8 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution>
         }
     }
     // The servers are slow, or still starting. Without one call that waits for them, the down policy would decide.
-    let Answer(rights) =
-        forwarder.invoke::<RightsCall>(&Question(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
+    let PermissionsResponse(rights) =
+        forwarder.invoke::<RightsCall>(&PermissionsRequest(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
     Ok(rights.into())
 }
 
@@ -127,12 +127,12 @@ async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result
 
 /// Answers [`CallType::Rights`].
 pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
-    let Question(Secret(secret)) = RightsCall::decode_request(question)?;
+    let PermissionsRequest(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;
     let rights = |state: &State| store.access().rights(state, &secret).ok();
     require_restored_token(store, &secret).await?;
     let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
-    RightsCall::encode_response(&Answer(rights.value.flatten()))
+    RightsCall::encode_response(&PermissionsResponse(rights.value.flatten()))
 }
 
 /// Answers [`CallType::ResolveToken`].

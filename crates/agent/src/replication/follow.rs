@@ -9,7 +9,7 @@ use quorate_base::probe;
 
 use super::Replica;
 use super::lineage::Offer;
-use super::messages::{Message, Subscription, parts, receive, send};
+use super::messages::{SubscribeRequest, SubscribeResponse, parts, receive, send};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -113,7 +113,7 @@ impl Replica {
         let mut offer = self.accept(self.ask().await??)?;
         let (outgoing, mut incoming) = self.link().await?.open_stream(StreamType::Replica).await?;
         let subscription = self.subscription(cursor.position.filter(|_| resumes));
-        send(&outgoing, &Subscription { protections, ..subscription }).await?;
+        send(&outgoing, &SubscribeRequest { protections, ..subscription }).await?;
         // Batches do not wait for each other, so that a replica can take as many writes as its source.
         let mut proposed = FuturesOrdered::new();
         let mut batch = Vec::new();
@@ -128,9 +128,9 @@ impl Replica {
                 message = receive(&mut incoming), if proposed.len() < limits::REPLICA_PIPELINE => message?,
             };
             let (updates, end) = match message {
-                Message::Part(updates) => (updates, None),
-                Message::Batch { updates, position, complete } => (updates, Some((position, complete))),
-                Message::Failed(why) => return Err(Error::Operator(why)),
+                SubscribeResponse::Part(updates) => (updates, None),
+                SubscribeResponse::Batch { updates, position, complete } => (updates, Some((position, complete))),
+                SubscribeResponse::Failed(why) => return Err(Error::Operator(why)),
             };
             attempt.fetched += updates.iter().map(|update| update.size() as u64).sum::<u64>();
             self.check_size(attempt)?;

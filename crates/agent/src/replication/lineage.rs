@@ -4,7 +4,7 @@ use quorate_base::probe;
 use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
-use super::messages::Description;
+use super::messages::DatasetDescription;
 use crate::error::{Error, Result};
 use crate::rpc;
 use crate::state::State;
@@ -16,7 +16,7 @@ pub(super) struct Offer {
     pub position: Position,
     /// [`State::acl_origin`] of the source.
     pub origin: Option<u64>,
-    pub description: Description,
+    pub description: DatasetDescription,
 }
 
 /// A datacenter, and the id of its cluster.
@@ -155,7 +155,7 @@ mod tests {
             ("a copy of this one", 1, &[("dc1", 1), ("dc2", 5)], [false, false, false]),
             ("promoted after this one", 1, &[("dc1", 1), ("dc2", 5), ("dc1", 6)], [true, true, true]),
         ] {
-            let description = Description { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false };
+            let description = DatasetDescription { lineage: lineage(ancestors), is_empty: false, lacks_secrets: false };
             let offer = Offer { position: Position { cluster: id(cluster), index: 9 }, origin: None, description };
             let follows = |state| offer.check(state, &dataset, &source, ("dc2", id(2))).is_ok();
             assert_eq!([&copy, &restored, &promoted].map(follows), expected, "{what}");

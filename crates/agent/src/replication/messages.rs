@@ -13,7 +13,8 @@ use crate::state::replica::{Dataset, Lineage, Position, Update};
 
 /// The first message of a stream, and the request of [`SourcePosition`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Subscription {
+#[serde(rename = "Subscription")]
+pub(super) struct SubscribeRequest {
     pub dataset: Dataset,
     pub hashed: bool,
     pub token: Secret,
@@ -32,7 +33,7 @@ pub(super) struct Subscription {
 
 /// The messages of the source.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Message {
+pub(super) enum SubscribeResponse {
     /// A part of a batch that goes on.
     Part(Vec<Update>),
     /// The last part of a batch.
@@ -50,7 +51,7 @@ pub(super) enum Message {
 pub(super) struct SourcePosition;
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Newest {
+pub(super) enum SourcePositionResponse {
     /// Never sent. It keeps the numbers of the others.
     Reserved,
     /// The reason why an operator must act first.
@@ -59,13 +60,13 @@ pub(super) enum Newest {
         position: Position,
         /// [`State::acl_origin`](crate::state::State::acl_origin) of the source.
         origin: Option<u64>,
-        description: Description,
+        description: DatasetDescription,
     },
 }
 
 /// What a source says about a dataset.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Description {
+pub(super) struct DatasetDescription {
     pub lineage: Lineage,
     /// Whether it has nothing but what the configuration creates.
     pub is_empty: bool,
@@ -75,11 +76,11 @@ pub(super) struct Description {
 
 impl TypedCall for SourcePosition {
     const TYPE: CallType = CallType::SourcePosition;
-    type Request = Subscription;
-    type Response = Newest;
+    type Request = SubscribeRequest;
+    type Response = SourcePositionResponse;
 }
 
-impl Stored for Subscription {
+impl Stored for SubscribeRequest {
     const NAME: &'static str = "subscription of a replica";
     const VERSION: u8 = 3;
     // 0.5.0 writes the oldest version that holds the value.
@@ -87,9 +88,9 @@ impl Stored for Subscription {
         &[Grown { name: "Subscription", until: 1, fields: 4 }, Grown { name: "Subscription", until: 2, fields: 5 }];
 }
 
-stored!(Message, "message to a replica", version 1);
+stored!(SubscribeResponse, "message to a replica", version 1);
 
-stored!(Newest, "position of the source of a replica", version 1);
+stored!(SourcePositionResponse, "position of the source of a replica", version 1);
 
 pub(super) async fn send(stream: &Sender, message: &impl Stored) -> Result<()> {
     let bytes = codec::encode(message).map_err(|error| Error::TooLarge(error.to_string()))?;

@@ -31,7 +31,7 @@ use crate::wan::Wan;
 use crate::world::Task;
 
 use lineage::Offer;
-use messages::{Newest, SourcePosition, Subscription};
+use messages::{SourcePosition, SourcePositionResponse, SubscribeRequest};
 use monitor::{Monitor, Response};
 
 pub use monitor::Health;
@@ -170,9 +170,9 @@ impl Replica {
         self.node.wan.link(name).await.map_err(unknown)
     }
 
-    fn subscription(&self, position: Option<Position>) -> Subscription {
+    fn subscription(&self, position: Option<Position>) -> SubscribeRequest {
         let token = Secret(self.node.tokens.get(Purpose::Replication));
-        Subscription {
+        SubscribeRequest {
             dataset: self.dataset.clone(),
             hashed: self.source.hashed,
             token,
@@ -187,9 +187,11 @@ impl Replica {
     async fn ask(&self) -> Result<Result<Offer>> {
         let (link, subscription) = (self.link().await?, self.subscription(None));
         match link.invoke::<SourcePosition>(&subscription, limits::REPLICA_CATCH_UP, Retry::EachServerOnce).await? {
-            Newest::Described { position, origin, description } => Ok(Ok(Offer { position, origin, description })),
-            Newest::Refused(why) => Ok(Err(Error::Operator(why))),
-            Newest::Reserved => Err(Error::Bug("the source has not described its data".into())),
+            SourcePositionResponse::Described { position, origin, description } => {
+                Ok(Ok(Offer { position, origin, description }))
+            }
+            SourcePositionResponse::Refused(why) => Ok(Err(Error::Operator(why))),
+            SourcePositionResponse::Reserved => Err(Error::Bug("the source has not described its data".into())),
         }
     }
 

@@ -10,7 +10,10 @@ use bytes::Bytes;
 use quorate_base::probe;
 
 use super::lineage;
-use super::messages::{Description, Message, Newest, SourcePosition, Subscription, parts, receive, send};
+use super::messages::{
+    DatasetDescription, SourcePosition, SourcePositionResponse, SubscribeRequest, SubscribeResponse, parts, receive,
+    send,
+};
 use crate::acl::{Access, AccessControl, Resource};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -34,7 +37,7 @@ pub struct Source {
 type Table<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
 
 /// The protections that a replica must have in a state.
-fn protections_for(subscription: &Subscription, state: &State) -> BTreeSet<Protection> {
+fn protections_for(subscription: &SubscribeRequest, state: &State) -> BTreeSet<Protection> {
     match &subscription.dataset {
         Dataset::Prefix(prefix) if subscription.extended => state.rules().exported_protections(prefix),
         _ => BTreeSet::new(),
@@ -48,7 +51,7 @@ struct Protected {
 }
 
 impl Protected {
-    fn is_current(&mut self, subscription: &Subscription, state: &State) -> bool {
+    fn is_current(&mut self, subscription: &SubscribeRequest, state: &State) -> bool {
         let rules = state.rules().digest();
         std::mem::replace(&mut self.rules, rules) == rules || self.protections == protections_for(subscription, state)
     }
@@ -70,7 +73,7 @@ impl Source {
     pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
         let subscription = SourcePosition::decode_request(request)?;
         let state = match self.newest(&subscription).await {
-            Err(Error::Operator(why)) => return SourcePosition::encode_response(&Newest::Refused(why)),
+            Err(Error::Operator(why)) => return SourcePosition::encode_response(&SourcePositionResponse::Refused(why)),
             state => state?,
         };
         let index = match &subscription.dataset {
@@ -79,18 +82,18 @@ impl Source {
             Dataset::Prefix(prefix) => state.kv().prefix_index(prefix.as_bytes()),
         };
         let (position, origin, dataset) = (self.at(index)?, state.acl_origin(), &subscription.dataset);
-        let description = Description {
+        let description = DatasetDescription {
             lineage: lineage::of(&state, dataset, (&self.store.identity().datacenter, position.cluster)),
             is_empty: !state.has_own(dataset),
             lacks_secrets: state.acl().has_digests(),
         };
-        SourcePosition::encode_response(&Newest::Described { position, origin, description })
+        SourcePosition::encode_response(&SourcePositionResponse::Described { position, origin, description })
     }
 
     /// Answers the stream `Replica`.
     pub async fn serve(&self, mut incoming: Receiver, outgoing: Sender) {
         let served = async {
-            let subscription: Subscription = receive(&mut incoming).await?;
+            let subscription: SubscribeRequest = receive(&mut incoming).await?;
             let sent = async {
                 match &subscription.dataset {
                     Dataset::Acl => {
@@ -115,7 +118,7 @@ impl Source {
             }
         };
         if let Err(error) = served.await
-            && send(&outgoing, &Message::Failed(error.to_string())).await.is_ok()
+            && send(&outgoing, &SubscribeResponse::Failed(error.to_string())).await.is_ok()
         {
             let _ = outgoing.end().await;
         }
@@ -127,14 +130,18 @@ impl Source {
     }
 
     /// A state that has all acknowledged writes, if the subscriber may read it.
-    async fn newest(&self, subscription: &Subscription) -> Result<Box<State>> {
+    async fn newest(&self, subscription: &SubscribeRequest) -> Result<Box<State>> {
         self.store.require_data().await?;
         let state = self.store.glance(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
         let state = state.ok_or_else(|| Error::Bug("a state is always there".into()))?;
         self.authorize(subscription, &state).map(|()| state)
     }
 
-    fn authorize(&self, Subscription { dataset, hashed, token, .. }: &Subscription, state: &State) -> Result<()> {
+    fn authorize(
+        &self,
+        SubscribeRequest { dataset, hashed, token, .. }: &SubscribeRequest,
+        state: &State,
+    ) -> Result<()> {
         let (access, name) = (&self.access, &self.store.identity().datacenter);
         if *dataset == Dataset::Acl {
             if !access.is_on() || access.primary.is_some() {
@@ -171,7 +178,7 @@ impl Source {
     /// Follows the table that `of` selects, and sends what `updates` finds changed in it.
     async fn send_table<T: Clone>(
         &self,
-        subscription: &Subscription,
+        subscription: &SubscribeRequest,
         stream: &Sender,
         subject: Subject,
         (of, updates): Table<T>,
@@ -195,7 +202,7 @@ impl Source {
     }
 
     /// Follows the event stream, and begins with a copy whenever the history does not reach back far enough.
-    async fn send_keys(&self, subscription: &Subscription, prefix: &Key, stream: &Sender) -> Result<()> {
+    async fn send_keys(&self, subscription: &SubscribeRequest, prefix: &Key, stream: &Sender) -> Result<()> {
         let own = self.at(0)?.cluster;
         let mut sent = subscription.position.filter(|position| position.cluster == own).map(|position| position.index);
         let mut protected = None::<Protected>;
@@ -230,7 +237,7 @@ impl Source {
     /// that was sent.
     async fn send_events(
         &self,
-        subscription: &Subscription,
+        subscription: &SubscribeRequest,
         prefix: &Key,
         stream: &Sender,
         protected: &mut Protected,
@@ -275,7 +282,13 @@ impl Source {
         }
     }
 
-    async fn send_copy(&self, subscription: &Subscription, stream: &Sender, state: &State, at: Position) -> Result<()> {
+    async fn send_copy(
+        &self,
+        subscription: &SubscribeRequest,
+        stream: &Sender,
+        state: &State,
+        at: Position,
+    ) -> Result<()> {
         let records = state.records(&subscription.dataset).filter(|record| !matches!(record, Record::Protection(_)));
         let protections = protections_for(subscription, state).into_iter().map(Record::Protection);
         let updates: Box<dyn Iterator<Item = Update> + Send> = Box::new(records.chain(protections).map(Update::Put));
@@ -284,7 +297,7 @@ impl Source {
 
     async fn send_batch(
         &self,
-        subscription: &Subscription,
+        subscription: &SubscribeRequest,
         stream: &Sender,
         updates: impl IntoIterator<Item = Update, IntoIter: Send> + Send,
         position: Position,
@@ -297,8 +310,15 @@ impl Source {
         let readable = updates.into_iter().filter(move |update: &Update| extended || !update.is_identity());
         let exported = readable.map(move |update: Update| update.exported(hashed, now));
         for (updates, last) in parts(exported, world.entropy.portion(limits::REPLICA_PART)) {
-            send(stream, &if last { Message::Batch { updates, position, complete } } else { Message::Part(updates) })
-                .await?;
+            send(
+                stream,
+                &if last {
+                    SubscribeResponse::Batch { updates, position, complete }
+                } else {
+                    SubscribeResponse::Part(updates)
+                },
+            )
+            .await?;
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ struct ListKeys;
 impl TypedCall for ListKeys {
     const TYPE: CallType = CallType::ListKeys;
     type Request = ListKeysRequest;
-    type Response = PoolKeys;
+    type Response = ListKeysResponse;
 }
 
 #[derive(Serialize, Deserialize)]
@@ -32,24 +32,24 @@ stored!(ListKeysRequest, "request for the keys of a datacenter", version 1);
 
 /// For each live member of a pool: its keys, the one in use first.
 #[derive(Serialize, Deserialize)]
-pub struct PoolKeys(pub Vec<Vec<Vec<u8>>>);
+pub struct ListKeysResponse(pub Vec<Vec<Vec<u8>>>);
 
-stored!(PoolKeys, "keys of a datacenter", version 1);
+stored!(ListKeysResponse, "keys of a datacenter", version 1);
 
-impl PoolKeys {
+impl ListKeysResponse {
     /// # Errors
     /// [`Error::Operator`] with the first member that has not answered.
-    pub fn of(held: impl IntoIterator<Item = (Member, Held)>) -> Result<PoolKeys> {
+    pub fn of(held: impl IntoIterator<Item = (Member, Held)>) -> Result<ListKeysResponse> {
         let keys = held.into_iter().map(|(member, held)| {
             held.map_err(|error| Error::Operator(format!("{} does not list its keys: {error}", member.name)))
         });
-        keys.collect::<Result<_>>().map(PoolKeys)
+        keys.collect::<Result<_>>().map(ListKeysResponse)
     }
 }
 
 /// Answers [`CallType::ListKeys`].
 pub async fn answer(lan: &Gossip) -> Result<Bytes> {
-    ListKeys::encode_response(&PoolKeys::of(lan.keys().await)?)
+    ListKeys::encode_response(&ListKeysResponse::of(lan.keys().await)?)
 }
 
 impl Wan {
@@ -57,9 +57,9 @@ impl Wan {
     ///
     /// # Errors
     /// A live member or a whole datacenter has not answered.
-    pub async fn keys(&self) -> Result<Option<(PoolKeys, Vec<(String, PoolKeys)>)>> {
+    pub async fn keys(&self) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>> {
         let Some(pool) = self.pool().filter(Gossip::has_datacenters) else { return Ok(None) };
-        let servers = PoolKeys::of(pool.keys().await)?;
+        let servers = ListKeysResponse::of(pool.keys().await)?;
         let ask = async |name: String| {
             let link = self.link(&name).await?;
             let keys = link.invoke::<ListKeys>(&ListKeysRequest, limits::WAN_KEYRING, Retry::EachServerOnce).await;

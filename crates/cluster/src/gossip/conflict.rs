@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::card::Card;
 use super::probe::{Outcome, ProbeRequest};
-use super::swim::{Known, Wishes};
+use super::swim::{Known, SwimOutput};
 use super::{Core, Inner};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -64,17 +64,17 @@ impl Core {
     }
 
     /// Others may remember a newer card of this node, if its clock was set back or its data was lost.
-    pub(super) fn outbid(&mut self, other: &Card, wishes: &mut Wishes) {
+    pub(super) fn outbid(&mut self, other: &Card, output: &mut SwimOutput) {
         if other.win_addr_conflict(self.swim.identity()) {
-            self.reissue(other.issue, wishes);
+            self.reissue(other.issue, output);
             probe!("a node outbids a card of its earlier run");
         }
     }
 
-    fn reissue(&mut self, above: u64, wishes: &mut Wishes) {
+    fn reissue(&mut self, above: u64, output: &mut SwimOutput) {
         let own = self.swim.identity().clone();
         let card = Card { issue: own.issue.max(above) + 1, ..own };
-        if let Err(error) = self.swim.change_identity(card, wishes) {
+        if let Err(error) = self.swim.change_identity(card, output) {
             tracing::debug!(%error, "cannot announce a new card");
         }
     }
@@ -136,7 +136,7 @@ impl Inner {
             self.report(incumbent, challenger);
         }
         probe!(!holds, "a member moves to another address");
-        self.update(|core, _, wishes| core.decide(challenger, holds, wishes)).await;
+        self.update(|core, _, output| core.decide(challenger, holds, output)).await;
         holds
     }
 
@@ -145,7 +145,7 @@ impl Inner {
         let request = ProbeRequest { sender: self.core().claim(), challenger: None };
         match self.claim_of(twin, &request).await {
             Some(other) => self.settle(&request.sender, &other).await,
-            None => self.update(|core, _, wishes| core.outbid(twin, wishes)).await,
+            None => self.update(|core, _, output| core.outbid(twin, output)).await,
         }
     }
 
@@ -178,13 +178,13 @@ impl Inner {
             true => self.report(&own.card, &other.card),
             false => self.report(&other.card, &own.card),
         }
-        self.update(|core, _, wishes| {
+        self.update(|core, _, output| {
             if first && matches!(other.standing, Standing::Joined(_)) {
                 // Some members have the other card.
-                core.reissue(other.card.issue, wishes);
+                core.reissue(other.card.issue, output);
             } else if !first && core.standing != Standing::Withdrawn {
                 probe!("a host leaves its node id to another host");
-                self.forget_members(core, wishes);
+                self.forget_members(core, output);
                 (core.standing, core.withdrawn_for) = (Standing::Withdrawn, Some(other.card.clone()));
             }
         })

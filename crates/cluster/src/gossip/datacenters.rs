@@ -37,7 +37,7 @@ pub struct Datacenter {
 
 /// The response to [`DESCRIBE`]. The version of the roll at its last recovery follows it.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Description {
+pub(super) struct DescribeResponse {
     pub(super) cluster: Option<Uuid>,
     pub(super) coordinate: Option<Coordinate>,
 }
@@ -49,7 +49,7 @@ pub(super) struct Directory(Mutex<Known>);
 struct Known {
     datacenters: BTreeMap<String, Entry>,
     /// The last response of each live server, and the time that it took.
-    described: BTreeMap<Uuid, (Description, Duration)>,
+    described: BTreeMap<Uuid, (DescribeResponse, Duration)>,
 }
 
 struct Entry {
@@ -105,7 +105,7 @@ impl Directory {
     }
 
     /// With a roll, only the clusters that the state has accepted describe themselves, and an operator can go back to an original.
-    fn note(&self, responses: Vec<(Uuid, Description, Duration)>, has_roll: bool) {
+    fn note(&self, responses: Vec<(Uuid, DescribeResponse, Duration)>, has_roll: bool) {
         let Known { datacenters, described } = &mut *self.known();
         for (id, description, took) in responses {
             // One slow response must not change the order of the datacenters.
@@ -147,7 +147,8 @@ fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
     candidates.find(|id| !is_lost(id)).copied().or(current)
 }
 
-/// Asks all servers of the WAN pool for their [`Description`], at once when they are new, and then from time to time.
+/// Asks all servers of the WAN pool for their [`DescribeResponse`], at once when they are new, and then from time to
+/// time.
 pub(super) async fn survey(inner: Opaque<Inner>) {
     let Area::Wan { directory, .. } = &inner.area else { return };
     let (pool, mut members) = (Pool::new(&inner.world, &inner.identity), inner.members.subscribe());
@@ -161,13 +162,13 @@ pub(super) async fn survey(inner: Opaque<Inner>) {
 }
 
 impl Inner {
-    async fn describe(&self, pool: &Pool, member: &Member) -> Option<(Uuid, Description, Duration)> {
+    async fn describe(&self, pool: &Pool, member: &Member) -> Option<(Uuid, DescribeResponse, Duration)> {
         let (client, kind) = (pool.get(member.address, Some(member.id)), self.area.number(DESCRIBE));
         // The first call may have to connect.
         client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
         let sent = self.world.clock.now();
         let response = client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
-        let (mut description, rest) = postcard::take_from_bytes::<Description>(&response).ok()?;
+        let (mut description, rest) = postcard::take_from_bytes::<DescribeResponse>(&response).ok()?;
         // With a roll, a fork counts once its report is accepted.
         let accepted = self.identity.guard.hosts().and_then(|hosts| hosts.recovered_at_of(&member.datacenter));
         description.cluster.take_if(|_| accepted.is_some() && read::<Option<u64>>(rest).ok() != Some(accepted));

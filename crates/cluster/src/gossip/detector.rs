@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::Core;
 use super::card::{Card, Gone};
-use super::swim::{self, Known, Wishes};
+use super::swim::{self, Known, SwimOutput};
 use crate::limits;
 use crate::world::Instant;
 
@@ -109,7 +109,12 @@ impl Core {
     }
 
     /// Passes a datagram to foca, with its updates screened. Ignores an invalid one.
-    pub(super) fn receive(&mut self, datagram: &[u8], now: Instant, wishes: &mut Wishes) -> Result<(), foca::Error> {
+    pub(super) fn receive(
+        &mut self,
+        datagram: &[u8],
+        now: Instant,
+        output: &mut SwimOutput,
+    ) -> Result<(), foca::Error> {
         let mut datagram = swim::Datagram::decode(datagram).ok_or(foca::Error::MalformedPacket)?;
         let Header { src, src_incarnation, dst, message } = &datagram.header;
         // A datagram names no cluster. But a peer only knows this run if an exchange has let this node in.
@@ -124,18 +129,24 @@ impl Core {
             self.detector.tcp_only <<= 1;
         }
         let sender = Known::new(src.clone(), *src_incarnation, State::Alive);
-        let Some(sender) = self.screen(sender, Duration::ZERO, now, wishes) else { return Ok(()) };
+        let Some(sender) = self.screen(sender, Duration::ZERO, now, output) else { return Ok(()) };
         // foca would discard the updates for an earlier card of this node, but screening has effects.
         if dst != self.swim.identity() && *message != Message::Announce {
-            return self.swim.apply_many([sender].into_iter(), true, wishes);
+            return self.swim.apply_many([sender].into_iter(), true, output);
         }
         let updates = std::mem::take(&mut datagram.updates).into_iter();
-        datagram.updates = updates.filter_map(|update| self.screen(update, Duration::ZERO, now, wishes)).collect();
-        self.swim.handle_data(&datagram.encode(), wishes)
+        datagram.updates = updates.filter_map(|update| self.screen(update, Duration::ZERO, now, output)).collect();
+        self.swim.handle_data(&datagram.encode(), output)
     }
 
     /// What foca may see of a peer's update. `age` says for how long the peer has listed the member as down.
-    pub(super) fn screen(&mut self, update: Known, age: Duration, now: Instant, wishes: &mut Wishes) -> Option<Known> {
+    pub(super) fn screen(
+        &mut self,
+        update: Known,
+        age: Duration,
+        now: Instant,
+        output: &mut SwimOutput,
+    ) -> Option<Known> {
         let (card, own) = (update.id(), self.swim.identity());
         if card == own {
             return Some(update);
@@ -176,18 +187,18 @@ impl Core {
                 if update.state() == State::Alive && card.gone == Gone::No {
                     match update.incarnation() > held.incarnation() {
                         // Only the member itself raises its incarnation, so this is a late refutation.
-                        true => self.revive(update.clone(), wishes),
+                        true => self.revive(update.clone(), output),
                         false => self.suspect(held, Duration::ZERO, false, now),
                     }
                 }
                 Some(update)
             }
-            _ => self.screen_new(update, age, now, wishes),
+            _ => self.screen_new(update, age, now, output),
         }
     }
 
     /// Screens a card that this node does not have, with an id that no live member has.
-    fn screen_new(&mut self, update: Known, age: Duration, now: Instant, wishes: &mut Wishes) -> Option<Known> {
+    fn screen_new(&mut self, update: Known, age: Duration, now: Instant, output: &mut SwimOutput) -> Option<Known> {
         let card = update.id();
         let reaped = self.detector.departures.get(&card.id).is_some_and(|old| !card.win_addr_conflict(&old.card));
         match update.state() {
@@ -201,7 +212,7 @@ impl Core {
             }
             State::Down => {
                 self.depart(card, age, now);
-                wishes.news = true;
+                output.news = true;
             }
         }
         Some(update)
@@ -239,7 +250,7 @@ impl Core {
     }
 
     /// A suspect has not answered the final probe, which began at `probed`.
-    pub(super) fn convict(&mut self, member: &Known, probed: Instant, now: Instant, wishes: &mut Wishes) {
+    pub(super) fn convict(&mut self, member: &Known, probed: Instant, now: Instant, output: &mut SwimOutput) {
         let card = member.id();
         let moving = self.detector.challengers.get(&card.id).is_some_and(|challenger| !challenger.rejected);
         let open = self.detector.suspects.get(&card.id).filter(|open| open.member == *member);
@@ -253,7 +264,7 @@ impl Core {
         self.depart(card, age, now).probed = Some(probed);
         probe!(spread, "a node tells the others that a member has failed");
         probe!(!connected, "a node that may be cut off keeps a failure to itself");
-        self.apply(Known::new(card.clone(), member.incarnation(), State::Down), spread, wishes);
+        self.apply(Known::new(card.clone(), member.incarnation(), State::Down), spread, output);
     }
 
     /// Whether this node has found a member silent at or after `since`. If not, it probes the member again.
@@ -269,28 +280,28 @@ impl Core {
         confirmed
     }
 
-    fn revive(&mut self, member: Known, wishes: &mut Wishes) {
+    fn revive(&mut self, member: Known, output: &mut SwimOutput) {
         probe!("a failed member refutes its failure late");
-        self.remove(member.id().clone(), wishes);
-        self.apply(member, true, wishes);
+        self.remove(member.id().clone(), output);
+        self.apply(member, true, output);
     }
 
-    fn apply(&mut self, member: Known, spread: bool, wishes: &mut Wishes) {
+    fn apply(&mut self, member: Known, spread: bool, output: &mut SwimOutput) {
         // A suspicion or a challenge can be older than the revocation.
         if self.revoked.contains(&member.id().id) {
             return;
         }
-        wishes.news = true;
-        if let Err(error) = self.swim.apply_many([member].into_iter(), spread, wishes) {
+        output.news = true;
+        if let Err(error) = self.swim.apply_many([member].into_iter(), spread, output) {
             tracing::debug!(%error, "cannot change a member");
         }
     }
 
-    fn remove(&mut self, card: Card, wishes: &mut Wishes) {
+    fn remove(&mut self, card: Card, output: &mut SwimOutput) {
         // foca does not report a removal.
-        wishes.news = true;
+        output.news = true;
         self.detector.suspects.remove(&card.id);
-        if let Err(error) = self.swim.handle_timer(Timer::RemoveDown(card), wishes) {
+        if let Err(error) = self.swim.handle_timer(Timer::RemoveDown(card), output) {
             tracing::debug!(%error, "cannot remove a member");
         }
     }
@@ -346,13 +357,13 @@ impl Core {
     }
 
     /// Ends a challenge. If the incumbent does not hold its id, the challenger replaces it without a failure between.
-    pub(super) fn decide(&mut self, card: &Card, holds: bool, wishes: &mut Wishes) {
+    pub(super) fn decide(&mut self, card: &Card, holds: bool, output: &mut SwimOutput) {
         let challengers = &mut self.detector.challengers;
         let Some(open) = challengers.get_mut(&card.id).filter(|open| open.member.id() == card) else { return };
         if holds {
             open.rejected = true;
         } else if let Some(Challenger { member, .. }) = challengers.remove(&card.id) {
-            self.apply(member, true, wishes);
+            self.apply(member, true, output);
         }
     }
 
@@ -377,11 +388,11 @@ impl Core {
 
     /// Removes the members whose `reconnect_timeout` is over. Returns the probes to begin, and the time until the next
     /// call. [`Core::probed`] must follow for each probe.
-    pub(super) fn due(&mut self, now: Instant, wishes: &mut Wishes) -> (Vec<Probe>, Option<Duration>) {
+    pub(super) fn due(&mut self, now: Instant, output: &mut SwimOutput) -> (Vec<Probe>, Option<Duration>) {
         let mut waits = Vec::new();
         for (member, age) in self.departed(now) {
             match self.reconnect.saturating_sub(age) {
-                Duration::ZERO => self.remove(member.id().clone(), wishes),
+                Duration::ZERO => self.remove(member.id().clone(), output),
                 left => waits.push(left),
             }
         }
@@ -395,7 +406,7 @@ impl Core {
                     self.detector.challengers.insert(id, open);
                 }
                 None if open.rejected => {}
-                None => self.apply(open.member, true, wishes),
+                None => self.apply(open.member, true, output),
             }
         }
         let timeout = self.suspicion_timeout();

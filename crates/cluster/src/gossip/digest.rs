@@ -25,7 +25,7 @@ type Digest = [u8; 32];
 
 /// A request is as long as its response, so an attacker cannot use nodes to amplify traffic.
 #[derive(Serialize, Deserialize)]
-struct Message {
+struct DigestMessage {
     is_response: bool,
     /// That of the sender.
     digest: Digest,
@@ -68,7 +68,7 @@ impl Inner {
     /// Handles a datagram that began with [`MARK`].
     pub(super) async fn hear_digest(&self, datagram: &[u8], from: SocketAddr) {
         match read(datagram) {
-            Ok(Message { is_response: true, digest }) => {
+            Ok(DigestMessage { is_response: true, digest }) => {
                 _ = self.comparisons.received.send_replace(Some((from, digest)))
             }
             Ok(_) if self.comparisons.may_respond(self.world.clock.now()) => _ = self.send_digest(from, true).await,
@@ -81,7 +81,7 @@ impl Inner {
     async fn send_digest(&self, to: SocketAddr, is_response: bool) -> Option<Digest> {
         let run_id = swim::run_id(&self.core().swim, to)?;
         let digest = self.digest()?;
-        self.send_encrypted(&[&MARK[..], &write(&Message { is_response, digest })].concat(), to, run_id).await;
+        self.send_encrypted(&[&MARK[..], &write(&DigestMessage { is_response, digest })].concat(), to, run_id).await;
         Some(digest)
     }
 

@@ -21,7 +21,7 @@ pub(super) const MARK: u8 = 0;
 
 /// A question or an answer.
 #[derive(Debug, Serialize, Deserialize)]
-struct Word {
+struct PingMessage {
     answers: bool,
     /// Random for each question, so that nobody else can answer it.
     number: u64,
@@ -102,7 +102,7 @@ impl Inner {
         };
         let asked = self.world.clock.now();
         let run_id = swim::run_id(&self.core().swim, other)?;
-        self.say(&Word { answers: false, number, at, run_id: self.run_id() }, other, run_id).await;
+        self.say(&PingMessage { answers: false, number, at, run_id: self.run_id() }, other, run_id).await;
         let (answered, at) = self.world.timeout(limits::ROUND_TRIP_WAIT, answer).await?.ok()?;
         Some((answered.since(asked), at))
     }
@@ -110,7 +110,10 @@ impl Inner {
     /// Handles a datagram that began with [`MARK`].
     pub(super) async fn hear_distance(&self, datagram: &[u8], from: SocketAddr) {
         let now = self.world.clock.now();
-        let Ok((Word { answers, number, at, run_id }, _)) = postcard::take_from_bytes::<Word>(datagram) else { return };
+        let Ok((PingMessage { answers, number, at, run_id }, _)) = postcard::take_from_bytes::<PingMessage>(datagram)
+        else {
+            return;
+        };
         if answers {
             let open = self.place().open.take_if(|(asked, _)| *asked == number);
             if let Some((_, waiting)) = open {
@@ -119,11 +122,11 @@ impl Inner {
             }
         } else if self.settings.coordinates {
             let at = self.place().vivaldi.own();
-            self.say(&Word { answers: true, number, at, run_id: self.run_id() }, from, run_id).await;
+            self.say(&PingMessage { answers: true, number, at, run_id: self.run_id() }, from, run_id).await;
         }
     }
 
-    async fn say(&self, word: &Word, to: SocketAddr, run_id: u64) {
+    async fn say(&self, word: &PingMessage, to: SocketAddr, run_id: u64) {
         let mut datagram = vec![MARK];
         postcard::to_extend(word, &mut datagram).expect("numbers can be written");
         self.send_encrypted(&datagram, to, run_id).await;

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::area::Area;
 use super::card::{Card, Gone};
 use super::conflict::Standing;
-use super::datacenters::Description;
+use super::datacenters::DescribeResponse;
 use super::join::{LOCATE, LOCATE_WAN, locate_response, locate_wan_response};
 use super::ring::Ring;
 use super::swim::{self, Known};
@@ -40,7 +40,7 @@ pub(super) const NOTICE: u8 = 6;
 
 /// Everything that a node knows. What must spread by exchanges belongs in its [digest](super::digest) too.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct Knowledge {
+pub(super) struct PushPullMessage {
     /// The card of the sender.
     pub(super) own: Card,
     /// The id of its cluster, if it belongs to one.
@@ -58,15 +58,15 @@ pub(super) struct Knowledge {
     pub(super) is_declared: bool,
 }
 
-impl Knowledge {
+impl PushPullMessage {
     /// The message of an outdated node lacks the last fields. It is read all the same, so that the node can be named.
-    fn decode(bytes: &[u8]) -> Result<Knowledge> {
-        let (knowledge, rest) = postcard::take_from_bytes::<Knowledge>(bytes).map_err(unreadable)?;
+    fn decode(bytes: &[u8]) -> Result<PushPullMessage> {
+        let (knowledge, rest) = postcard::take_from_bytes::<PushPullMessage>(bytes).map_err(unreadable)?;
         if rest.is_empty() {
             return Ok(knowledge);
         }
         let (departed, rest) = postcard::take_from_bytes(rest).map_err(unreadable)?;
-        Ok(Knowledge { departed, is_declared: !rest.is_empty() && read(rest)?, ..knowledge })
+        Ok(PushPullMessage { departed, is_declared: !rest.is_empty() && read(rest)?, ..knowledge })
     }
 }
 
@@ -85,11 +85,11 @@ fn unreadable(error: impl std::fmt::Display) -> Error {
 
 impl Inner {
     /// What this node tells another one.
-    fn knowledge(&self, is_receiver: impl Fn(&Card) -> bool) -> Knowledge {
+    fn knowledge(&self, is_receiver: impl Fn(&Card) -> bool) -> PushPullMessage {
         let core = self.core();
         let mut members = swim::state(&core.swim);
         members.retain(|member| swim::lives(member) || member.id().gone != Gone::No || is_receiver(member.id()));
-        Knowledge {
+        PushPullMessage {
             own: core.swim.identity().clone(),
             cluster: self.identity.cluster(),
             members,
@@ -152,8 +152,8 @@ impl Inner {
     }
 
     /// Takes over what another node knows.
-    async fn learn(&self, knowledge: Knowledge) -> Result<()> {
-        let Knowledge { own: peer, cluster, members, events, keys, departed, is_declared } = knowledge;
+    async fn learn(&self, knowledge: PushPullMessage) -> Result<()> {
+        let PushPullMessage { own: peer, cluster, members, events, keys, departed, is_declared } = knowledge;
         self.check_datacenter(&peer)?;
         if members.is_empty() || peer.run_id == self.run_id() {
             return Ok(());
@@ -191,7 +191,7 @@ impl Inner {
 
     /// Applies some updates of an exchange.
     async fn merge(&self, peer: &Card, cluster: Option<Uuid>, updates: Vec<(Known, Duration)>) -> Result<()> {
-        self.update(|core, now, wishes| {
+        self.update(|core, now, output| {
             self.check_cluster(cluster)?;
             match core.standing {
                 Standing::Withdrawn => return Err(withdrawn()),
@@ -207,10 +207,10 @@ impl Inner {
                     continue;
                 }
                 if member.id().id == self.identity.node && !core.is_twin(&member) {
-                    core.outbid(member.id(), wishes);
+                    core.outbid(member.id(), output);
                 }
-                let screened = core.screen(member, age, now, wishes);
-                let applied = core.swim.apply_many(screened.into_iter(), true, &mut *wishes);
+                let screened = core.screen(member, age, now, output);
+                let applied = core.swim.apply_many(screened.into_iter(), true, &mut *output);
                 applied.map_err(|error| Error::Request(error.to_string()))?;
             }
             let ours = cluster.is_some() && cluster == self.identity.cluster();
@@ -223,13 +223,13 @@ impl Inner {
     }
 
     /// Reads what the node at an address knows, as a node of `cluster`. Neither node learns anything by it.
-    pub(super) async fn peek(&self, at: SocketAddr, cluster: Option<Uuid>) -> Result<Knowledge, RpcError> {
+    pub(super) async fn peek(&self, at: SocketAddr, cluster: Option<Uuid>) -> Result<PushPullMessage, RpcError> {
         let own = self.core().swim.identity().clone();
         let (members, events, departed) = Default::default();
-        let request = Knowledge { own, cluster: None, members, events, keys: None, departed, is_declared: false };
+        let request = PushPullMessage { own, cluster: None, members, events, keys: None, departed, is_declared: false };
         let client = Client::new(&self.world, &self.identity.in_cluster(cluster), at, None);
         let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
-        Knowledge::decode(&response).map_err(RpcError::Answered)
+        PushPullMessage::decode(&response).map_err(RpcError::Answered)
     }
 
     /// Exchanges everything with the node at an address.
@@ -250,7 +250,7 @@ impl Inner {
             // The connection is not kept, because a node talks to too many others.
             let client = Client::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
             let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
-            let response = Knowledge::decode(&response).map_err(RpcError::Answered)?;
+            let response = PushPullMessage::decode(&response).map_err(RpcError::Answered)?;
             self.learn(response).await.map_err(RpcError::Answered)?;
             if *self.core().swim.identity() == request.own {
                 break;
@@ -310,7 +310,7 @@ impl rpc::Service for Service {
         match call {
             EXCHANGE if inner.core().standing == Standing::Withdrawn => Err(withdrawn()),
             EXCHANGE => {
-                let request = Knowledge::decode(&body)?;
+                let request = PushPullMessage::decode(&body)?;
                 let from = request.own.id;
                 inner.learn(request).await?;
                 Ok(write(&inner.knowledge(|card| card.id == from)))
@@ -328,7 +328,8 @@ impl rpc::Service for Service {
                 Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))
             }
             DESCRIBE => {
-                let description = Description { cluster: inner.identity.cluster(), coordinate: inner.place().known() };
+                let description =
+                    DescribeResponse { cluster: inner.identity.cluster(), coordinate: inner.place().known() };
                 Ok(write(&(description, inner.identity.guard.hosts().and_then(|hosts| hosts.recovered_at()))))
             }
             LOCATE_WAN => {
@@ -378,7 +379,7 @@ mod tests {
     #[test]
     fn older_and_later_versions_read_each_others_exchanges() {
         let (members, departed) = (vec![Known::alive(card(1))], vec![(Known::down(card(2)), Duration::from_secs(7))]);
-        let sent = Knowledge {
+        let sent = PushPullMessage {
             is_declared: false,
             own: card(1),
             cluster: None,
@@ -389,9 +390,9 @@ mod tests {
         };
         let older: Older = read(&write(&sent)).unwrap();
         assert_eq!((&older.2, &older.3), (&sent.members, &sent.events));
-        let from_older = Knowledge::decode(&write(&older)).unwrap();
+        let from_older = PushPullMessage::decode(&write(&older)).unwrap();
         assert_eq!((&from_older.members, from_older.departed.len()), (&sent.members, 0));
-        let from_later = Knowledge::decode(&write(&(&sent, "one more field"))).unwrap();
+        let from_later = PushPullMessage::decode(&write(&(&sent, "one more field"))).unwrap();
         assert_eq!((from_later.members, from_later.departed), (sent.members, sent.departed));
     }
 }

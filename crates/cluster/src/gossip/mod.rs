@@ -70,7 +70,7 @@ use detector::Detector;
 use distance::Place;
 use encryption::Encryption;
 use successor::Servers;
-use swim::{Swim, Wishes};
+use swim::{Swim, SwimOutput};
 
 pub use datacenters::Datacenter;
 pub use diagnosis::local_diagnosis;
@@ -463,9 +463,9 @@ impl Gossip {
         let written = events::write(&event).ok_or_else(|| {
             Error::TooLarge(format!("an event has at most {} bytes with its name and its filters", limits::EVENT_BYTES))
         })?;
-        let fired = self.inner.act(|swim, wishes| {
+        let fired = self.inner.act(|swim, output| {
             swim.add_broadcast(&written)?;
-            swim.gossip(wishes)
+            swim.gossip(output)
         });
         fired.await.map_err(|error| Error::Bug(error.to_string()))
     }
@@ -491,17 +491,17 @@ impl Gossip {
 
     /// Tells the others that this node leaves.
     pub async fn leave(&self) {
-        let left = self.inner.act(|swim, wishes| {
+        let left = self.inner.act(|swim, output| {
             let card = swim.identity().clone();
-            swim.change_identity(Card { issue: card.issue + 1, gone: Gone::Left, ..card }, &mut *wishes)?;
-            swim.leave_cluster(wishes)
+            swim.change_identity(Card { issue: card.issue + 1, gone: Gone::Left, ..card }, &mut *output)?;
+            swim.leave_cluster(output)
         });
         if let Err(error) = left.await {
             tracing::debug!(%error, "cannot tell the other nodes that this node leaves");
         }
         for _ in 0..limits::LEAVE_REPEATS {
             self.inner.world.sleep(limits::GOSSIP_PERIOD).await;
-            let _ = self.inner.act(|swim, wishes| swim.gossip(wishes)).await;
+            let _ = self.inner.act(|swim, output| swim.gossip(output)).await;
         }
         if !self.inner.settings.rejoin {
             known::forget(&self.inner).await;
@@ -585,13 +585,13 @@ impl Inner {
     }
 
     /// Begins a new run without members. Their datagrams are for the old run, and no longer count.
-    fn forget_members(&self, core: &mut Core, wishes: &mut Wishes) {
+    fn forget_members(&self, core: &mut Core, output: &mut SwimOutput) {
         let old = core.swim.identity().clone();
         let card = Card { issue: old.issue + 1, run_id: self.world.entropy.u64(), ..old };
         core.swim = swim::new(card, &core.timing, self.world.entropy.u64(), self.heard.clone());
         core.detector = Detector::default();
         core.timers.clear();
-        wishes.news = true;
+        output.news = true;
     }
 
     fn place(&self) -> MutexGuard<'_, Place> {
@@ -601,27 +601,27 @@ impl Inner {
     /// Changes the state of the protocol, and executes what the protocol asks for.
     async fn act<T>(
         &self,
-        act: impl FnOnce(&mut Swim, &mut Wishes) -> std::result::Result<T, foca::Error>,
+        act: impl FnOnce(&mut Swim, &mut SwimOutput) -> std::result::Result<T, foca::Error>,
     ) -> std::result::Result<T, foca::Error> {
-        self.update(|core, _, wishes| act(&mut core.swim, wishes)).await
+        self.update(|core, _, output| act(&mut core.swim, output)).await
     }
 
     /// The same with the whole state, and the time.
-    async fn update<T>(&self, update: impl FnOnce(&mut Core, Instant, &mut Wishes) -> T) -> T {
+    async fn update<T>(&self, update: impl FnOnce(&mut Core, Instant, &mut SwimOutput) -> T) -> T {
         let (done, datagrams) = {
-            let (mut wishes, now, mut core) = (Wishes::default(), self.world.clock.now(), self.core());
-            let done = update(&mut core, now, &mut wishes);
-            (done, self.apply(&mut core, now, wishes))
+            let (mut output, now, mut core) = (SwimOutput::default(), self.world.clock.now(), self.core());
+            let done = update(&mut core, now, &mut output);
+            (done, self.apply(&mut core, now, output))
         };
         self.send_all(datagrams).await;
         done
     }
 
     /// Sets the timers and publishes the members after an update. Returns the datagrams to send.
-    fn apply(&self, core: &mut Core, now: Instant, wishes: Wishes) -> Vec<swim::Outgoing> {
-        wishes.missed.into_iter().for_each(|member| core.missed_ping(member, now));
+    fn apply(&self, core: &mut Core, now: Instant, output: SwimOutput) -> Vec<swim::Outgoing> {
+        output.missed.into_iter().for_each(|member| core.missed_ping(member, now));
         let next = core.timers.first_key_value().map(|((at, _), _)| *at);
-        for (after, timer) in wishes.timers {
+        for (after, timer) in output.timers {
             core.count += 1;
             let place = (now + after, core.count);
             core.timers.insert(place, timer);
@@ -629,7 +629,7 @@ impl Inner {
         if core.timers.first_key_value().map(|((at, _), _)| *at) != next {
             self.planned.notify_one();
         }
-        if wishes.news {
+        if output.news {
             let members = swim::members(&core.swim);
             core.note_changes(now);
             core.servers.note(&members, self.identity.node);
@@ -652,7 +652,7 @@ impl Inner {
         if std::mem::take(&mut core.detector.changed) {
             self.suspected.notify_one();
         }
-        wishes.datagrams
+        output.datagrams
     }
 
     async fn send_all(&self, datagrams: Vec<swim::Outgoing>) {
@@ -671,9 +671,9 @@ impl Inner {
                 continue;
             }
             let card = Card { issue: known.id().issue + 1, gone, ..known.id().clone() };
-            let told = self.act(|swim, wishes| {
-                swim.apply_many([swim::Known::down(card)].into_iter(), true, &mut *wishes)?;
-                swim.gossip(wishes)
+            let told = self.act(|swim, output| {
+                swim.apply_many([swim::Known::down(card)].into_iter(), true, &mut *output)?;
+                swim.gossip(output)
             });
             told.await.map_err(|error| Error::Bug(error.to_string()))?;
         }

@@ -44,7 +44,7 @@ pub(super) enum Outcome {
 pub(super) async fn run(inner: Opaque<Inner>) {
     let mut running = FuturesUnordered::new();
     loop {
-        let (probes, wait) = inner.update(|core, now, wishes| core.due(now, wishes)).await;
+        let (probes, wait) = inner.update(|core, now, output| core.due(now, output)).await;
         running.extend(probes.into_iter().map(|probe| Box::pin(inner.run_probe(probe))));
         tokio::select! {
             biased;
@@ -98,7 +98,7 @@ impl Inner {
         };
         // If this process has stood still, the answer may be waiting unread. Then the probe is repeated.
         if is_final && self.world.clock.now().since(began) < timeout + timeout / 2 {
-            self.update(|core, now, wishes| core.convict(member, began, now, wishes)).await;
+            self.update(|core, now, output| core.convict(member, began, now, output)).await;
         }
         if let Some(cluster) = foreign
             && self.follow_cluster(card.address, cluster, false).await

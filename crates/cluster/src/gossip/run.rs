@@ -36,7 +36,7 @@ pub(super) async fn receive(inner: Opaque<Inner>) {
                     inner.hear_digest(message, from).await;
                 } else if let Some((&distance::MARK, word)) = datagram.split_first() {
                     inner.hear_distance(word, from).await;
-                } else if let Err(error) = inner.update(|core, now, wishes| core.receive(&datagram, now, wishes)).await
+                } else if let Err(error) = inner.update(|core, now, output| core.receive(&datagram, now, output)).await
                 {
                     tracing::trace!(%from, %error, "ignored an invalid datagram");
                 }
@@ -63,7 +63,7 @@ pub(super) async fn keep_time(inner: Opaque<Inner>) {
         };
         match (due, next) {
             (Some(timer), _) => {
-                if let Err(error) = inner.act(|swim, wishes| swim.handle_timer(timer, wishes)).await {
+                if let Err(error) = inner.act(|swim, output| swim.handle_timer(timer, output)).await {
                     tracing::debug!(%error, "cannot handle a timer of gossip");
                 }
             }

@@ -185,12 +185,12 @@ impl Inner {
         if !has_replaced {
             return false;
         }
-        self.update(|core, _, wishes| {
+        self.update(|core, _, output| {
             if self.identity.cluster() == Some(old) {
                 tracing::warn!(%old, new = %cluster, %at, "the servers have a new cluster id: this agent follows them");
                 probe!("a client agent follows new servers");
                 probe!(!is_related(cluster, old), "a client agent follows a rebuilt cluster");
-                self.forget_members(core, wishes);
+                self.forget_members(core, output);
                 core.standing = core.standing.max(Standing::Joining);
                 self.identity.follow(cluster);
                 self.rpc_identity.follow(cluster);

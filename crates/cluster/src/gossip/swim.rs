@@ -2,7 +2,7 @@
 //!
 //! Each node checks one other node after the other. If there is no answer, it asks a few others to check too. These
 //! messages also carry the changes of members. foca has no sockets, clocks or randomness of its own, so it runs in any
-//! world. Its requests are collected in [`Wishes`] and executed by the caller.
+//! world. Its requests are collected in [`SwimOutput`] and executed by the caller.
 
 use std::net::SocketAddr;
 use std::num::{NonZeroU8, NonZeroUsize};
@@ -57,7 +57,7 @@ pub type Outgoing = (SocketAddr, u64, Vec<u8>);
 
 /// What the protocol asks its caller to do.
 #[derive(Default)]
-pub struct Wishes {
+pub struct SwimOutput {
     /// The datagrams to send.
     pub datagrams: Vec<Outgoing>,
     /// The timers to set.
@@ -68,7 +68,7 @@ pub struct Wishes {
     pub news: bool,
 }
 
-impl Runtime<Card> for Wishes {
+impl Runtime<Card> for SwimOutput {
     fn notify(&mut self, _: Notification<'_, Card>) {
         self.news = true;
     }

@@ -86,7 +86,7 @@ fn an_exchange_with_more_members_than_one_step_brings_all() {
         let address = one.address();
         let left = |number| Card { id: Uuid::from_u64_pair(1, number), gone: Gone::Left, address, ..card(9) };
         let others = (0..=limits::GOSSIP_STEP as u64).map(left).map(swim::Known::down);
-        one.inner.act(|swim, wishes| swim.apply_many(others, false, wishes)).await.unwrap();
+        one.inner.act(|swim, output| swim.apply_many(others, false, output)).await.unwrap();
         let two = start(&world, 1, &[]).await;
         two.join(&[address.to_string()]).await.unwrap();
         assert_eq!(two.members().len(), limits::GOSSIP_STEP + 3);
@@ -143,7 +143,7 @@ fn a_name_is_dismissed_with_all_its_dead_hosts_but_not_with_the_live_one() {
         let dead = |number| Card { name: "two".into(), address: ([127, 0, 0, 1], 1).into(), ..card(number) };
         // The last one has died a moment ago.
         let dead = [swim::Known::down(dead(7)), swim::Known::down(dead(8)), swim::Known::alive(dead(9))];
-        one.inner.act(|swim, wishes| swim.apply_many(dead.into_iter(), false, wishes)).await.unwrap();
+        one.inner.act(|swim, output| swim.apply_many(dead.into_iter(), false, output)).await.unwrap();
         one.dismiss("two", false).await.unwrap();
         let lives: BTreeMap<_, _> = one.members().iter().map(|member| (member.id.as_u128(), member.life)).collect();
         let left = [7, 8, 9].map(|id| (id, Life::Left));
@@ -307,13 +307,13 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
         assert!(soon_agrees().await);
 
         let left = swim::Known::down(Card { gone: Gone::Left, address: three.address(), issue: 0, ..card(9) });
-        three.inner.act(|swim, wishes| swim.apply_many([left].into_iter(), false, wishes)).await.unwrap();
+        three.inner.act(|swim, output| swim.apply_many([left].into_iter(), false, output)).await.unwrap();
         assert!(!agrees().await, "a member is missing");
         exchange().await;
         assert!(soon_agrees().await);
 
         let revoked = swim::Known::down(Card { gone: Gone::Forgotten, issue: 0, address: three.address(), ..card(8) });
-        three.inner.act(|swim, wishes| swim.apply_many([revoked].into_iter(), false, wishes)).await.unwrap();
+        three.inner.act(|swim, output| swim.apply_many([revoked].into_iter(), false, output)).await.unwrap();
         assert!(soon_agrees().await, "a forgotten member does not count");
 
         let (name, payload, node, service, tag) = Default::default();

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::questions::{decode_response, encode};
 use super::requests::{self, Request};
-use super::{Inner, Question};
+use super::{Inner, LeaderRequest};
 use crate::codec::{self, CodecError, Stored, stored};
 use crate::error::Result;
 use crate::raft::Raft;
@@ -26,19 +26,19 @@ pub(crate) struct Guard {
     pub rights: u64,
 }
 
-/// The second version of a [`Question`].
+/// The second version of a [`LeaderRequest`].
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) struct GuardedQuestion {
+pub(super) struct GuardedRequest {
     guard: Option<Guard>,
-    question: Question,
+    question: LeaderRequest,
 }
 
-impl Stored for GuardedQuestion {
-    const NAME: &'static str = Question::NAME;
+impl Stored for GuardedRequest {
+    const NAME: &'static str = LeaderRequest::NAME;
     const VERSION: u8 = 2;
 
     fn upgrade(_: u8, body: &[u8]) -> Result<Self, CodecError> {
-        Ok(GuardedQuestion { guard: None, question: codec::decode_body(Self::NAME, body)? })
+        Ok(GuardedRequest { guard: None, question: codec::decode_body(Self::NAME, body)? })
     }
 }
 
@@ -60,7 +60,7 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
     if guard.is_none() {
         return requests::send(raft, request).await.map(Some);
     }
-    let response = raft.ask(encode(&GuardedQuestion { guard, question: request.into() })?).await?;
+    let response = raft.ask(encode(&GuardedRequest { guard, question: request.into() })?).await?;
     match decode_response(&response)? {
         GuardedResponse::Executed(response) => decode_response(&response).map(Some),
         GuardedResponse::RightsChanged(revision) => raft.reach(revision).await.map(|()| None),
@@ -70,7 +70,7 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
 impl Inner {
     pub(super) async fn execute_unless_revoked(
         &self,
-        GuardedQuestion { guard, question }: GuardedQuestion,
+        GuardedRequest { guard, question }: GuardedRequest,
     ) -> Result<Bytes> {
         let Some(Guard { token, rights }) = guard else { return self.execute(question).await };
         let refusal = || {

@@ -125,7 +125,7 @@ pub(super) struct Lessor<R = SessionRow> {
 
 /// The leader's answer to a renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Renewed<R = SessionRow> {
+pub enum RenewResponse<R = SessionRow> {
     /// The session is alive.
     Alive(R),
     /// The session does not exist.
@@ -134,13 +134,13 @@ pub enum Renewed<R = SessionRow> {
     Refused,
 }
 
-impl Stored for Renewed {
+impl Stored for RenewResponse {
     const NAME: &'static str = "answer to a renewal";
     const VERSION: u8 = 2;
     const GROWN: &'static [Grown] = state::GROWN;
 }
 
-stored!(Renewed<etcd::Lease>, "answer to the renewal of a lease", version 1);
+stored!(RenewResponse<etcd::Lease>, "answer to the renewal of a lease", version 1);
 
 impl<R: Leased> Lessor<R> {
     pub(super) fn new(world: &World) -> Self {
@@ -176,7 +176,7 @@ impl<R: Leased> Lessor<R> {
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, if no majority confirms it, or if the log does not decide about
     /// the end of the session in time.
-    pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<Renewed<R>> {
+    pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<RenewResponse<R>> {
         let parts = self.world.entropy.portion(limits::RIDE_PARTS) as u32;
         let patience = self.hold().patience(session, self.world.clock.now(), parts);
         if !raft.confirm_renewals(patience).await?.covers(R::SUBJECT, session) {
@@ -190,9 +190,9 @@ impl<R: Leased> Lessor<R> {
                 match self.step(raft, session) {
                     (Renewal::Undecided, _) => decided.await,
                     (Renewal::Elsewhere, _) => return Err(Error::Retry(NO_LEADER.into())),
-                    (Renewal::Refused, _) => return Ok(Renewed::Refused),
-                    (Renewal::Granted(_) | Renewal::Endless, Some(row)) => return Ok(Renewed::Alive(row)),
-                    (Renewal::Gone, _) | (_, None) => return Ok(Renewed::Gone),
+                    (Renewal::Refused, _) => return Ok(RenewResponse::Refused),
+                    (Renewal::Granted(_) | Renewal::Endless, Some(row)) => return Ok(RenewResponse::Alive(row)),
+                    (Renewal::Gone, _) | (_, None) => return Ok(RenewResponse::Gone),
                 }
             }
         };

@@ -45,9 +45,9 @@ use lessor::Lessor;
 use places::Places;
 use registrar::Registrar;
 
-pub use autopilot::{Condition, Report};
-pub use lessor::Renewed;
-pub use questions::{Alive, Granted, Left, Noted, Question, ask};
+pub use autopilot::{Condition, ServerHealthResponse};
+pub use lessor::RenewResponse;
+pub use questions::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewZooKeeperResponse, ask};
 
 /// The settings of the leader's own configuration.
 #[derive(Debug, Clone)]

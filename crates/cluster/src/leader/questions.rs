@@ -20,50 +20,50 @@ use crate::raft::{Duties, Raft};
 
 /// A question to the leader. New questions are added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Question {
-    /// Which servers have answered the leader recently? [`Alive`].
+pub enum LeaderRequest {
+    /// Which servers have answered the leader recently? [`LiveServersResponse`].
     Alive,
-    /// Renews a session. [`Renewed`](super::lessor::Renewed).
+    /// Renews a session. [`RenewResponse`](super::lessor::Renewed).
     Renew(Uuid),
-    /// How long do these sessions live without another renewal? [`Left`].
+    /// How long do these sessions live without another renewal? [`LeasesResponse`].
     Leases(Vec<Uuid>),
-    /// How healthy are the servers? [`Report`](super::Report).
+    /// How healthy are the servers? [`ServerHealthResponse`](super::Report).
     Health,
-    /// The coordinate of a node, which the leader writes soon. [`Noted`].
+    /// The coordinate of a node, which the leader writes soon. [`Ack`].
     Place(String, Coordinate),
-    /// Renews a lease of etcd's API, by its timer. [`Renewed`](super::lessor::Renewed).
+    /// Renews a lease of etcd's API, by its timer. [`RenewResponse`](super::lessor::Renewed).
     RenewEtcd(Uuid),
-    /// How long does such a lease live without another renewal? [`Left`].
+    /// How long does such a lease live without another renewal? [`LeasesResponse`].
     EtcdLease(Uuid),
-    /// Renews sessions of ZooKeeper's protocol, by their timers. [`Granted`].
+    /// Renews sessions of ZooKeeper's protocol, by their timers. [`RenewZooKeeperResponse`].
     RenewZooKeeper(Vec<Uuid>),
 }
 
-stored!(Question, "question", version 1);
+stored!(LeaderRequest, "question", version 1);
 
 /// The servers that answer the leader, itself included.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Alive(pub BTreeSet<Uuid>);
+pub struct LiveServersResponse(pub BTreeSet<Uuid>);
 
-stored!(Alive, "live servers", version 1);
+stored!(LiveServersResponse, "live servers", version 1);
 
 /// How long each session lives without another renewal, in the order of the question. `None` if it needs no renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Left(pub Vec<Option<Duration>>);
+pub struct LeasesResponse(pub Vec<Option<Duration>>);
 
-stored!(Left, "what is left of leases", version 1);
+stored!(LeasesResponse, "what is left of leases", version 1);
 
 /// Whether each renewal is granted, in the order of the question.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Granted(pub Vec<bool>);
+pub struct RenewZooKeeperResponse(pub Vec<bool>);
 
-stored!(Granted, "granted renewals", version 1);
+stored!(RenewZooKeeperResponse, "granted renewals", version 1);
 
 /// The leader has received the message.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Noted;
+pub struct Ack;
 
-stored!(Noted, "note of the leader", version 1);
+stored!(Ack, "note of the leader", version 1);
 
 #[async_trait]
 impl Duties for Inner {
@@ -74,29 +74,29 @@ impl Duties for Inner {
 }
 
 impl Inner {
-    pub(super) async fn execute(&self, question: Question) -> Result<Bytes> {
+    pub(super) async fn execute(&self, question: LeaderRequest) -> Result<Bytes> {
         match question {
-            Question::Alive => respond::<requests::LiveServers>(&Alive(self.raft.alive())),
-            Question::Renew(session) => {
+            LeaderRequest::Alive => respond::<requests::LiveServers>(&LiveServersResponse(self.raft.alive())),
+            LeaderRequest::Renew(session) => {
                 respond::<requests::RenewSession>(&self.lessors.sessions.renew(&self.raft, session).await?)
             }
-            Question::Leases(sessions) => respond::<requests::SessionLeases>(&Left(
+            LeaderRequest::Leases(sessions) => respond::<requests::SessionLeases>(&LeasesResponse(
                 self.lessors.sessions.left(&self.raft.view().state, &sessions)?,
             )),
-            Question::RenewEtcd(timer) => {
+            LeaderRequest::RenewEtcd(timer) => {
                 respond::<requests::RenewEtcd>(&self.lessors.etcd.renew(&self.raft, timer).await?)
             }
-            Question::EtcdLease(timer) => {
-                respond::<requests::EtcdLease>(&Left(self.lessors.etcd.left(&self.raft.view().state, &[timer])?))
-            }
-            Question::RenewZooKeeper(timers) => respond::<requests::RenewZooKeeper>(&Granted(
+            LeaderRequest::EtcdLease(timer) => respond::<requests::EtcdLease>(&LeasesResponse(
+                self.lessors.etcd.left(&self.raft.view().state, &[timer])?,
+            )),
+            LeaderRequest::RenewZooKeeper(timers) => respond::<requests::RenewZooKeeper>(&RenewZooKeeperResponse(
                 self.lessors.zookeeper.renew_all(&self.raft, &timers).await?,
             )),
-            Question::Health => respond::<requests::ServerHealth>(&self.reported.get()?),
-            Question::Place(node, at) => {
+            LeaderRequest::Health => respond::<requests::ServerHealth>(&self.reported.get()?),
+            LeaderRequest::Place(node, at) => {
                 at.check().map_err(Error::Request)?;
                 self.places.hear(node, at);
-                respond::<requests::UpdateCoordinate>(&Noted)
+                respond::<requests::UpdateCoordinate>(&Ack)
             }
         }
     }
@@ -111,7 +111,7 @@ fn respond<R: Request>(response: &R::Response) -> Result<Bytes> {
 ///
 /// # Errors
 /// Those of [`Raft::ask`].
-pub async fn ask<A: Stored + DeserializeOwned>(raft: &Raft, question: &Question) -> Result<A> {
+pub async fn ask<A: Stored + DeserializeOwned>(raft: &Raft, question: &LeaderRequest) -> Result<A> {
     decode_response(&raft.ask(encode(question)?).await?)
 }
 

@@ -1,17 +1,21 @@
 //! The requests to the leader, each with the type of its response.
 //!
-//! Sender and leader both take that type from [`Request`], so they cannot disagree. A request travels as a [`Question`].
+//! Sender and leader both take that type from [`Request`], so they cannot disagree. A request travels as a
+//! [`LeaderRequest`].
 
 use uuid::Uuid;
 
-use super::{Alive, Granted, Left, Noted, Question, Renewed, Report, ask};
+use super::{
+    Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewResponse, RenewZooKeeperResponse,
+    ServerHealthResponse, ask,
+};
 use crate::codec::Stored;
 use crate::coordinate::Coordinate;
 use crate::error::Result;
 use crate::raft::Raft;
 use crate::state::etcd;
 
-pub(crate) trait Request: Into<Question> {
+pub(crate) trait Request: Into<LeaderRequest> {
     type Response: Stored;
 }
 
@@ -23,14 +27,14 @@ pub(crate) async fn send<R: Request>(raft: &Raft, request: R) -> Result<R::Respo
     ask(raft, &request.into()).await
 }
 
-/// Declares each request with its fields, its variant of [`Question`], and its response.
+/// Declares each request with its fields, its variant of [`LeaderRequest`], and its response.
 macro_rules! requests {
     ($($name:ident $(($($field:ident: $type:ty),+))? as $variant:ident => $response:ty;)+) => {
         $(pub(crate) struct $name $(($(pub $type),+))?;
 
-        impl From<$name> for Question {
-            fn from($name $(($($field),+))?: $name) -> Question {
-                Question::$variant $(($($field),+))?
+        impl From<$name> for LeaderRequest {
+            fn from($name $(($($field),+))?: $name) -> LeaderRequest {
+                LeaderRequest::$variant $(($($field),+))?
             }
         }
 
@@ -41,12 +45,12 @@ macro_rules! requests {
 }
 
 requests! {
-    LiveServers as Alive => Alive;
-    RenewSession(session: Uuid) as Renew => Renewed;
-    SessionLeases(sessions: Vec<Uuid>) as Leases => Left;
-    ServerHealth as Health => Report;
-    UpdateCoordinate(node: String, coordinate: Coordinate) as Place => Noted;
-    RenewEtcd(timer: Uuid) as RenewEtcd => Renewed<etcd::Lease>;
-    EtcdLease(timer: Uuid) as EtcdLease => Left;
-    RenewZooKeeper(timers: Vec<Uuid>) as RenewZooKeeper => Granted;
+    LiveServers as Alive => LiveServersResponse;
+    RenewSession(session: Uuid) as Renew => RenewResponse;
+    SessionLeases(sessions: Vec<Uuid>) as Leases => LeasesResponse;
+    ServerHealth as Health => ServerHealthResponse;
+    UpdateCoordinate(node: String, coordinate: Coordinate) as Place => Ack;
+    RenewEtcd(timer: Uuid) as RenewEtcd => RenewResponse<etcd::Lease>;
+    EtcdLease(timer: Uuid) as EtcdLease => LeasesResponse;
+    RenewZooKeeper(timers: Vec<Uuid>) as RenewZooKeeper => RenewZooKeeperResponse;
 }

@@ -13,7 +13,7 @@ use quorate_base::probe;
 
 use super::forward::Leader;
 use super::links::Failed;
-use super::message::{Question, call};
+use super::message::{LeaderPayload, call};
 use super::{Raft, View, no_leader, stopped, unknown};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -46,8 +46,9 @@ impl Raft {
             let asked = match self.whereabouts() {
                 Some(Leader::Here) => self.answer(question.clone()).await.map_err(Failed::answered),
                 Some(Leader::There(id, member)) => {
-                    let asked = self.ask_leader::<call::Ask>((id, &member), &Question(question.clone())).await;
-                    asked.map(|Question(answer)| answer)
+                    let asked =
+                        self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(question.clone())).await;
+                    asked.map(|LeaderPayload(answer)| answer)
                 }
                 None => Err(no_leader().into()),
             };

@@ -18,7 +18,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::forward::Leader;
-use super::message::{Role, RoleRequest, call};
+use super::message::{RoleRequest, RoleResponse, call};
 use super::{Inner, Raft, Server, no_leader};
 use crate::budget::gauge::Pressure;
 use crate::error::{Error, Result};
@@ -179,7 +179,7 @@ impl Raft {
     }
 
     /// What this server tells another one about itself.
-    pub(super) async fn role(&self, RoleRequest { leader }: RoleRequest) -> Role {
+    pub(super) async fn role(&self, RoleRequest { leader }: RoleRequest) -> RoleResponse {
         let fit_peers = match leader {
             Some(leader) => {
                 self.survey(|id| id != leader, None).await.within(self.inner.wal.peak_latency()).fit().count()
@@ -192,7 +192,7 @@ impl Raft {
         let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
         let unfit = unfit || self.inner.is_short_of_memory();
         let peak_sync = wal.peak_latency().as_millis() as u64;
-        Role { read_replica: *read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers, peak_sync }
+        RoleResponse { read_replica: *read_replica, unfit, stalled: self.has_stalled_writes(), fit_peers, peak_sync }
     }
 
     /// The term in which this server leads, also before it is ready. With a slow network it may never be.
@@ -260,7 +260,7 @@ impl Raft {
 /// What the other voters say about themselves.
 struct Survey {
     majority: usize,
-    answers: Vec<(Server, Role)>,
+    answers: Vec<(Server, RoleResponse)>,
 }
 
 impl Survey {
@@ -270,7 +270,7 @@ impl Survey {
         self
     }
 
-    fn fit(&self) -> impl Iterator<Item = &(Server, Role)> {
+    fn fit(&self) -> impl Iterator<Item = &(Server, RoleResponse)> {
         self.answers.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
     }
 
@@ -437,7 +437,7 @@ mod tests {
             let answer = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
                 let (id, member) = (Uuid::from_u128(number.into()), Default::default());
                 let server = Server { id, member, leader: false, voter: true, last_index: number };
-                (server, Role { read_replica: false, unfit, stalled, fit_peers: 0, peak_sync: 0 })
+                (server, RoleResponse { read_replica: false, unfit, stalled, fit_peers: 0, peak_sync: 0 })
             };
             let survey = Survey { majority: 3, answers: (1..).zip(roles).map(answer).collect() };
             (survey.successor().map(|id| id.as_u128()), survey.blames_the_leader())
@@ -453,7 +453,7 @@ mod tests {
         let successor = |fit_peers| {
             let server =
                 Server { id: Uuid::nil(), member: Default::default(), leader: false, voter: true, last_index: 1 };
-            let role = Role { read_replica: false, unfit: false, stalled: false, fit_peers, peak_sync: 0 };
+            let role = RoleResponse { read_replica: false, unfit: false, stalled: false, fit_peers, peak_sync: 0 };
             Survey { majority: 3, answers: vec![(server, role)] }.successor()
         };
         assert_eq!([1, 2].map(successor), [None, Some(Uuid::nil())]);

@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::admission::{Cost, Permit, Proposer};
 use super::backlog::Backlog;
 use super::links::Failed;
-use super::message::{Write, call};
+use super::message::{WriteRequest, call};
 use super::types::Member;
 use super::{Raft, no_leader, unknown};
 use crate::budget::Host;
@@ -304,7 +304,7 @@ impl Carrying<'_> {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
                 let Origin { rights, guard, .. } = self.origin;
-                let write = Write { request: id, command: command.clone(), rights, guard, host: self.host() };
+                let write = WriteRequest { request: id, command: command.clone(), rights, guard, host: self.host() };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
             }

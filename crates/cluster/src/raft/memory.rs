@@ -3,7 +3,7 @@
 use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
-use super::message::{Nothing, call};
+use super::message::{Empty, call};
 use super::{Raft, Server};
 use crate::codec::stored;
 use crate::error::Result;
@@ -31,7 +31,7 @@ impl Raft {
             return Ok(stored);
         }
         let request = async |Server { id, member, .. }: &Server| {
-            let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Nothing, limits::PROFILE_WAIT);
+            let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Empty, limits::PROFILE_WAIT);
             // A server that does not answer may be the smallest.
             response.await.map_or(stored, |response| response.0)
         };

@@ -8,8 +8,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest, VoteRequest,
-    VoteResponse,
+    self, AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
 };
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -42,54 +41,54 @@ pub(super) mod call {
     }
 
     calls! {
-        Append: super::Append => super::Answered;
-        Vote: super::Ballot => super::Voted;
-        PreVote: super::Ballot => super::Voted;
-        Transfer: super::Transfer => super::Transferred;
-        Write: super::Write => crate::state::EncodedResponse;
-        Read: super::Target => super::ReadIndex;
+        Append: super::AppendRequest => super::AppendResponse;
+        Vote: super::VoteRequest => super::VoteResponse;
+        PreVote: super::VoteRequest => super::VoteResponse;
+        Transfer: super::TransferRequest => super::TransferResponse;
+        Write: super::WriteRequest => crate::state::EncodedResponse;
+        Read: super::TargetServer => super::ReadIndexResponse;
         Greet: super::Greeting => super::Greeting;
-        Join: super::Join => super::Joined;
-        Remove: super::Target => super::Nothing;
-        HandOver: super::Target => super::Nothing;
-        Servers: super::Nothing => super::Servers;
-        Ask: super::Question => super::Question;
-        Version: super::VersionRequest => super::Version;
-        Role: super::RoleRequest => super::Role;
-        ClusterVersion: super::Nothing => super::ClusterVersionResponse;
-        StateVersion: super::Nothing => super::ClusterVersionResponse;
-        MemoryLimit: super::Nothing => crate::raft::memory::MemoryLimitResponse;
+        Join: super::JoinRequest => super::JoinResponse;
+        Remove: super::TargetServer => super::Empty;
+        HandOver: super::TargetServer => super::Empty;
+        Servers: super::Empty => super::ServersResponse;
+        LeaderRequest: super::LeaderPayload => super::LeaderPayload;
+        Version: super::VersionRequest => super::VersionResponse;
+        Role: super::RoleRequest => super::RoleResponse;
+        ClusterVersion: super::Empty => super::ClusterVersionResponse;
+        StateVersion: super::Empty => super::ClusterVersionResponse;
+        MemoryLimit: super::Empty => crate::raft::memory::MemoryLimitResponse;
     }
 }
 
-stored!(Ballot, "vote message", version 1);
-stored!(Voted, "vote answer", version 1);
-stored!(Transfer, "transfer message", version 1);
-stored!(Transferred, "transfer answer", version 1);
+stored!(VoteRequest, "vote message", version 1);
+stored!(VoteResponse, "vote answer", version 1);
+stored!(TransferRequest, "transfer message", version 1);
+stored!(TransferResponse, "transfer answer", version 1);
 stored!(SnapshotHead, "snapshot head", version 1);
 stored!(SnapshotRows, "snapshot rows", version 1);
-stored!(SnapshotTaken, "snapshot answer", version 1);
-stored!(ReadIndex, "read index", version 1);
+stored!(SnapshotResponse, "snapshot answer", version 1);
+stored!(ReadIndexResponse, "read index", version 1);
 stored!(Greeting, "greeting", version 1);
-stored!(Join, "join message", version 1);
-stored!(Joined, "join answer", version 1);
-stored!(Target, "server choice", version 1);
-stored!(Servers, "list of servers", version 1);
-stored!(Question, "question to a leader", version 1);
-stored!(Nothing, "empty message", version 1);
+stored!(JoinRequest, "join message", version 1);
+stored!(JoinResponse, "join answer", version 1);
+stored!(TargetServer, "server choice", version 1);
+stored!(ServersResponse, "list of servers", version 1);
+stored!(LeaderPayload, "question to a leader", version 1);
+stored!(Empty, "empty message", version 1);
 stored!(VersionRequest, "version request", version 1);
 stored!(RoleRequest, "role request", version 1);
 stored!(ClusterVersionResponse, "supported cluster version", version 1);
 
-/// Term and index.
-type At = (u64, u64);
+/// A log id as it is sent: term and index.
+type WireLogId = (u64, u64);
 
-fn at(log_id: &LogId) -> At {
+fn wire_log_id(log_id: &LogId) -> WireLogId {
     let position = to_position(log_id);
     (position.term, position.index)
 }
 
-pub(super) fn log_id((term, index): At) -> LogId {
+pub(super) fn log_id((term, index): WireLogId) -> LogId {
     to_log_id(Position { term, index })
 }
 
@@ -113,17 +112,17 @@ pub(super) fn encode<T: Stored>(message: &T) -> Result<Bytes> {
     codec::encode(message).map(Bytes::from).map_err(|e| Error::TooLarge(e.to_string()))
 }
 
-/// A vote of raft. A leader's messages contain one, too.
+/// A vote of Raft, as it is sent. A leader's messages contain one, too.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ticket {
+pub(super) struct WireVote {
     term: u64,
     candidate: Uuid,
     committed: bool,
 }
 
-impl Ticket {
+impl WireVote {
     pub fn of(vote: &Vote) -> Self {
-        Ticket { term: vote.leader_id.term, candidate: vote.leader_id.voted_for, committed: vote.committed }
+        WireVote { term: vote.leader_id.term, candidate: vote.leader_id.voted_for, committed: vote.committed }
     }
 
     pub fn vote(self) -> Vote {
@@ -134,7 +133,7 @@ impl Ticket {
     }
 
     /// Checks that `peer` is the leader with this vote, and that no entry in its log has a later term.
-    fn leads(&self, peer: Uuid, log: &[Option<At>]) -> Result<()> {
+    fn leads(&self, peer: Uuid, log: &[Option<WireLogId>]) -> Result<()> {
         if !self.committed || self.candidate != peer {
             return Err(refused("it appends or installs without being a leader"));
         }
@@ -147,16 +146,16 @@ impl Ticket {
 
 /// The entries after `prev`, in order. A heartbeat has none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Append {
-    vote: Ticket,
-    prev: Option<At>,
-    commit: Option<At>,
-    entries: Vec<Sent>,
+pub(super) struct AppendRequest {
+    vote: WireVote,
+    prev: Option<WireLogId>,
+    commit: Option<WireLogId>,
+    entries: Vec<WireEntry>,
     #[serde(default)]
     news: News,
 }
 
-impl Stored for Append {
+impl Stored for AppendRequest {
     const NAME: &'static str = "append message";
     const VERSION: u8 = 4;
     // 0.5.0 sends each message in the oldest version that holds it, here and below.
@@ -165,14 +164,14 @@ impl Stored for Append {
 
 /// An entry. Its index follows from its position.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Sent {
+struct WireEntry {
     term: u64,
     /// 0 is blank, 1 a command, 2 a membership.
     kind: u8,
     bytes: Bytes,
 }
 
-impl Append {
+impl AppendRequest {
     pub fn of(request: AppendEntriesRequest<TypeConfig>, news: News) -> std::io::Result<Self> {
         let sent = |entry| {
             let entry = to_log_entry(entry)?;
@@ -181,12 +180,12 @@ impl Append {
                 EntryKind::Command => 1,
                 EntryKind::Membership => 2,
             };
-            Ok(Sent { term: entry.at.term, kind, bytes: entry.bytes })
+            Ok(WireEntry { term: entry.at.term, kind, bytes: entry.bytes })
         };
-        Ok(Append {
-            vote: Ticket::of(&request.vote),
-            prev: request.prev_log_id.as_ref().map(at),
-            commit: request.leader_commit.as_ref().map(at),
+        Ok(AppendRequest {
+            vote: WireVote::of(&request.vote),
+            prev: request.prev_log_id.as_ref().map(wire_log_id),
+            commit: request.leader_commit.as_ref().map(wire_log_id),
             entries: request.entries.into_iter().map(sent).collect::<std::io::Result<_>>()?,
             news,
         })
@@ -232,10 +231,11 @@ impl Append {
     }
 }
 
-/// The answer to an [`Append`].
+/// The answer to an [`AppendRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Answered {
-    pub appended: Appended,
+#[serde(rename = "Answered")]
+pub(super) struct AppendResponse {
+    pub appended: AppendOutcome,
     /// The follower's clock. See [`News::answered`].
     #[serde(default)]
     pub clock: u64,
@@ -244,29 +244,29 @@ pub(super) struct Answered {
     pub is_patient: bool,
 }
 
-impl Stored for Answered {
+impl Stored for AppendResponse {
     const NAME: &'static str = "append answer";
     const VERSION: u8 = 11;
     const GROWN: &'static [Grown] = &[Grown { name: "Answered", until: 10, fields: 2 }];
 }
 
-/// What a follower did with an [`Append`].
+/// What a follower did with an [`AppendRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Appended {
+pub(super) enum AppendOutcome {
     /// The logs agree up to this entry.
-    Through(Option<At>),
+    Through(Option<WireLogId>),
     /// The follower does not have this entry.
-    Conflict(At),
+    Conflict(WireLogId),
     /// There is a newer leader or candidate.
-    HigherVote(Ticket),
+    HigherVote(WireVote),
 }
 
-impl Appended {
+impl AppendOutcome {
     pub fn of(result: &AppendResult<TypeConfig>) -> Self {
         match result {
-            Ok(last) => Appended::Through(last.as_ref().map(at)),
-            Err(AppendError::Conflict { log_id, .. }) => Appended::Conflict(at(log_id)),
-            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(Ticket::of(vote)),
+            Ok(last) => AppendOutcome::Through(last.as_ref().map(wire_log_id)),
+            Err(AppendError::Conflict { log_id, .. }) => AppendOutcome::Conflict(wire_log_id(log_id)),
+            Err(AppendError::HigherVote(vote)) => AppendOutcome::HigherVote(WireVote::of(vote)),
         }
     }
 
@@ -274,12 +274,14 @@ impl Appended {
     /// entries because of it.
     pub fn check(self, prev: Option<LogId>, last: Option<LogId>) -> Result<AppendResult<TypeConfig>> {
         match self {
-            Appended::Through(end) if prev <= end.map(log_id) && end.map(log_id) <= last => Ok(Ok(end.map(log_id))),
-            Appended::Conflict(conflict) if prev == Some(log_id(conflict)) => {
+            AppendOutcome::Through(end) if prev <= end.map(log_id) && end.map(log_id) <= last => {
+                Ok(Ok(end.map(log_id)))
+            }
+            AppendOutcome::Conflict(conflict) if prev == Some(log_id(conflict)) => {
                 // Without a hint, the leader finds the end of the common log by bisection.
                 Ok(Err(AppendError::Conflict { log_id: log_id(conflict), hint: None }))
             }
-            Appended::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.vote()))),
+            AppendOutcome::HigherVote(vote) => Ok(Err(AppendError::HigherVote(vote.vote()))),
             other => Err(refused(format!("{other:?} to entries after {prev:?}"))),
         }
     }
@@ -287,17 +289,17 @@ impl Appended {
 
 /// A candidate asks for a vote, or whether it would get one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Ballot {
-    vote: Ticket,
-    last: Option<At>,
+pub(super) struct VoteRequest {
+    vote: WireVote,
+    last: Option<WireLogId>,
     transfer: bool,
 }
 
-impl Ballot {
-    pub fn of(request: &VoteRequest<TypeConfig>) -> Self {
-        Ballot {
-            vote: Ticket::of(&request.vote),
-            last: request.last_log_id.as_ref().map(at),
+impl VoteRequest {
+    pub fn of(request: &raft::VoteRequest<TypeConfig>) -> Self {
+        VoteRequest {
+            vote: WireVote::of(&request.vote),
+            last: request.last_log_id.as_ref().map(wire_log_id),
             transfer: request.leadership_transfer_from.is_some(),
         }
     }
@@ -306,14 +308,14 @@ impl Ballot {
     ///
     /// openraft ends a leader's lease early only for a transfer from that leader, which the message does not name. But a
     /// successor campaigns in the next term, and a term has only one leader. So `own_vote`, the receiver's, identifies it.
-    pub fn check(self, peer: Uuid, own_vote: Option<Vote>) -> Result<VoteRequest<TypeConfig>> {
+    pub fn check(self, peer: Uuid, own_vote: Option<Vote>) -> Result<raft::VoteRequest<TypeConfig>> {
         if self.vote.committed
             || self.vote.candidate != peer
             || self.last.is_some_and(|(term, _)| term > self.vote.term)
         {
             return Err(refused("a vote for another server, or with a log of a later term"));
         }
-        let mut request = VoteRequest::new(self.vote.vote(), self.last.map(log_id));
+        let mut request = raft::VoteRequest::new(self.vote.vote(), self.last.map(log_id));
         request.leadership_transfer_from =
             own_vote.filter(|own| self.transfer && own.leader_id.term.checked_add(1) == Some(self.vote.term));
         Ok(request)
@@ -321,35 +323,35 @@ impl Ballot {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Voted {
-    vote: Ticket,
+pub(super) struct VoteResponse {
+    vote: WireVote,
     granted: bool,
-    last: Option<At>,
+    last: Option<WireLogId>,
 }
 
-impl Voted {
-    pub fn of(response: &VoteResponse<TypeConfig>) -> Self {
-        let last = response.last_log_id.as_ref().map(at);
-        Voted { vote: Ticket::of(&response.vote), granted: response.vote_granted, last }
+impl VoteResponse {
+    pub fn of(response: &raft::VoteResponse<TypeConfig>) -> Self {
+        let last = response.last_log_id.as_ref().map(wire_log_id);
+        VoteResponse { vote: WireVote::of(&response.vote), granted: response.vote_granted, last }
     }
 
-    pub fn response(self) -> VoteResponse<TypeConfig> {
-        VoteResponse::new(self.vote.vote(), self.last.map(log_id), self.granted)
+    pub fn response(self) -> raft::VoteResponse<TypeConfig> {
+        raft::VoteResponse::new(self.vote.vote(), self.last.map(log_id), self.granted)
     }
 }
 
 /// A leader announces its successor to all servers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Transfer {
-    from: Ticket,
+pub(super) struct TransferRequest {
+    from: WireVote,
     to: Uuid,
-    last: Option<At>,
+    last: Option<WireLogId>,
 }
 
-impl Transfer {
+impl TransferRequest {
     pub fn of(request: &TransferLeaderRequest<TypeConfig>) -> Self {
-        let from = Ticket::of(request.from_leader());
-        Transfer { from, to: *request.to_node_id(), last: request.last_log_id().map(at) }
+        let from = WireVote::of(request.from_leader());
+        TransferRequest { from, to: *request.to_node_id(), last: request.last_log_id().map(wire_log_id) }
     }
 
     /// Converts the message, if `peer` may send it.
@@ -360,32 +362,32 @@ impl Transfer {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Transferred {
+pub(super) enum TransferResponse {
     Heard,
-    VoteChanged(Ticket, Ticket),
-    LogBehind(Option<At>, Option<At>),
+    VoteChanged(WireVote, WireVote),
+    LogBehind(Option<WireLogId>, Option<WireLogId>),
 }
 
-impl Transferred {
+impl TransferResponse {
     pub fn of(result: &Result<(), TransferLeaderError<TypeConfig>>) -> Self {
         match result {
-            Ok(()) => Transferred::Heard,
+            Ok(()) => TransferResponse::Heard,
             Err(TransferLeaderError::VoteChanged { expected, actual }) => {
-                Transferred::VoteChanged(Ticket::of(expected), Ticket::of(actual))
+                TransferResponse::VoteChanged(WireVote::of(expected), WireVote::of(actual))
             }
             Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
-                Transferred::LogBehind(expected.as_ref().map(at), actual.as_ref().map(at))
+                TransferResponse::LogBehind(expected.as_ref().map(wire_log_id), actual.as_ref().map(wire_log_id))
             }
         }
     }
 
     pub fn result(self) -> Result<(), TransferLeaderError<TypeConfig>> {
         match self {
-            Transferred::Heard => Ok(()),
-            Transferred::VoteChanged(expected, actual) => {
+            TransferResponse::Heard => Ok(()),
+            TransferResponse::VoteChanged(expected, actual) => {
                 Err(TransferLeaderError::VoteChanged { expected: expected.vote(), actual: actual.vote() })
             }
-            Transferred::LogBehind(expected, actual) => {
+            TransferResponse::LogBehind(expected, actual) => {
                 Err(TransferLeaderError::LogNotFlushed { expected: expected.map(log_id), actual: actual.map(log_id) })
             }
         }
@@ -395,22 +397,22 @@ impl Transferred {
 /// The first message of a snapshot. Its rows follow.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct SnapshotHead {
-    vote: Ticket,
+    vote: WireVote,
     /// The same bytes as in a checkpoint.
     meta: Bytes,
 }
 
 impl SnapshotHead {
     pub fn of(vote: &Vote, meta: &SnapshotMeta) -> Result<Self, CodecError> {
-        Ok(SnapshotHead { vote: Ticket::of(vote), meta: encode_meta(meta)?.into() })
+        Ok(SnapshotHead { vote: WireVote::of(vote), meta: encode_meta(meta)?.into() })
     }
 
     /// Checks the snapshot: `peer` must be allowed to send it, and it must not be older than `committed`.
     pub fn check(&self, peer: Uuid, committed: Option<LogId>) -> Result<(Vote, SnapshotMeta)> {
         let meta = decode_meta(&self.meta).map_err(refused)?;
         let last = meta.last_log_id.ok_or_else(|| refused("a snapshot of nothing"))?;
-        let membership = meta.last_membership.log_id().as_ref().map(at);
-        self.vote.leads(peer, &[Some(at(&last)), membership])?;
+        let membership = meta.last_membership.log_id().as_ref().map(wire_log_id);
+        self.vote.leads(peer, &[Some(wire_log_id(&last)), membership])?;
         if membership.is_none_or(|membership| membership.1 > last.index) {
             return Err(refused("a snapshot without its membership"));
         }
@@ -429,13 +431,14 @@ pub(super) struct SnapshotRows {
 
 /// The whole snapshot is installed. Otherwise the vote says why not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct SnapshotTaken {
-    pub vote: Ticket,
+pub(super) struct SnapshotResponse {
+    pub vote: WireVote,
 }
 
 /// A write for the leader. The answer is a [`crate::state::EncodedResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Write {
+#[serde(rename = "Write")]
+pub(super) struct WriteRequest {
     pub request: Option<RequestId>,
     pub command: Command,
     pub rights: Option<u64>,
@@ -446,7 +449,7 @@ pub(super) struct Write {
     pub host: Option<u64>,
 }
 
-impl Stored for Write {
+impl Stored for WriteRequest {
     const NAME: &'static str = "forwarded write";
     const VERSION: u8 = 11;
     const GROWN: &'static [Grown] =
@@ -456,7 +459,7 @@ impl Stored for Write {
 /// The answer to a request for a read index. A server must have applied this index before it answers reads that were
 /// waiting (R1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ReadIndex(pub u64);
+pub(super) struct ReadIndexResponse(pub u64);
 
 /// A server without a cluster introduces itself to another. The answer is the greeting of the other server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -493,7 +496,7 @@ impl Greeting {
 
 /// A server asks to become a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Join {
+pub(super) struct JoinRequest {
     pub id: Uuid,
     pub member: Member,
     /// The server is already a member and only has a new address. This message must not bring back a server that was
@@ -503,21 +506,21 @@ pub(super) struct Join {
 
 /// The server is a member of this cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Joined {
+pub(super) struct JoinResponse {
     pub cluster: Uuid,
 }
 
 /// The server that an operator chose. `None` lets the leader choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Target(pub Option<Uuid>);
+pub(super) struct TargetServer(pub Option<Uuid>);
 
 /// The servers as the leader knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Servers(pub Vec<super::Server>);
+pub(super) struct ServersResponse(pub Vec<super::Server>);
 
 /// A question of the layer above to the leader, or its answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Question(pub Bytes);
+pub(super) struct LeaderPayload(pub Bytes);
 
 /// Whether the caller wants the [`Profile`] too.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -527,13 +530,14 @@ pub(super) struct VersionRequest {
 
 /// The version of quorate on a server, and its profile if that was asked for.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Version {
+#[serde(rename = "Version")]
+pub(super) struct VersionResponse {
     pub text: String,
     #[serde(default)]
     pub profile: Option<Profile>,
 }
 
-impl Stored for Version {
+impl Stored for VersionResponse {
     const NAME: &'static str = "version";
     const VERSION: u8 = 2;
     const GROWN: &'static [Grown] = &[Grown { name: "Version", until: 1, fields: 1 }];
@@ -557,16 +561,17 @@ impl Profile {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClusterVersionResponse(pub u8);
 
-/// The request for a [`Role`].
+/// The request for a [`RoleResponse`].
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RoleRequest {
-    /// A leader that looks for a successor, and wants [`Role::fit_peers`].
+    /// A leader that looks for a successor, and wants [`RoleResponse::fit_peers`].
     pub leader: Option<Uuid>,
 }
 
 /// The role of a server.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Role {
+#[serde(rename = "Role")]
+pub(super) struct RoleResponse {
     /// Whether it stores all data but never votes.
     pub read_replica: bool,
     /// Whether its disk keeps it from leading.
@@ -583,7 +588,7 @@ pub(super) struct Role {
     pub peak_sync: u64,
 }
 
-impl Stored for Role {
+impl Stored for RoleResponse {
     const NAME: &'static str = "role";
     const VERSION: u8 = 3;
     const GROWN: &'static [Grown] =
@@ -592,7 +597,7 @@ impl Stored for Role {
 
 /// An empty message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Nothing;
+pub(super) struct Empty;
 
 #[cfg(test)]
 mod tests {
@@ -609,8 +614,8 @@ mod tests {
         RaftEntry { log_id: log_id((term, index)), payload }
     }
 
-    fn append() -> Append {
-        Append::of(
+    fn append() -> AppendRequest {
+        AppendRequest::of(
             AppendEntriesRequest {
                 vote: Vote::new_committed(5, LEADER),
                 prev_log_id: Some(log_id((3, 8))),
@@ -624,7 +629,7 @@ mod tests {
 
     #[test]
     fn entries_arrive_as_they_were_sent() {
-        let message = decode::<Append>(&encode(&append()).unwrap()).unwrap();
+        let message = decode::<AppendRequest>(&encode(&append()).unwrap()).unwrap();
         assert_eq!(message.news(), (5, NEWS));
         let request = message.check(LEADER).unwrap();
         assert_eq!(request.vote, Vote::new_committed(5, LEADER));
@@ -646,27 +651,28 @@ mod tests {
 
     #[test]
     fn the_short_forms_of_the_previous_release_are_read() {
-        let answer = Answered { appended: Appended::Through(None), clock: 7, is_patient: false };
-        assert_eq!(decode(&of_previous_release::<2>((Appended::Through(None), 7_u64))), Ok(answer));
-        let write = Write { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };
+        let answer = AppendResponse { appended: AppendOutcome::Through(None), clock: 7, is_patient: false };
+        assert_eq!(decode(&of_previous_release::<2>((AppendOutcome::Through(None), 7_u64))), Ok(answer));
+        let write =
+            WriteRequest { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };
         assert_eq!(
             decode(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))),
             Ok(write.clone())
         );
         let guard = Some(Guard::default());
         let guarded = of_previous_release::<10>((None::<RequestId>, Command::LockPass, Some(3_u64), guard));
-        assert_eq!(decode(&guarded), Ok(Write { guard, ..write }));
+        assert_eq!(decode(&guarded), Ok(WriteRequest { guard, ..write }));
         assert_eq!(
             decode(&of_previous_release::<1>(String::from("0.5.0"))),
-            Ok(Version { text: "0.5.0".into(), profile: None })
+            Ok(VersionResponse { text: "0.5.0".into(), profile: None })
         );
-        let role = Role { read_replica: true, unfit: false, stalled: false, fit_peers: 0, peak_sync: 0 };
+        let role = RoleResponse { read_replica: true, unfit: false, stalled: false, fit_peers: 0, peak_sync: 0 };
         assert_eq!(decode(&of_previous_release::<1>(true)), Ok(role));
     }
 
     #[test]
     fn what_no_leader_sends_is_refused() {
-        type Spoil = fn(&mut Append);
+        type Spoil = fn(&mut AppendRequest);
         let wrong: [(&str, Spoil); 9] = [
             ("another's vote", |append| append.vote.candidate = Uuid::from_u128(8)),
             ("a candidate's vote", |append| append.vote.committed = false),
@@ -688,35 +694,37 @@ mod tests {
     #[test]
     fn a_follower_cannot_claim_what_it_was_not_sent() {
         let (prev, last) = (Some(log_id((3, 8))), Some(log_id((5, 10))));
-        assert_eq!(Appended::Through(Some((5, 10))).check(prev, last), Ok(Ok(last)));
-        assert_eq!(Appended::Through(Some((3, 8))).check(prev, last), Ok(Ok(prev)));
-        assert!(Appended::Conflict((3, 8)).check(prev, last).unwrap().is_err());
-        for lie in [Appended::Through(Some((5, 11))), Appended::Through(None), Appended::Conflict((3, 7))] {
+        assert_eq!(AppendOutcome::Through(Some((5, 10))).check(prev, last), Ok(Ok(last)));
+        assert_eq!(AppendOutcome::Through(Some((3, 8))).check(prev, last), Ok(Ok(prev)));
+        assert!(AppendOutcome::Conflict((3, 8)).check(prev, last).unwrap().is_err());
+        for lie in
+            [AppendOutcome::Through(Some((5, 11))), AppendOutcome::Through(None), AppendOutcome::Conflict((3, 7))]
+        {
             assert!(matches!(lie.clone().check(prev, last), Err(Error::Request(_))), "{lie:?}");
         }
     }
 
     #[test]
     fn a_candidate_asks_for_itself_only() {
-        let ballot = Ballot::of(&VoteRequest::new(Vote::new(5, LEADER), Some(log_id((4, 2)))));
-        assert!(ballot.clone().check(LEADER, None).is_ok());
-        assert!(ballot.clone().check(Uuid::from_u128(8), None).is_err());
-        assert!(Ballot { last: Some((6, 2)), ..ballot }.check(LEADER, None).is_err());
+        let request = VoteRequest::of(&raft::VoteRequest::new(Vote::new(5, LEADER), Some(log_id((4, 2)))));
+        assert!(request.clone().check(LEADER, None).is_ok());
+        assert!(request.clone().check(Uuid::from_u128(8), None).is_err());
+        assert!(VoteRequest { last: Some((6, 2)), ..request }.check(LEADER, None).is_err());
     }
 
     #[test]
     fn a_transfer_ends_only_the_lease_of_the_preceding_term() {
         let leader_of = |term| Some(Vote::new_committed(term, Uuid::from_u128(8)));
-        let election = VoteRequest::new(Vote::new(5, LEADER), None);
-        let transfer = VoteRequest { leadership_transfer_from: leader_of(4), ..election.clone() };
-        let received = |request, term| Ballot::of(request).check(LEADER, leader_of(term)).unwrap();
+        let election = raft::VoteRequest::new(Vote::new(5, LEADER), None);
+        let transfer = raft::VoteRequest { leadership_transfer_from: leader_of(4), ..election.clone() };
+        let received = |request, term| VoteRequest::of(request).check(LEADER, leader_of(term)).unwrap();
         assert_eq!(received(&transfer, 4), transfer);
         assert_eq!(received(&transfer, 3), election);
         assert_eq!(received(&transfer, 5), election);
         assert_eq!(received(&election, 4), election);
     }
 
-    fn head(last: At, membership: Option<At>) -> SnapshotHead {
+    fn head(last: WireLogId, membership: Option<WireLogId>) -> SnapshotHead {
         let members = BTreeMap::from([(LEADER, Member::default())]);
         let members = Membership::new(vec![BTreeSet::from([LEADER])], members).unwrap();
         let meta = SnapshotMeta {

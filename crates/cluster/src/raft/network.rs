@@ -32,7 +32,7 @@ pub(super) mod tests;
 use super::contact::Contact;
 use super::integrity::recall::Recall;
 use super::links::Links;
-use super::message::{self, Answered, Append, Ballot, Transfer, Transferred, Voted, call};
+use super::message::{self, AppendRequest, AppendResponse, TransferRequest, TransferResponse, call};
 use super::piggyback::{Race, Requests, is_small};
 use super::spare::{Heartbeats, Sent};
 use super::types::{LogId, Member, TypeConfig};
@@ -123,8 +123,8 @@ impl Connection {
         let (prev, last) = range(&request);
         // Without an answer, the follower can be another process the next time, with another clock.
         let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed), request.leader_commit);
-        let request = Append::of(request, news).map_err(fault)?;
-        let answer: Answered = self.ask::<call::Append>(&request, deadline).await?;
+        let request = AppendRequest::of(request, news).map_err(fault)?;
+        let answer: AppendResponse = self.ask::<call::Append>(&request, deadline).await?;
         self.answered.store(answer.clock, Ordering::Relaxed);
         if self.heartbeats.is_some() {
             self.links.note_answer(self.target);
@@ -150,11 +150,12 @@ impl Connection {
         Ok(answer)
     }
 
-    async fn ask_to_vote<C: TypedCall<Request = Ballot, Response = Voted>>(
+    async fn ask_to_vote<C: TypedCall<Request = message::VoteRequest, Response = message::VoteResponse>>(
         &self,
         rpc: VoteRequest<TypeConfig>,
     ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        let voted: Voted = self.ask::<C>(&Ballot::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
+        let voted: message::VoteResponse =
+            self.ask::<C>(&message::VoteRequest::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
         self.links.terms.believe(&response.vote).map_err(fault)?;
         probe!(C::TYPE == call::Vote::TYPE && response.vote_granted, "a candidate gets a vote");
@@ -266,7 +267,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
         self.links.contact.hand_over(req.from_leader().leader_id.term);
-        let heard: Transferred = self.ask::<call::Transfer>(&Transfer::of(&req), limits::HAND_OVER_WAIT).await?;
+        let heard: TransferResponse =
+            self.ask::<call::Transfer>(&TransferRequest::of(&req), limits::HAND_OVER_WAIT).await?;
         probe!("a server has heard of a hand-over, and has answered");
         Ok(heard.result())
     }
@@ -332,7 +334,7 @@ async fn pipeline(
         while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
             let news = contact.news(answered.load(Ordering::Relaxed), request.leader_commit);
-            let body = message::encode(&Append::of(request, news).map_err(fault)?).map_err(fault)?;
+            let body = message::encode(&AppendRequest::of(request, news).map_err(fault)?).map_err(fault)?;
             if open.send((between, Sent { at: world.clock.now(), was_held })).await.is_err() {
                 return Ok(());
             }
@@ -350,7 +352,7 @@ async fn pipeline(
             probe!(answer.is_none(), "a follower does not answer a stream of entries in time");
             let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
-            let answer: Answered = message::decode(&answer).map_err(fault)?;
+            let answer: AppendResponse = message::decode(&answer).map_err(fault)?;
             answered.store(answer.clock, Ordering::Relaxed);
             patience.send_if_modified(|old| std::mem::replace(old, answer.is_patient) != answer.is_patient);
             let answer = answer.appended.check(prev, last).map_err(fault)?;

@@ -11,7 +11,7 @@ use arc_swap::ArcSwap;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
-use super::message::{Profile, Version, VersionRequest, call};
+use super::message::{Profile, VersionRequest, VersionResponse, call};
 use super::{Member, Raft, Server};
 use crate::error::Result;
 use crate::limits;
@@ -100,7 +100,7 @@ impl Raft {
         for (id, member) in founders {
             if !expects && *id != self.inner.joining.id {
                 let response = self.inner.links.ask::<call::Version>((*id, member), &request, limits::GREETING_WAIT);
-                let Version { profile, .. } = response.await.map_err(|failed| failed.error)?;
+                let VersionResponse { profile, .. } = response.await.map_err(|failed| failed.error)?;
                 expects = profile.is_some_and(|profile| profile.settings.contains_key(AWAIT_RESTORE));
             }
         }
@@ -140,7 +140,7 @@ impl Raft {
             let sent = inner.world.clock.now();
             let response = asked.await.ok();
             inner.diagnostics.record_call(*id, response.is_some().then(|| inner.world.clock.now().since(sent)));
-            let Version { profile, .. } = response?;
+            let VersionResponse { profile, .. } = response?;
             let profile = profile.filter(Profile::is_bounded).map(Arc::new);
             let received = inner.world.clock.now();
             Some((*id, profile.map(|profile| Sample { name: member.name.clone(), received, profile })))

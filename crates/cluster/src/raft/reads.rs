@@ -18,7 +18,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot};
 use super::Raft;
 use super::forward::Leader;
 use super::links::Failed;
-use super::message::{ReadIndex, Target, call};
+use super::message::{ReadIndexResponse, TargetServer, call};
 use super::view::{Published, View};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -166,8 +166,8 @@ async fn round(raft: &Raft) -> Result<Round> {
     match raft.whereabouts() {
         Some(Leader::Here) => here(raft).await.map(|index| Round { index, led: true }),
         Some(Leader::There(id, member)) => {
-            let asked = raft.ask_leader::<call::Read>((id, &member), &Target(None)).await;
-            asked.map(|ReadIndex(index)| Round { index, led: false }).map_err(Failed::harmless)
+            let asked = raft.ask_leader::<call::Read>((id, &member), &TargetServer(None)).await;
+            asked.map(|ReadIndexResponse(index)| Round { index, led: false }).map_err(Failed::harmless)
         }
         None => Err(super::no_leader()),
     }

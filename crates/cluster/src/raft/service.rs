@@ -16,8 +16,9 @@ use uuid::Uuid;
 use super::admission::Proposer;
 use super::contact::News;
 use super::message::{
-    self, Answered, Append, Appended, ClusterVersionResponse, Joined, Nothing, Question, ReadIndex, Servers, Target,
-    Transferred, Version, Voted, Write, call,
+    self, AppendOutcome, AppendRequest, AppendResponse, ClusterVersionResponse, Empty, JoinResponse, LeaderPayload,
+    ReadIndexResponse, ServersResponse, TargetServer, TransferResponse, VersionResponse, VoteResponse, WriteRequest,
+    call,
 };
 use super::piggyback::Answers;
 use super::recovery::RecoveryResponse;
@@ -103,7 +104,7 @@ impl rpc::Service for Service {
                     probe!("a server refuses a vote because it counts on its leader");
                     return Err(stopped("it still counts on its leader"));
                 }
-                call::Vote::encode_response(&Voted::of(&inner.raft.vote(request).await.map_err(stopped)?))
+                call::Vote::encode_response(&VoteResponse::of(&inner.raft.vote(request).await.map_err(stopped)?))
             }
             Some(CallType::PreVote) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
@@ -113,7 +114,7 @@ impl rpc::Service for Service {
                 probe!(is_outranked, "the pre-votes of two servers cross");
                 let mut response = inner.raft.pre_vote(request).await.map_err(stopped)?;
                 response.vote_granted &= !is_outranked && !inner.protects_leader();
-                call::PreVote::encode_response(&Voted::of(&response))
+                call::PreVote::encode_response(&VoteResponse::of(&response))
             }
             Some(CallType::Transfer) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
@@ -121,14 +122,14 @@ impl rpc::Service for Service {
                 inner.links.terms.believe(request.from_leader())?;
                 inner.links.campaign.note_transfer(*request.from_leader(), inner.world.clock.now());
                 let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
-                call::Transfer::encode_response(&Transferred::of(&result))
+                call::Transfer::encode_response(&TransferResponse::of(&result))
             }
             Some(CallType::Recall) => {
                 let raft = self.among_members(&peer).await?;
                 raft.recall(peer.node, &body).map_err(|error| raft.check_forgotten_member(peer.node, error))
             }
             Some(CallType::Write) => {
-                let Write { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
+                let WriteRequest { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.leader_for(&peer)?;
                 let (client, origin) = (Proposer::of(guard, host, Some(peer.node)), Origin { request, rights, guard });
@@ -137,7 +138,7 @@ impl rpc::Service for Service {
                 call::Write::encode_response(&response.encode()).map_err(done)
             }
             Some(CallType::Read) => {
-                call::Read::encode_response(&ReadIndex(self.leader_for(&peer)?.inner.reads.index().await?))
+                call::Read::encode_response(&ReadIndexResponse(self.leader_for(&peer)?.inner.reads.index().await?))
             }
             Some(CallType::Greet) => {
                 call::Greet::encode_response(&self.raft()?.greeted(call::Greet::decode_request(&body)?)?)
@@ -146,28 +147,32 @@ impl rpc::Service for Service {
                 let raft = self.raft()?;
                 raft.join(call::Join::decode_request(&body)?).await?;
                 let cluster = raft.inner.links.cluster.id();
-                call::Join::encode_response(&Joined { cluster: cluster.ok_or_else(|| stopped("it has no cluster"))? })
+                call::Join::encode_response(&JoinResponse {
+                    cluster: cluster.ok_or_else(|| stopped("it has no cluster"))?,
+                })
             }
             Some(CallType::Remove) => {
-                let Target(id) = call::Remove::decode_request(&body)?;
+                let TargetServer(id) = call::Remove::decode_request(&body)?;
                 let id = id.ok_or_else(|| Error::Request("remove which server?".into()))?;
                 self.raft()?.lead()?.remove_here(id).await?;
-                call::Remove::encode_response(&Nothing)
+                call::Remove::encode_response(&Empty)
             }
             Some(CallType::HandOver) => {
-                let Target(to) = call::HandOver::decode_request(&body)?;
+                let TargetServer(to) = call::HandOver::decode_request(&body)?;
                 self.raft()?.lead()?.hand_over_here(to).await?;
-                call::HandOver::encode_response(&Nothing)
+                call::HandOver::encode_response(&Empty)
             }
-            Some(CallType::Servers) => call::Servers::encode_response(&Servers(self.raft()?.lead()?.servers_agreed())),
-            Some(CallType::Ask) => {
-                let Question(question) = call::Ask::decode_request(&body)?;
-                call::Ask::encode_response(&Question(self.raft()?.lead()?.answer(question).await?))
+            Some(CallType::Servers) => {
+                call::Servers::encode_response(&ServersResponse(self.raft()?.lead()?.servers_agreed()))
+            }
+            Some(CallType::LeaderRequest) => {
+                let LeaderPayload(question) = call::LeaderRequest::decode_request(&body)?;
+                call::LeaderRequest::encode_response(&LeaderPayload(self.raft()?.lead()?.answer(question).await?))
             }
             Some(CallType::Version) => {
                 let wanted = call::Version::decode_request(&body)?.profile;
                 let profile = if wanted { Some(self.raft()?.profile()) } else { None };
-                call::Version::encode_response(&Version { text: VERSION.into(), profile })
+                call::Version::encode_response(&VersionResponse { text: VERSION.into(), profile })
             }
             Some(CallType::Role) => {
                 let request = call::Role::decode_request(&body)?;
@@ -221,7 +226,7 @@ impl Raft {
         }
         self.inner.admit_message(&request.vote, news.1.lease)?;
         let answer = self.inner.raft.append_entries(request).await.map_err(stopped)?;
-        call::Append::encode_response(&self.answered(Appended::of(&answer), news))
+        call::Append::encode_response(&self.answered(AppendOutcome::of(&answer), news))
     }
 
     /// Receives a leader's entries until the stream ends, and answers each message in order.
@@ -235,7 +240,7 @@ impl Raft {
             let result = result.map_err(stopped)?;
             debug_assert!(!unanswered.locked().is_empty(), "an answer to a leader has no request");
             let Unanswered { news, has_entries } = unanswered.locked().pop_front().unwrap_or_default();
-            let mut answer = self.answered(Appended::of(&result), news);
+            let mut answer = self.answered(AppendOutcome::of(&result), news);
             answer.is_patient = answers.note(has_entries);
             if !has_entries && result.is_ok() {
                 answers.await_company(results.as_mut()).await;
@@ -253,12 +258,12 @@ impl Raft {
         inner.appendable()
     }
 
-    fn answered(&self, appended: Appended, (term, news): (u64, News)) -> Answered {
+    fn answered(&self, appended: AppendOutcome, (term, news): (u64, News)) -> AppendResponse {
         let contact = &self.inner.links.contact;
-        if !matches!(appended, Appended::HigherVote(_)) {
+        if !matches!(appended, AppendOutcome::HigherVote(_)) {
             contact.hear(term, news);
         }
-        Answered { appended, clock: contact.clock(), is_patient: false }
+        AppendResponse { appended, clock: contact.clock(), is_patient: false }
     }
 }
 
@@ -280,7 +285,7 @@ fn requests(
     futures_util::stream::unfold((incoming, raft, unanswered), move |(mut incoming, raft, unanswered)| async move {
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
-        let request = message::decode::<Append>(&body).and_then(|append| {
+        let request = message::decode::<AppendRequest>(&body).and_then(|append| {
             let told = append.news();
             let request = append.check(peer)?;
             unanswered.locked().push_back(Unanswered { news: told, has_entries: !request.entries.is_empty() });

@@ -13,7 +13,7 @@ use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
 use super::Inner;
-use super::message::{self, SnapshotHead, SnapshotRows, SnapshotTaken, Ticket};
+use super::message::{self, SnapshotHead, SnapshotResponse, SnapshotRows, WireVote};
 use super::offload::Large;
 use super::types::{TypeConfig, Vote};
 use crate::budget::Memory;
@@ -70,7 +70,7 @@ pub(super) async fn send(
     };
     let answering = async {
         let answer = receiver.receive().await?.ok_or_else(late)?;
-        Ok(message::decode::<SnapshotTaken>(&answer)?.vote.vote())
+        Ok(message::decode::<SnapshotResponse>(&answer)?.vote.vote())
     };
     let mut answering = std::pin::pin!(answering);
     tokio::select! {
@@ -211,6 +211,6 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     let response = response.map_err(|e| Error::Retry(e.to_string()))?;
     probe!("a snapshot is installed, and the leader does not know that yet");
     world.fault_point(FaultPoint::SnapshotResult).await?;
-    outgoing.send(message::encode(&SnapshotTaken { vote: Ticket::of(&response.vote) })?).await?;
+    outgoing.send(message::encode(&SnapshotResponse { vote: WireVote::of(&response.vote) })?).await?;
     Ok(outgoing.end().await?)
 }

@@ -11,7 +11,7 @@ use std::sync::Mutex;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::message::Join;
+use super::message::JoinRequest;
 use super::*;
 use crate::state::{Key, Reply, RequestId, Touched};
 use crate::storage::checkpoint::{CheckpointRow, MemoryCheckpoint, Rows};
@@ -521,13 +521,13 @@ fn a_server_that_was_removed_is_not_brought_back_by_a_late_word_of_its_new_addre
         let raft = machine.start().await.unwrap();
         raft.linearizable().await.unwrap();
         let (id, member) = (Uuid::from_u128(2), Member { name: "two".into(), address: "127.0.0.1:8301".into() });
-        let join = |moves| Join { id, member: member.clone(), moves };
+        let join = |moves| JoinRequest { id, member: member.clone(), moves };
         let servers = || raft.servers_here().len();
         assert!(raft.join_here(join(true)).await.unwrap_err().to_string().contains("was removed"));
         assert_eq!(servers(), 1);
         raft.join_here(join(false)).await.unwrap();
         assert_eq!(servers(), 2);
-        let moved = Join { member: Member { address: "127.0.0.1:8302".into(), ..member.clone() }, ..join(true) };
+        let moved = JoinRequest { member: Member { address: "127.0.0.1:8302".into(), ..member.clone() }, ..join(true) };
         raft.join_here(moved.clone()).await.unwrap();
         assert_eq!(servers(), 2, "the same server at another address");
         raft.remove_here(id).await.unwrap();

@@ -11,7 +11,7 @@ use openraft::impls::ProgressResponder;
 use uuid::Uuid;
 
 use super::leadership::new_timeline;
-use super::message::Join;
+use super::message::JoinRequest;
 use super::types::{Member, OpenRaft, Proposal};
 use super::{Raft, no_leader};
 use crate::api::phrase::NO_LEADER;
@@ -110,7 +110,7 @@ impl Raft {
     }
 
     /// Refuses a new server that cannot apply the log.
-    pub(super) async fn check_version_of(&self, Join { id, member, .. }: &Join) -> Result<()> {
+    pub(super) async fn check_version_of(&self, JoinRequest { id, member, .. }: &JoinRequest) -> Result<()> {
         if self.inner.links.is_member(id) {
             return Ok(());
         }

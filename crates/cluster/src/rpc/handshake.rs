@@ -46,7 +46,7 @@ pub(super) struct Hello {
 
 /// The answer of the server: who it is, and whether it accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Reply {
+struct HelloResponse {
     verdict: u8,
     version: u16,
     versions: (u16, u16),
@@ -154,7 +154,7 @@ impl Hello {
     }
 }
 
-impl Reply {
+impl HelloResponse {
     fn new(hello: &Hello, identity: &Identity, verdict: &Result<(), Refusal>) -> Self {
         let verdict = match verdict {
             Ok(()) => 0,
@@ -166,7 +166,7 @@ impl Reply {
         };
         // The newest common version. Without one, the refusal says so and this number has no meaning.
         let version = versions().1.min(hello.versions.1);
-        Reply { verdict, version, versions: versions(), cluster: identity.cluster(), node: identity.node }
+        HelloResponse { verdict, version, versions: versions(), cluster: identity.cluster(), node: identity.node }
     }
 
     fn encode(&self) -> Vec<u8> {
@@ -183,7 +183,7 @@ impl Reply {
 
     fn decode(message: &[u8; REPLY]) -> Result<Self, Lost> {
         let mut rest = body(message)?;
-        Ok(Reply {
+        Ok(HelloResponse {
             verdict: rest.get_u8(),
             version: rest.get_u16_le(),
             versions: (rest.get_u16_le(), rest.get_u16_le()),
@@ -229,7 +229,7 @@ pub(super) async fn greet(
         stream.flush().await?;
         let mut reply = [0; REPLY];
         stream.read_exact(&mut reply).await?;
-        let reply = Reply::decode(&reply)?;
+        let reply = HelloResponse::decode(&reply)?;
         let stream = admit(stream, reply.node)?;
         Ok::<_, Lost>(reply.verdict(hello, admission)?.map(|()| stream))
     };
@@ -260,7 +260,7 @@ pub(super) async fn answer(
     identity: &Identity,
     verdict: &Result<(), Refusal>,
 ) -> Result<(), Lost> {
-    stream.write_all(&Reply::new(hello, identity, verdict).encode()).await?;
+    stream.write_all(&HelloResponse::new(hello, identity, verdict).encode()).await?;
     Ok(stream.flush().await?)
 }
 
@@ -279,8 +279,8 @@ mod tests {
         let heard = Hello::decode(hello.encode().as_array().unwrap()).unwrap();
         assert_eq!(&heard, hello);
         let verdict = heard.judge(server);
-        let reply = Reply::new(&heard, server, &verdict).encode();
-        (verdict, Reply::decode(reply.as_array().unwrap()).unwrap().verdict(hello, server.admission()))
+        let reply = HelloResponse::new(&heard, server, &verdict).encode();
+        (verdict, HelloResponse::decode(reply.as_array().unwrap()).unwrap().verdict(hello, server.admission()))
     }
 
     #[test]
@@ -310,7 +310,7 @@ mod tests {
         let admission = Admission { other_clusters: true, ..Admission::default() };
         let (server, hello) = (in_cluster(7).with_admission(admission), Hello::new(&in_cluster(8), None, Lane::Calls));
         assert_eq!(meet(&hello, &server), (Ok(()), Ok(Ok(()))));
-        let by_default = Reply::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default());
+        let by_default = HelloResponse::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default());
         assert!(matches!(by_default, Ok(Err(Refusal::WrongCluster { .. }))));
     }
 
@@ -321,10 +321,13 @@ mod tests {
             Hello::new(&in_cluster(8), None, Lane::Calls),
             Hello::new(&in_cluster(7), Some(Uuid::from_u128(9)), Lane::Calls),
         ] {
-            assert!(matches!(Reply::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default()), Ok(Err(_))));
+            assert!(matches!(
+                HelloResponse::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default()),
+                Ok(Err(_))
+            ));
         }
         let hello = Hello::new(&server, None, Lane::Calls);
-        let reply = Reply { version: 3, ..Reply::new(&hello, &server, &Ok(())) };
+        let reply = HelloResponse { version: 3, ..HelloResponse::new(&hello, &server, &Ok(())) };
         assert!(matches!(reply.verdict(&hello, Admission::default()), Err(Lost::Protocol(_))));
     }
 

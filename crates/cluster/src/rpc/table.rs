@@ -89,7 +89,7 @@ table! {
         9  Remove            Servers  Never;
         10 HandOver          Servers  Never;
         11 Servers           Servers  Always;
-        12 Ask               Servers  Always;
+        12 LeaderRequest     Servers  Always;
         13 Recall            Servers  Always;
         14 Version           Servers  Always;
         15 Role              Servers  Always;
@@ -207,8 +207,8 @@ mod tests {
         assert_eq!(
             Vec::from_iter(rows).join(" "),
             "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \
-             12:Ask 13:Recall 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery 19:ListKeys \
-             20:SourcePosition 28:MemoryLimit 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
+             12:LeaderRequest 13:Recall 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery \
+             19:ListKeys 20:SourcePosition 28:MemoryLimit 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
              73:UpdateCoordinate 79:ReadNodeDelta 96:Locate 97:LocateWan"
         );
         let streams = [StreamType::Append, StreamType::Snapshot, StreamType::Replica, StreamType::Http];

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::{Server, Store};
 use crate::error::Result;
 use crate::gossip::{Life, Member};
-use crate::leader::{Alive, Condition, Report, requests, versions};
+use crate::leader::{Condition, LiveServersResponse, ServerHealthResponse, requests, versions};
 use crate::limits;
 use crate::state::catalog::Node;
 
@@ -32,7 +32,7 @@ impl Store {
     /// # Errors
     /// As [`crate::leader::ask`].
     pub async fn health(&self) -> Result<Vec<Condition>> {
-        let Report(mut servers) = requests::send(&self.inner.raft, requests::ServerHealth).await?;
+        let ServerHealthResponse(mut servers) = requests::send(&self.inner.raft, requests::ServerHealth).await?;
         servers.sort_by(|a, b| (&a.server.member.name, a.server.id).cmp(&(&b.server.member.name, b.server.id)));
         Ok(servers)
     }
@@ -56,7 +56,7 @@ impl Store {
         let alive = if raft.knows_leader() { asking.await.and_then(std::result::Result::ok) } else { None };
         let life = |id: &Uuid| match &alive {
             None => Life::Unknown,
-            Some(Alive(alive)) if alive.contains(id) => Life::Alive,
+            Some(LiveServersResponse(alive)) if alive.contains(id) => Life::Alive,
             Some(_) => Life::Failed,
         };
         // Uses the membership that this server knows, to save another question to the leader.

@@ -33,7 +33,7 @@ use uuid::Uuid;
 use crate::coordinate::Coordinate;
 use crate::error::Result;
 use crate::identity::Identity;
-use crate::leader::{Leader, Noted, requests};
+use crate::leader::{Ack, Leader, requests};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::raft::room::DiskNeeds;
@@ -126,7 +126,7 @@ impl Store {
     /// # Errors
     /// `Request` if the coordinate is invalid, `Retry` if there is no leader.
     pub async fn place(&self, node: String, at: Coordinate) -> Result<()> {
-        requests::send(&self.inner.raft, requests::UpdateCoordinate(node, at)).await.map(|Noted| ())
+        requests::send(&self.inner.raft, requests::UpdateCoordinate(node, at)).await.map(|Ack| ())
     }
 
     /// The address and the server port of the leader.

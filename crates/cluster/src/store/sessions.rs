@@ -9,7 +9,7 @@ use super::{Store, WriteError};
 use crate::api::phrase::INVALID_SESSION_TTL;
 use crate::api::session::NewSession;
 use crate::error::{Error, Result};
-use crate::leader::{Left, Renewed, leases, requests};
+use crate::leader::{LeasesResponse, RenewResponse, leases, requests};
 use crate::limits;
 use crate::state::session::Behavior;
 use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
@@ -24,8 +24,8 @@ pub struct Alive {
 
 impl Alive {
     /// The session, if the leader has renewed it.
-    pub(super) fn after(id: Uuid, renewed: Renewed) -> Option<Alive> {
-        let Renewed::Alive(row) = renewed else { return None };
+    pub(super) fn after(id: Uuid, renewed: RenewResponse) -> Option<Alive> {
+        let RenewResponse::Alive(row) = renewed else { return None };
         let lease = (!row.session.ttl.is_zero()).then(|| leases::promised(row.session.life()));
         Some(Alive { id, row, lease })
     }
@@ -117,6 +117,6 @@ impl Store {
         }
         let request = requests::SessionLeases(sessions);
         let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, request));
-        asking.await.and_then(Result::ok).map_or(unknown, |Left(left)| left)
+        asking.await.and_then(Result::ok).map_or(unknown, |LeasesResponse(left)| left)
     }
 }

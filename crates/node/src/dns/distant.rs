@@ -28,13 +28,14 @@ struct DnsCall;
 
 impl TypedCall for DnsCall {
     const TYPE: CallType = CallType::Dns;
-    type Request = Ask;
-    type Response = EncodedReply;
+    type Request = DnsRequest;
+    type Response = DnsResponse;
 }
 
 /// A question, with everything but the state that its answer depends on.
 #[derive(Debug, Serialize, Deserialize)]
-struct Ask {
+#[serde(rename = "Ask")]
+struct DnsRequest {
     message: Vec<u8>,
     tcp: bool,
     dns: Dns,
@@ -61,7 +62,7 @@ struct Ask {
     fingerprint: Option<Fingerprint>,
 }
 
-impl Stored for Ask {
+impl Stored for DnsRequest {
     const NAME: &'static str = "question to the DNS of a server";
     const VERSION: u8 = 5;
     // 0.5.0 writes the oldest version from 3 on that holds the value.
@@ -71,14 +72,14 @@ impl Stored for Ask {
 
 /// The encoded form of [`Reply`].
 #[derive(Debug, Serialize, Deserialize)]
-struct EncodedReply {
+struct DnsResponse {
     alone: Vec<u8>,
     /// Whether the name is outside our zones.
     foreign: bool,
     aliases: Vec<Vec<u8>>,
 }
 
-stored!(EncodedReply, "answer of the DNS of a server", version 1);
+stored!(DnsResponse, "answer of the DNS of a server", version 1);
 
 fn unreadable(error: impl std::fmt::Display) -> Error {
     Error::Request(format!("cannot read a DNS question: {error}"))
@@ -101,7 +102,7 @@ fn written(all: &[Record]) -> Vec<u8> {
 pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
     let Request { message, question, settings, agent: (node, datacenter), client, token, seed, now, aliases, query } =
         request;
-    let mut ask = Ask {
+    let mut ask = DnsRequest {
         message: message.into(),
         tcp: question.way == Way::Tcp,
         dns: settings.sent(),
@@ -122,7 +123,7 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
         ask.dns = settings.dns.clone();
         response = forwarder.invoke::<DnsCall>(&ask, limits::DNS_LOOK, Retry::EachServerOnce).await;
     }
-    let EncodedReply { alone, foreign, aliases } = response?;
+    let DnsResponse { alone, foreign, aliases } = response?;
     let better = match foreign {
         true => Better::All,
         false if aliases.is_empty() => Better::Nothing,
@@ -134,7 +135,7 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
 impl Resolver<'_> {
     /// Answers [`CallType::Dns`], of a client agent or of another datacenter.
     pub(crate) async fn answer_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
-        let Ask {
+        let DnsRequest {
             message,
             tcp,
             dns,
@@ -181,6 +182,6 @@ impl Resolver<'_> {
             Better::Nothing | Better::Failover(_) => (false, Vec::new()),
             Better::Aliases(names) => (false, names.iter().map(|name| name.as_slice().to_vec()).collect()),
         };
-        DnsCall::encode_response(&EncodedReply { alone, foreign, aliases })
+        DnsCall::encode_response(&DnsResponse { alone, foreign, aliases })
     }
 }

@@ -13,7 +13,7 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::datacenters::messages::{Request, Response, decode};
+use super::datacenters::messages::{DatacenterRequest, DatacenterResponse, decode};
 use super::guards::Guards;
 use super::leader::{Duty, while_leading};
 use super::messages::EnrollError;
@@ -34,7 +34,7 @@ use crate::world::{Instant, ProblemKind};
 
 /// What a declared successor tells its original.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Claim {
+pub(super) struct SuccessorClaim {
     cluster: Uuid,
     /// How many milliseconds ago it was declared. A time would depend on two clocks.
     age: u64,
@@ -46,7 +46,7 @@ pub(super) struct Claim {
 
 /// The answer of a server that has a leader.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(super) struct Stance {
+pub(super) struct MeetResponse {
     cluster: Uuid,
     /// Tells the original from a recovery of it, whose servers can have the same keys.
     recovered_at: u64,
@@ -56,7 +56,11 @@ pub(super) struct Stance {
 }
 
 /// Answers a fork. Without a claim, the fork only asks whether this cluster serves.
-pub(super) async fn answer(store: &Store, proof: &Proof, claim: Option<Claim>) -> Result<Response, EnrollError> {
+pub(super) async fn answer(
+    store: &Store,
+    proof: &Proof,
+    claim: Option<SuccessorClaim>,
+) -> Result<DatacenterResponse, EnrollError> {
     let roll = store.here(|state| EnrollmentView::of(state).roll().map(|row| row.roll.clone()));
     let Some((roll, cluster)) = roll.zip(store.cluster_id()).filter(|_| store.knows_leader()) else {
         return Err(EnrollError::Unavailable("it has no leader".into()));
@@ -68,11 +72,11 @@ pub(super) async fn answer(store: &Store, proof: &Proof, claim: Option<Claim>) -
         None => store.here(|state| state.rival().is_some()),
     };
     let is_drill = store.here(|state| ForkView::of(state).is_drill());
-    Ok(Response::Met(Stance { cluster, recovered_at: roll.recovered_at, is_drill, yields }))
+    Ok(DatacenterResponse::Met(MeetResponse { cluster, recovered_at: roll.recovered_at, is_drill, yields }))
 }
 
 /// Whether this original yields, after it has heard its successor.
-async fn consider(store: &Store, claim: &Claim) -> Result<bool> {
+async fn consider(store: &Store, claim: &SuccessorClaim) -> Result<bool> {
     // This server may lag behind an operator's acceptance, or behind the end of the outage.
     let state = store.confirmed_state().await?;
     if state.rival().is_some() {
@@ -121,11 +125,11 @@ impl Rivals {
     }
 
     /// The answers of the originals' servers.
-    async fn call(&self, claim: Option<Claim>) -> Vec<(SocketAddr, Stance)> {
+    async fn call(&self, claim: Option<SuccessorClaim>) -> Vec<(SocketAddr, MeetResponse)> {
         let originals = self.store.here(|state| state.originals().to_vec());
         let members = self.store.raft().servers(true).await.unwrap_or_default();
         let is_own = |address: &SocketAddr| members.iter().any(|it| it.member.address == address.to_string());
-        let Ok(request) = serde_json::to_vec(&Request::Meet(claim)) else { return Vec::new() };
+        let Ok(request) = serde_json::to_vec(&DatacenterRequest::Meet(claim)) else { return Vec::new() };
         let mut calls = Vec::new();
         for original in &originals {
             let addresses =
@@ -136,13 +140,20 @@ impl Rivals {
         answers.filter(|(_, stance)| Some(stance.cluster) != self.store.cluster_id()).collect()
     }
 
-    async fn call_server(&self, original: &Original, at: SocketAddr, request: &[u8]) -> Option<(SocketAddr, Stance)> {
+    async fn call_server(
+        &self,
+        original: &Original,
+        at: SocketAddr,
+        request: &[u8],
+    ) -> Option<(SocketAddr, MeetResponse)> {
         // The roll decides, because the original may have another CA by now.
         let check = |proof: &Proof| server_in(&original.roll, proof).map(drop).ok_or_else(|| "it is a stranger".into());
         let (own, any_ca) = (self.guards.presented(), (Fingerprint::default(), "quorate"));
         match decode(enroll_host(self.store.world(), (&own.certificate, any_ca), (at, &check), request).await) {
             // A recovery of the original counts as the original once it is declared.
-            Ok(Response::Met(stance)) if stance.recovered_at == original.roll.recovered_at || !stance.is_drill => {
+            Ok(DatacenterResponse::Met(stance))
+                if stance.recovered_at == original.roll.recovered_at || !stance.is_drill =>
+            {
                 Some((at, stance))
             }
             _ => None,
@@ -151,7 +162,7 @@ impl Rivals {
 }
 
 /// The answer of a cluster that grants locks. One of its servers may have answered before another one has decided.
-fn serving(answers: &[(SocketAddr, Stance)]) -> Option<(SocketAddr, Stance)> {
+fn serving(answers: &[(SocketAddr, MeetResponse)]) -> Option<(SocketAddr, MeetResponse)> {
     let yields = |cluster: Uuid| answers.iter().any(|(_, stance)| stance.cluster == cluster && stance.yields);
     answers.iter().copied().find(|(_, stance)| !yields(stance.cluster))
 }
@@ -187,7 +198,7 @@ impl Duty for Caller<'_> {
         let members = self.gossip.members();
         let hosts = live_agents(&members).take(limits::CLAIMED_HOSTS).collect();
         let yields = state.rival().is_some();
-        let answers = self.rivals.call(Some(Claim { cluster, age, hosts, yields })).await;
+        let answers = self.rivals.call(Some(SuccessorClaim { cluster, age, hosts, yields })).await;
         self.last_miss = answers.is_empty().then_some(now);
 
         if yields {

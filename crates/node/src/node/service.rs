@@ -119,7 +119,7 @@ impl rpc::Service for Service {
             | CallType::Remove
             | CallType::HandOver
             | CallType::Servers
-            | CallType::Ask
+            | CallType::LeaderRequest
             | CallType::Recall
             | CallType::Version
             | CallType::Role

@@ -23,7 +23,7 @@ fn node() -> Core {
 fn receive(core: &mut Core, message: Message<Card>, updates: Vec<Known>, secs: u64) {
     let header = Header { src: card(2), src_incarnation: 0, dst: card(1), message };
     let datagram = swim::Datagram { header, updates, events: &[] }.encode();
-    core.receive(&datagram, at(secs), &mut Wishes::default()).unwrap();
+    core.receive(&datagram, at(secs), &mut SwimOutput::default()).unwrap();
     core.note_changes(at(secs));
 }
 
@@ -33,13 +33,13 @@ fn hear(core: &mut Core, update: Known, secs: u64) {
 
 /// Makes the probes that are due, and returns their number.
 fn probe(core: &mut Core, answered: bool, secs: u64) -> usize {
-    let wishes = &mut Wishes::default();
-    let (probes, _) = core.due(at(secs), wishes);
+    let output = &mut SwimOutput::default();
+    let (probes, _) = core.due(at(secs), output);
     for probe in &probes {
         match probe {
             Probe::Fallback(member) | Probe::Final(member) if answered => core.acquit(member),
-            Probe::Final(member) => core.convict(member, at(secs), at(secs), wishes),
-            Probe::Incumbent { challenger, .. } => core.decide(challenger.id(), answered, wishes),
+            Probe::Final(member) => core.convict(member, at(secs), at(secs), output),
+            Probe::Incumbent { challenger, .. } => core.decide(challenger.id(), answered, output),
             Probe::Fallback(_) | Probe::Twin(_) | Probe::Caller(_) => {}
         }
         core.probed(probe.id());
@@ -87,14 +87,14 @@ fn only_a_refutation_revives_a_failed_member() {
 #[test]
 fn a_node_that_nobody_answers_spreads_no_failure() {
     for connected in [false, true] {
-        let (mut core, mut wishes) = (node(), Wishes::default());
+        let (mut core, mut output) = (node(), SwimOutput::default());
         hear(&mut core, Known::down(card(3)), 0);
         if connected {
             receive(&mut core, Message::Ack(0), Vec::new(), 1);
         }
         probe(&mut core, false, 4);
-        core.swim.gossip(&mut wishes).unwrap();
-        let sent = swim::Datagram::decode(&wishes.datagrams[0].2).unwrap().updates;
+        core.swim.gossip(&mut output).unwrap();
+        let sent = swim::Datagram::decode(&output.datagrams[0].2).unwrap().updates;
         assert_eq!(sent.contains(&Known::down(card(3))), connected);
     }
 }
@@ -135,7 +135,7 @@ fn a_reaped_member_only_comes_back_alive() {
 #[test]
 fn an_unknown_failed_member_is_probed_and_keeps_its_age() {
     let (mut core, age) = (node(), Duration::from_secs(RECONNECT - 10));
-    assert_eq!(core.screen(Known::down(card(4)), age, at(0), &mut Wishes::default()), None);
+    assert_eq!(core.screen(Known::down(card(4)), age, at(0), &mut SwimOutput::default()), None);
     for (secs, listed) in [(3, None), (4, Some(Life::Failed)), (14, None)] {
         probe(&mut core, false, secs);
         assert_eq!(life(&core, 4), listed, "at {secs}");

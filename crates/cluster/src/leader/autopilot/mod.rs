@@ -35,9 +35,9 @@ use plan::{Standing, Step};
 
 /// The health of all servers, as their leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Report(pub Vec<Condition>);
+pub struct ServerHealthResponse(pub Vec<Condition>);
 
-stored!(Report, "health of the servers", version 1);
+stored!(ServerHealthResponse, "health of the servers", version 1);
 
 /// The health of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,19 +59,19 @@ pub struct Condition {
 
 /// The last report of this leader. `None` if this server does not lead.
 #[derive(Debug, Default)]
-pub(super) struct Reported(Mutex<Option<Report>>);
+pub(super) struct Reported(Mutex<Option<ServerHealthResponse>>);
 
 impl Reported {
     /// The last report.
     ///
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, or has no report yet.
-    pub(super) fn get(&self) -> Result<Report> {
+    pub(super) fn get(&self) -> Result<ServerHealthResponse> {
         let report = self.0.locked().clone();
         report.ok_or_else(|| Error::Retry(NO_LEADER.into()))
     }
 
-    fn set(&self, report: Option<Report>) {
+    fn set(&self, report: Option<ServerHealthResponse>) {
         *self.0.locked() = report;
     }
 }
@@ -143,7 +143,7 @@ impl Pilot {
         }
     }
 
-    fn report(&self, inner: &Inner, looks: &[Look<'_>], standings: &[Standing]) -> Report {
+    fn report(&self, inner: &Inner, looks: &[Look<'_>], standings: &[Standing]) -> ServerHealthResponse {
         let (now, wall) = (inner.world.clock.now(), inner.world.clock.wall().0);
         let condition = |(look, standing): (&Look<'_>, &Standing)| {
             let lasts = self.health.since(standing.id).map(|since| now.since(since)).unwrap_or_default();
@@ -164,7 +164,7 @@ impl Pilot {
                 .into(),
             }
         };
-        Report(looks.iter().zip(standings).map(condition).collect())
+        ServerHealthResponse(looks.iter().zip(standings).map(condition).collect())
     }
 }
 

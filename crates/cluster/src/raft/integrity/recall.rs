@@ -35,7 +35,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
 use crate::raft::links::Links;
-use crate::raft::message::Ticket;
+use crate::raft::message::WireVote;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
 use crate::rpc::{CallError, CallType, Refusal, RpcError, TypedCall};
@@ -48,7 +48,7 @@ use crate::world::{ProblemKind, World};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Progress {
     /// The vote that the server had given.
-    vote: Ticket,
+    vote: WireVote,
     /// The number of committed entries that the server had on disk.
     committed: u64,
 }
@@ -76,7 +76,7 @@ impl Progress {
 
 /// A message from one server to another, and its answer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Told {
+struct DataLossCheckMessage {
     /// All members, with the sender.
     members: Vec<(Uuid, Progress)>,
     /// A digest of the sender's state. The answer contains the digest after the same entry, if it is known.
@@ -87,11 +87,11 @@ struct RecallCall;
 
 impl TypedCall for RecallCall {
     const TYPE: CallType = CallType::Recall;
-    type Request = Told;
-    type Response = Told;
+    type Request = DataLossCheckMessage;
+    type Response = DataLossCheckMessage;
 }
 
-stored!(Told, "what a server remembers", version 1);
+stored!(DataLossCheckMessage, "what a server remembers", version 1);
 
 pub(crate) struct Recall {
     links: Arc<Links>,
@@ -143,7 +143,7 @@ pub async fn records(world: &World, dir: &Path) -> Result<Records> {
     };
     let refused = read(REFUSED).await?.map(|why| String::from_utf8_lossy(&why).into_owned());
     // If this file is missing, the other servers tell everything again.
-    let kept = read(FILE).await?.and_then(|bytes| codec::decode::<Told>(&bytes).ok());
+    let kept = read(FILE).await?.and_then(|bytes| codec::decode::<DataLossCheckMessage>(&bytes).ok());
     Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
 }
 
@@ -169,7 +169,7 @@ impl Recall {
     /// The progress that this server cannot lose in a crash. `None` before its first vote.
     fn own(&self) -> Option<Progress> {
         let durable = self.wal.durable();
-        let vote = Ticket::of(&to_vote(durable.vote?));
+        let vote = WireVote::of(&to_vote(durable.vote?));
         Some(Progress { vote, committed: count(durable.last).min(count(self.published.view().applied_index())) })
     }
 
@@ -177,12 +177,15 @@ impl Recall {
         self.links.cluster.identity().node
     }
 
-    fn tell(&self, state: Option<Fingerprint>) -> Told {
+    fn tell(&self, state: Option<Fingerprint>) -> DataLossCheckMessage {
         let own = self.own().map(|progress| (self.id(), progress));
         expensive_check(|| {
             assert_eq!(own.and_then(|(_, own)| self.lacks(&own)), None, "a server claims more than it has")
         });
-        Told { members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).chain(own).collect(), state }
+        DataLossCheckMessage {
+            members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).chain(own).collect(),
+            state,
+        }
     }
 
     /// Adds what another server knows. `asked` says whether this server has asked for it.
@@ -271,7 +274,7 @@ impl Recall {
     ) -> Result<Option<Fingerprint>> {
         let client = self.links.client(peer, member)?;
         match client.request::<RecallCall>(&self.tell(state), deadline).await {
-            Ok(Told { members, state }) => self.take(peer, &members, true).map(|()| state),
+            Ok(DataLossCheckMessage { members, state }) => self.take(peer, &members, true).map(|()| state),
             Err(CallError::Rpc(
                 refusal @ RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, .. } },
             )) => {
@@ -334,7 +337,7 @@ impl Recall {
     /// A follower has this number of committed entries on disk. It may not have answered a call of this module yet.
     fn follows(&self, id: Uuid, committed: u64) {
         if committed > 0 && id != self.id() {
-            let progress = Progress { vote: Ticket::of(&Vote::new(0, Uuid::nil())), committed };
+            let progress = Progress { vote: WireVote::of(&Vote::new(0, Uuid::nil())), committed };
             hold(&self.known).entry(id).or_insert(progress).advance(progress);
         }
     }
@@ -342,7 +345,10 @@ impl Recall {
     /// Stores how far the other servers are.
     async fn keep(&self) {
         let path = self.links.cluster.file(FILE);
-        let told = Told { members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).collect(), state: None };
+        let told = DataLossCheckMessage {
+            members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).collect(),
+            state: None,
+        };
         // The number and the size of the rows are limited, so encoding cannot fail.
         let bytes = codec::encode(&told).unwrap_or_default();
         if let Err(error) = small::replace(&self.links.world, &path, |_| bytes).await {
@@ -355,7 +361,7 @@ impl Raft {
     /// Answers a server that tells what it knows.
     pub(crate) fn recall(&self, peer: Uuid, body: &[u8]) -> Result<bytes::Bytes> {
         let recall = &self.inner.recall;
-        let Told { members, state } = RecallCall::decode_request(body)?;
+        let DataLossCheckMessage { members, state } = RecallCall::decode_request(body)?;
         recall.take(peer, &members, false)?;
         self.notice_followers();
         let asked = state.and_then(|state| recall.digests.like(&state, &recall.published.view()));
@@ -422,7 +428,7 @@ mod tests {
     #[test]
     fn what_a_server_had_for_certain_is_told_from_what_it_may_lose() {
         let [one, two] = [1, 2].map(Uuid::from_u128);
-        let was = Progress { vote: Ticket::of(&Vote::new(3, one)), committed: 5 };
+        let was = Progress { vote: WireVote::of(&Vote::new(3, one)), committed: 5 };
         let forgot = |vote, entries| was.is_more_than(vote, entries).is_some();
         assert!(!forgot(Some(Vote::new(3, one)), 5));
         assert!(!forgot(Some(Vote::new(4, two)), 9));
@@ -463,7 +469,7 @@ mod tests {
     fn a_server_that_went_back_to_a_vote_stops_although_it_knows_nobody_to_ask() {
         real::block_on(|world| async move {
             let [own, peer] = [1, 2].map(Uuid::from_u128);
-            let more = [(own, Progress { vote: Ticket::of(&Vote::new(1, own)), committed: 9 })];
+            let more = [(own, Progress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
             assert!(matches!(server(world, own).await.take(peer, &more, false), Err(Error::Operator(_))));
         })
         .unwrap();
@@ -476,7 +482,7 @@ mod tests {
             let recall = server(world, own).await;
             let (at, kind) = (wal::Position { term: 1, index: 0 }, wal::EntryKind::Blank);
             recall.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
-            let more = [(own, Progress { vote: Ticket::of(&Vote::new(1, own)), committed: 9 })];
+            let more = [(own, Progress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
 
             assert!(matches!(recall.take(peer, &more, false), Err(Error::Retry(_))));
             assert!(recall.refused.borrow().is_none() && !hold(&recall.heard).contains(&peer));

@@ -24,7 +24,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Members;
 use crate::limits;
 use crate::raft::Raft;
-use crate::raft::message::{Greeting, Join, Joined, call};
+use crate::raft::message::{Greeting, JoinRequest, JoinResponse, call};
 use crate::raft::types::Member;
 use crate::sync::MutexExt;
 use crate::world::{Instant, ProblemKind, World};
@@ -234,7 +234,7 @@ impl Raft {
 
     /// Checks that a server answers at its new address. Anybody can ask to join, and a configuration can have a wrong
     /// address. If the cluster counted on a voter that it cannot reach, it could lack the majority to correct this.
-    pub(in crate::raft) async fn visit(&self, Join { id, member, .. }: &Join) -> Result<()> {
+    pub(in crate::raft) async fn visit(&self, JoinRequest { id, member, .. }: &JoinRequest) -> Result<()> {
         if self.servers_here().iter().any(|server| server.id == *id && server.member == *member) {
             return Ok(());
         }
@@ -259,7 +259,7 @@ impl Raft {
 
     /// Refuses a new or renamed server with the name of a member that answers. The catalog has one node for a name, so the two
     /// would share their checks and sessions. The name of a dead member is free for its replacement.
-    pub(in crate::raft) async fn check_name_of(&self, Join { id, member, moves }: &Join) -> Result<()> {
+    pub(in crate::raft) async fn check_name_of(&self, JoinRequest { id, member, moves }: &JoinRequest) -> Result<()> {
         let servers = self.servers_here();
         let known = servers.iter().find(|server| server.id == *id);
         if known.map_or(*moves, |server| server.member.name.eq_ignore_ascii_case(&member.name)) {
@@ -287,10 +287,14 @@ impl Raft {
     }
 
     /// A request to join with the current address of this server.
-    fn wish(&self, lost: bool) -> Join {
+    fn wish(&self, lost: bool) -> JoinRequest {
         let Joining { id, member, .. } = &self.inner.joining;
         let is_member = self.view().membership.membership().get_node(id).is_some();
-        Join { id: *id, member: member.clone(), moves: is_member && !lost && !self.inner.links.cluster.has_left() }
+        JoinRequest {
+            id: *id,
+            member: member.clone(),
+            moves: is_member && !lost && !self.inner.links.cluster.has_left(),
+        }
     }
 
     /// Whether this server is in a cluster and has had no leader for a long time. `since` is when this server started.
@@ -304,8 +308,8 @@ impl Raft {
     }
 
     /// Asks a member of a cluster to add this server.
-    async fn ask_to_join(&self, at: SocketAddr, wish: &Join) -> Result<()> {
-        let joined: Joined = self
+    async fn ask_to_join(&self, at: SocketAddr, wish: &JoinRequest) -> Result<()> {
+        let joined: JoinResponse = self
             .inner
             .links
             .ask_at::<call::Join>(at, wish, limits::MEMBERSHIP_WAIT)
@@ -317,7 +321,7 @@ impl Raft {
     }
 
     /// Asks several members, one after the other. A server that has left or was removed cannot help.
-    async fn ask_any_to_join(&self, members: &[SocketAddr], wish: &Join) -> Result<(), JoinError> {
+    async fn ask_any_to_join(&self, members: &[SocketAddr], wish: &JoinRequest) -> Result<(), JoinError> {
         let mut outcome = Ok(());
         for address in members {
             outcome = self.ask_to_join(*address, wish).await.map_err(JoinError::from);

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::forward::Leader;
-use super::message::{Join, Nothing, Servers, Target, Version, VersionRequest, call};
+use super::message::{Empty, JoinRequest, ServersResponse, TargetServer, VersionRequest, VersionResponse, call};
 use super::types::{Member, Membership, TypeConfig};
 use super::{Raft, cause, no_leader};
 use crate::api::phrase::{NO_OTHER_PEER, NO_SUCH_PEER};
@@ -64,8 +64,8 @@ impl Raft {
         let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
         let ask = |Server { id, member, .. }: Server| {
             Box::pin(async move {
-                let asked = self.inner.links.ask::<call::Servers>((id, &member), &Nothing, limits::GREETING_WAIT);
-                asked.await.map(|Servers(servers)| servers)
+                let asked = self.inner.links.ask::<call::Servers>((id, &member), &Empty, limits::GREETING_WAIT);
+                asked.await.map(|ServersResponse(servers)| servers)
             })
         };
         let asked: Vec<_> = others.map(ask).collect();
@@ -84,7 +84,7 @@ impl Raft {
         if self.lead().is_ok() {
             self.remove_here(id).await
         } else {
-            self.tell_leader::<call::Remove>(&Target(Some(id))).await
+            self.tell_leader::<call::Remove>(&TargetServer(Some(id))).await
         }
     }
 
@@ -147,7 +147,7 @@ impl Raft {
             return self.hand_over_here(to).await;
         }
         let before = self.whereabouts();
-        let told = self.tell_leader::<call::HandOver>(&Target(to)).await;
+        let told = self.tell_leader::<call::HandOver>(&TargetServer(to)).await;
         // The new leader may be known before the old leader answers. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
             Some(Leader::Here) => to.is_none_or(|to| to == self.inner.joining.id),
@@ -171,7 +171,7 @@ impl Raft {
     }
 
     /// Adds a server, or changes its address. A new server has no vote yet.
-    pub(super) async fn join(&self, join: Join) -> Result<()> {
+    pub(super) async fn join(&self, join: JoinRequest) -> Result<()> {
         match self.whereabouts() {
             Some(Leader::Here) => {
                 self.visit(&join).await?;
@@ -235,7 +235,8 @@ impl Raft {
             let to = (server.id, &server.member);
             let answer =
                 self.inner.links.ask::<call::Version>(to, &VersionRequest::default(), limits::MEMBERS_WAIT).await;
-            let known = answer.ok().map(|Version { text, .. }| text).filter(|text| text.len() <= limits::MEMBER_TEXT);
+            let known =
+                answer.ok().map(|VersionResponse { text, .. }| text).filter(|text| text.len() <= limits::MEMBER_TEXT);
             (server.id, known)
         };
         join_all(servers.iter().map(|server| ask(server))).await
@@ -247,7 +248,7 @@ impl Raft {
         self.view().membership.membership().get_node(&id) == Some(member)
     }
 
-    pub(super) async fn join_here(&self, Join { id, member, moves }: Join) -> Result<()> {
+    pub(super) async fn join_here(&self, JoinRequest { id, member, moves }: JoinRequest) -> Result<()> {
         super::links::address(&member)?;
         let servers = self.servers_here();
         match servers.iter().find(|server| server.id == id) {

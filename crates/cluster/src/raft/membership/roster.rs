@@ -15,7 +15,7 @@ use super::{Server, patience, refusal};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
-use crate::raft::message::{Role, RoleRequest, call};
+use crate::raft::message::{RoleRequest, RoleResponse, call};
 use crate::raft::types::LogId;
 
 /// The servers of the committed membership, as the leader sees them.
@@ -130,7 +130,7 @@ impl Raft {
                 return Some((server.id, self.inner.read_replica));
             }
             let to = (server.id, &server.member);
-            let Role { read_replica, .. } =
+            let RoleResponse { read_replica, .. } =
                 self.inner.links.ask::<call::Role>(to, &RoleRequest::default(), limits::MEMBERS_WAIT).await.ok()?;
             Some((server.id, read_replica))
         };

@@ -8,7 +8,7 @@ use tokio::sync::Mutex;
 
 use super::*;
 use crate::error::{Error, Result};
-use crate::raft::message::{Appended, log_id};
+use crate::raft::message::{AppendOutcome, log_id};
 use crate::raft::types::{Proposal, RaftEntry, Vote};
 use crate::raft::view::{Published, View};
 use crate::rpc::{Client, Identity, Peer, Service, serve};
@@ -39,7 +39,7 @@ impl Service for Follower {
                     Ok(None) | Err(_) => break,
                 },
                 Some(index) = answers.recv() => {
-                    let answer = Answered { appended: Appended::of(&Ok(Some(log_id((1, index))))), clock: 0, is_patient: false };
+                    let answer = AppendResponse { appended: AppendOutcome::of(&Ok(Some(log_id((1, index))))), clock: 0, is_patient: false };
                     outgoing.send(message::encode(&answer).unwrap()).await.unwrap();
                 }
             }

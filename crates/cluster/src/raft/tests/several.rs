@@ -17,7 +17,7 @@ use openraft::{ChangeMembers, EntryPayload, Membership};
 use super::*;
 use crate::identity::VERSION;
 use crate::raft::contact::News;
-use crate::raft::message::{self, Append, Ballot, Greeting, SnapshotHead, Transfer, log_id};
+use crate::raft::message::{self, AppendRequest, Greeting, SnapshotHead, TransferRequest, log_id};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote};
 use crate::rpc::{self, CallType, StreamType};
 use crate::storage::wal::EntryKind;
@@ -122,7 +122,7 @@ fn a_leader_whose_removal_was_left_halfway_is_gone_after_the_next_change() {
         let turn = one.raft.inner.membership.lock().await;
         one.raft.inner.raft.append_membership(half, EntryPayload::Blank, []).await.unwrap();
         let member = Member { name: "renamed".into(), ..two.member.clone() };
-        let moving = one.raft.join_here(Join { id: two.id, member, moves: true });
+        let moving = one.raft.join_here(JoinRequest { id: two.id, member, moves: true });
         let (moved, ()) = futures_util::join!(moving, async { drop(turn) });
         moved.unwrap();
         until(&world, || known(two) == [(two.id, true)]).await;
@@ -243,17 +243,20 @@ async fn stranger(world: &World, to: &Server) -> rpc::Client {
 /// Sends every kind of message that contains a term.
 async fn lie(client: &rpc::Client, term: u64) {
     let (candidate, leader) = (Vote::new(term, STRANGER), Vote::new_committed(term, STRANGER));
-    let ballot = VoteRequest {
+    let vote_request = VoteRequest {
         leadership_transfer_from: Some(leader),
         ..VoteRequest::new(candidate, Some(log_id((term, 1 << 40))))
     };
     let append = AppendEntriesRequest { vote: leader, prev_log_id: None, leader_commit: None, entries: Vec::new() };
     let transfer = TransferLeaderRequest::new(leader, STRANGER, None);
     let said: [(u8, Bytes); 4] = [
-        (CallType::PreVote.number(), message::encode(&Ballot::of(&ballot)).unwrap()),
-        (CallType::Vote.number(), message::encode(&Ballot::of(&ballot)).unwrap()),
-        (CallType::Append.number(), message::encode(&Append::of(append.clone(), News::default()).unwrap()).unwrap()),
-        (CallType::Transfer.number(), message::encode(&Transfer::of(&transfer)).unwrap()),
+        (CallType::PreVote.number(), message::encode(&message::VoteRequest::of(&vote_request)).unwrap()),
+        (CallType::Vote.number(), message::encode(&message::VoteRequest::of(&vote_request)).unwrap()),
+        (
+            CallType::Append.number(),
+            message::encode(&AppendRequest::of(append.clone(), News::default()).unwrap()).unwrap(),
+        ),
+        (CallType::Transfer.number(), message::encode(&TransferRequest::of(&transfer)).unwrap()),
     ];
     for (kind, body) in said {
         let _ = client.call(kind, body, limits::GREETING_WAIT).await;
@@ -263,7 +266,7 @@ async fn lie(client: &rpc::Client, term: u64) {
     let head = SnapshotMeta { last_log_id: Some(log_id((term, 1))), last_membership: membership };
     let head = message::encode(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
     for (kind, body) in [
-        (StreamType::Append.number(), message::encode(&Append::of(append, News::default()).unwrap()).unwrap()),
+        (StreamType::Append.number(), message::encode(&AppendRequest::of(append, News::default()).unwrap()).unwrap()),
         (StreamType::Snapshot.number(), head),
     ] {
         let (sender, mut receiver) = client.stream(kind).await.unwrap();
@@ -314,7 +317,7 @@ fn a_stranger_that_speaks_for_members_moves_none() {
                     .call(CallType::Greet.number(), message::encode(&greeting).unwrap(), limits::GREETING_WAIT)
                     .await
                     .unwrap();
-                let join = message::encode(&Join { id, member, moves: true }).unwrap();
+                let join = message::encode(&JoinRequest { id, member, moves: true }).unwrap();
                 client.call(CallType::Join.number(), join, limits::MEMBERSHIP_WAIT).await.unwrap_err();
             }
         }

@@ -113,7 +113,7 @@ fn a_majority_raises_the_version_of_old_data_and_sends_an_outdated_server_nothin
         assert!(refusal.contains("only the leader raises the cluster version"), "{refusal}");
         let new = start(&new_machine(world), 4, true, Discovery::default()).await.unwrap();
         let joining = &new.raft.inner.joining;
-        let refusal = leader.join(Join { id: joining.id, member: joining.member.clone(), moves: false }).await;
+        let refusal = leader.join(JoinRequest { id: joining.id, member: joining.member.clone(), moves: false }).await;
         assert!(refusal.as_ref().unwrap_err().to_string().contains("server n4 supports only"), "{refusal:?}");
 
         old.is_old.store(false, Ordering::Relaxed);

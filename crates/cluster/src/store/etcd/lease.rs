@@ -6,7 +6,7 @@ use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore};
 use crate::acl::{self, Access, Resource};
 use crate::error::Error;
-use crate::leader::{Left, Renewed, guarded, requests};
+use crate::leader::{LeasesResponse, RenewResponse, guarded, requests};
 use crate::limits;
 use crate::state::Key;
 use crate::state::cursor::{Cursor, etcd_leases, keys_of_lease};
@@ -64,10 +64,10 @@ impl EtcdStore {
             let guard = self.authorized.guard(caller, &view.state)?;
             let renewed = match keys.lease(id) {
                 Some(lease) => guarded::send(raft, Some(guard), requests::RenewEtcd(lease.timer())).await?,
-                None => Some(Renewed::Gone),
+                None => Some(RenewResponse::Gone),
             };
             match renewed {
-                Some(Renewed::Alive(lease)) => return Ok(Some(lease)),
+                Some(RenewResponse::Alive(lease)) => return Ok(Some(lease)),
                 Some(_) if is_newest => return Ok(None),
                 _ => {}
             }
@@ -95,7 +95,7 @@ impl EtcdStore {
             // The source can end it at any moment.
             return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, shown))));
         }
-        let Left(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
+        let LeasesResponse(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
         let left = left.first().copied().flatten().unwrap_or(lease.life());
         Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, shown))))
     }

@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::ZooKeeperStore;
 use crate::error::Result;
-use crate::leader::{Granted, requests};
+use crate::leader::{RenewZooKeeperResponse, requests};
 use crate::limits;
 use crate::state::zookeeper::{Change, Session};
 use crate::state::{Command, State};
@@ -292,7 +292,7 @@ async fn forward(store: Store, mut queue: mpsc::Receiver<Renewal>) {
 
 async fn ask(store: &Store, batch: Vec<Renewal>) {
     let request = requests::RenewZooKeeper(batch.iter().map(|(timer, _)| *timer).collect());
-    if let Ok(Granted(granted)) = requests::send(&store.inner.raft, request).await {
+    if let Ok(RenewZooKeeperResponse(granted)) = requests::send(&store.inner.raft, request).await {
         // The connection may have stopped waiting.
         batch.into_iter().zip(granted).for_each(|((_, answer), is_granted)| _ = answer.send(is_granted));
     }

@@ -4,7 +4,7 @@
 //! [`next_step`] decides.
 
 use super::OtherDatacenters;
-use super::messages::{Application, Response};
+use super::messages::{Application, DatacenterResponse};
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::state::Command;
 use crate::state::enrollment::SecretHash;
@@ -69,7 +69,11 @@ fn has_reported(datacenter: &Datacenter) -> bool {
 }
 
 impl OtherDatacenters {
-    pub(super) async fn admit(&self, proof: &Proof, application: Application) -> Result<Response, EnrollError> {
+    pub(super) async fn admit(
+        &self,
+        proof: &Proof,
+        application: Application,
+    ) -> Result<DatacenterResponse, EnrollError> {
         let Application { datacenter: ref name, id, ticket, .. } = application;
         let token = SecretHash::of(&application.join_secret);
         let is_other = crate::config::rules::datacenter_name(name).as_ref() == Ok(name)
@@ -93,10 +97,10 @@ impl OtherDatacenters {
                 Step::Welcome => {
                     self.wan.open().await?;
                     let report = self.report_to(&state, name, self.describe(&state).await?);
-                    return Ok(Response::Found(Base64Encoded((report, self.keyring.export()?))));
+                    return Ok(DatacenterResponse::Found(Base64Encoded((report, self.keyring.export()?))));
                 }
                 Step::IssueTicket => DatacenterChange::Admit { token, now, name: name.clone(), ticket },
-                Step::Refer { servers, ca } => return Ok(Response::Referred { servers, ca }),
+                Step::Refer { servers, ca } => return Ok(DatacenterResponse::Referred { servers, ca }),
             };
             self.store.submit(None, Command::from(change)).await?.reply?;
             tracing::info!(datacenter = name, %id, "a server of another datacenter has applied with a join token");

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use quorate_base::probe;
 
 use super::OtherDatacenters;
-use super::messages::{ClusterIdentity, Request, Response, decode};
+use super::messages::{ClusterIdentity, DatacenterRequest, DatacenterResponse, decode};
 use super::reports::unknown;
 use crate::enrollment::leader::Duty;
 use crate::enrollment::messages::EnrollError;
@@ -123,23 +123,26 @@ impl OtherDatacenters {
             proven.get_or_init(|| proof.clone());
             Ok(())
         };
-        let request = serde_json::to_vec(&Request::Identify).ok()?;
+        let request = serde_json::to_vec(&DatacenterRequest::Identify).ok()?;
         let response =
             enroll_host(self.store.world(), (&own.certificate, (datacenter.ca, &name)), (address, &note), &request)
                 .await;
         let identity = match decode(response) {
-            Ok(Response::Identity(identity)) => Some(identity),
+            Ok(DatacenterResponse::Identity(identity)) => Some(identity),
             _ => None,
         };
         Some(Answer { proof: proven.into_inner()?, identity })
     }
 
     /// Tells a server of another datacenter which cluster this is. It needs no leader.
-    pub(super) fn identify(&self, proof: &Proof) -> Result<Response, EnrollError> {
+    pub(super) fn identify(&self, proof: &Proof) -> Result<DatacenterResponse, EnrollError> {
         let (state, known) = (self.store.here(State::clone), self.datacenters());
         known.admitted().find(|row| server_in(&row.datacenter.roll, proof).is_some()).ok_or_else(unknown)?;
         let recovered_at = EnrollmentView::of(&state).roll().ok_or_else(unknown)?.roll.recovered_at;
-        Ok(Response::Identity(ClusterIdentity { recovered_at, is_declared: ForkView::of(&state).is_declared() }))
+        Ok(DatacenterResponse::Identity(ClusterIdentity {
+            recovered_at,
+            is_declared: ForkView::of(&state).is_declared(),
+        }))
     }
 
     /// From now on, a fork may call this datacenter too.

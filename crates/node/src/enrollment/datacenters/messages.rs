@@ -4,13 +4,13 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
-use crate::enrollment::rivals::{Claim, Stance};
+use crate::enrollment::rivals::{MeetResponse, SuccessorClaim};
 use crate::secret::Secret;
 use crate::state::enrollment::SecretHash;
 use crate::state::enrollment::datacenters::Report;
 
 #[derive(Serialize, Deserialize)]
-pub(in crate::enrollment) enum Request {
+pub(in crate::enrollment) enum DatacenterRequest {
     /// To the port for servers of the primary datacenter.
     Apply(Application),
     /// To a WAN port. The keys are as [`Keyring::export`](crate::gossip::Keyring::export) makes them.
@@ -18,7 +18,7 @@ pub(in crate::enrollment) enum Request {
     /// To a WAN port. It has no secret, so it can go to a server that is not trusted yet.
     Identify,
     /// To the port for servers of a fork's original.
-    Meet(Option<Claim>),
+    Meet(Option<SuccessorClaim>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -31,7 +31,7 @@ pub(in crate::enrollment) struct Application {
 }
 
 #[derive(Serialize, Deserialize)]
-pub(in crate::enrollment) enum Response {
+pub(in crate::enrollment) enum DatacenterResponse {
     /// The applicant is the first server. It gets its first report, with the gossip keys.
     Found(Base64Encoded<(Report, Vec<u8>)>),
     Referred {
@@ -42,7 +42,7 @@ pub(in crate::enrollment) enum Response {
     /// The receiver of a report has this newer version of the sender's roll.
     Outdated(u64),
     Identity(ClusterIdentity),
-    Met(Stance),
+    Met(MeetResponse),
 }
 
 /// Tells a fork from its original, whose servers can have the same keys.
@@ -53,7 +53,7 @@ pub(in crate::enrollment) struct ClusterIdentity {
     pub is_declared: bool,
 }
 
-pub(in crate::enrollment) fn decode(response: Result<Vec<u8>, String>) -> Result<Response, EnrollError> {
+pub(in crate::enrollment) fn decode(response: Result<Vec<u8>, String>) -> Result<DatacenterResponse, EnrollError> {
     let decode = |bytes: Vec<u8>| serde_json::from_slice(&bytes).map_err(|_| "it is not ready".to_owned());
     response.and_then(decode).map_err(EnrollError::Unavailable)?
 }

@@ -18,7 +18,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 
 use self::following::Follower;
-use self::messages::Request;
+use self::messages::DatacenterRequest;
 use self::reports::Reporter;
 use super::guards::Guards;
 use super::leader::while_leading;
@@ -35,7 +35,7 @@ use crate::store::{ReadOptions, Store};
 use crate::sync::Mutex;
 use crate::tls::enrollment::host::Proof;
 use crate::wan::Wan;
-use crate::wan::keyring::PoolKeys;
+use crate::wan::keyring::ListKeysResponse;
 use crate::world::retry::Retry;
 
 /// A server's part in the exchanges between datacenters.
@@ -54,10 +54,10 @@ pub(super) struct OtherDatacenters {
 impl Federation for OtherDatacenters {
     async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>> {
         let response = match serde_json::from_slice(request).ok()? {
-            Request::Apply(application) => self.admit(proof, application).await,
-            Request::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
-            Request::Identify => self.identify(proof),
-            Request::Meet(claim) => rivals::answer(&self.store, proof, claim).await,
+            DatacenterRequest::Apply(application) => self.admit(proof, application).await,
+            DatacenterRequest::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
+            DatacenterRequest::Identify => self.identify(proof),
+            DatacenterRequest::Meet(claim) => rivals::answer(&self.store, proof, claim).await,
         };
         serde_json::to_vec(&response).ok()
     }
@@ -181,7 +181,7 @@ impl OtherDatacenters {
         if !down.is_empty() {
             return down;
         }
-        let is_done = |pool: &PoolKeys| pool.0.iter().all(&is_complete);
+        let is_done = |pool: &ListKeysResponse| pool.0.iter().all(&is_complete);
         match self.store.world().timeout(limits::COMPROMISED_STEP_WAIT, Box::pin(self.wan.keys())).await {
             Some(Ok(Some((servers, others)))) if is_done(&servers) => {
                 names.retain(|name| !others.iter().any(|(other, pool)| other == name && is_done(pool)));

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use futures_util::future::join_all;
 use uuid::Uuid;
 
-use super::messages::{Request, Response, decode};
+use super::messages::{DatacenterRequest, DatacenterResponse, decode};
 use super::{OtherDatacenters, callable};
 use crate::enrollment::leader::Duty;
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
@@ -84,7 +84,8 @@ impl OtherDatacenters {
         let (own, mut due) = (self.describe(&state).await?, Vec::new());
         for row in callable(&state) {
             let (name, now) = (&row.datacenter.name, world.clock.now());
-            let request = Request::Report(Base64Encoded((self.report_to(&state, name, own.clone()), keys.clone())));
+            let request =
+                DatacenterRequest::Report(Base64Encoded((self.report_to(&state, name, own.clone()), keys.clone())));
             let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;
             let content = (row.datacenter.clone(), request);
             if sent.get(name).is_none_or(|sent| sent.content != content || sent.repeat_at <= now) {
@@ -150,7 +151,7 @@ impl OtherDatacenters {
         let (mut outcome, mut failures) = (None::<Option<u64>>, Vec::new());
         for (address, response) in addresses.iter().zip(join_all(calls).await) {
             match decode(response) {
-                Ok(Response::Outdated(version)) => outcome = outcome.max(Some(Some(version))),
+                Ok(DatacenterResponse::Outdated(version)) => outcome = outcome.max(Some(Some(version))),
                 Ok(_) => outcome = outcome.max(Some(None)),
                 Err(error) => failures.push(format!("{address}: {error}")),
             }
@@ -161,7 +162,12 @@ impl OtherDatacenters {
         })
     }
 
-    pub(super) async fn hear(&self, proof: &Proof, mut report: Report, keys: &[u8]) -> Result<Response, EnrollError> {
+    pub(super) async fn hear(
+        &self,
+        proof: &Proof,
+        mut report: Report,
+        keys: &[u8],
+    ) -> Result<DatacenterResponse, EnrollError> {
         let is_primary = self.primary.as_ref() == Some(&report.sender.name);
         if !is_primary {
             report.directory = None;
@@ -176,7 +182,7 @@ impl OtherDatacenters {
         }
         // An old roll would bring back revoked servers.
         if is_listed && report.sender.roll.version < roll.version {
-            return Ok(Response::Outdated(roll.version));
+            return Ok(DatacenterResponse::Outdated(roll.version));
         }
         // A stolen backup can be rebuilt too, and a stolen disk recovered. So nothing of a fork counts until it is followed.
         if !is_listed || report.sender.roll.recovered_at != roll.recovered_at {
@@ -204,7 +210,7 @@ impl OtherDatacenters {
             }
         }
         self.keyring.merge(keys).await?;
-        Ok(Response::Stored)
+        Ok(DatacenterResponse::Stored)
     }
 }
 

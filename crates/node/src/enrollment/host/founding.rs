@@ -10,7 +10,7 @@ use super::init::commit;
 use super::join::Via;
 use crate::config::enrollment::join_token::primary_of;
 use crate::config::{Config, JoinToken};
-use crate::enrollment::datacenters::messages::{Application, Request, Response, decode};
+use crate::enrollment::datacenters::messages::{Application, DatacenterRequest, DatacenterResponse, decode};
 use crate::enrollment::messages::{self, Base64Encoded, EnrollError};
 use crate::enrollment::{leader, server_name};
 use crate::error::{Error, Result};
@@ -42,11 +42,11 @@ impl Host {
         let digest = Sha256::new_with_prefix("quorate ticket\0").chain_update(&self.credentials.secret.0).finalize();
         let ticket = Secret(crate::codec::hex(&digest));
         match self.apply((token, primary), SecretHash::of(&ticket)).await? {
-            Response::Found(Base64Encoded((report, keys))) => {
+            DatacenterResponse::Found(Base64Encoded((report, keys))) => {
                 keyring.merge(&keys).await?;
                 Ok(self.become_founder(report).await?)
             }
-            Response::Referred { servers, ca } => {
+            DatacenterResponse::Referred { servers, ca } => {
                 let referral = JoinToken { fingerprint: ca, secret: ticket, addresses: servers, ..token.clone() };
                 self.settings.join_token = Some(referral);
                 let outcome = self.enroll(keyring, Via::Servers(None)).await;
@@ -58,16 +58,22 @@ impl Host {
                     error => error,
                 })
             }
-            Response::Stored | Response::Outdated(_) | Response::Identity(_) | Response::Met(_) => {
-                Err(Error::Bug("an application is no report".into()).into())
-            }
+            DatacenterResponse::Stored
+            | DatacenterResponse::Outdated(_)
+            | DatacenterResponse::Identity(_)
+            | DatacenterResponse::Met(_) => Err(Error::Bug("an application is no report".into()).into()),
         }
     }
 
     /// Asks the servers of the primary datacenter until one decides.
-    async fn apply(&self, (token, primary): (&JoinToken, &str), ticket: SecretHash) -> Result<Response, EnrollError> {
+    async fn apply(
+        &self,
+        (token, primary): (&JoinToken, &str),
+        ticket: SecretHash,
+    ) -> Result<DatacenterResponse, EnrollError> {
         let (datacenter, join_secret) = (token.datacenter.clone(), token.secret.clone());
-        let request = serde_json::to_vec(&Request::Apply(Application { datacenter, id: self.id, join_secret, ticket }));
+        let request =
+            serde_json::to_vec(&DatacenterRequest::Apply(Application { datacenter, id: self.id, join_secret, ticket }));
         let request = request.map_err(|error| Error::Bug(error.to_string()))?;
         let own = HostCertificate::new(&self.guards.presented().key, "", &Endorsements::default().encode(), true)?;
         let (name, mut failures) = (server_name(primary), Vec::new());

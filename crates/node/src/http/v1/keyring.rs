@@ -17,7 +17,7 @@ use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
-use crate::wan::keyring::PoolKeys;
+use crate::wan::keyring::ListKeysResponse;
 
 /// Parameters of requests about keys of the keyring.
 const KEYRING: &[Parameter] = &[
@@ -72,8 +72,8 @@ pub static ROUTES: &[Route] = &[
 pub async fn list(call: ServerCall) -> Outcome {
     check(&call)?;
     let held = gossip(&call)?.keys().await;
-    let servers = PoolKeys::of(held.iter().filter(|(member, _)| member.server_port.is_some()).cloned())?;
-    let own = PoolKeys::of(held)?;
+    let servers = ListKeysResponse::of(held.iter().filter(|(member, _)| member.server_port.is_some()).cloned())?;
+    let own = ListKeysResponse::of(held)?;
     if own.0.iter().all(Vec::is_empty) {
         return Err(Failure::internal(
             "There are no keys: the traffic between these agents is not encrypted (encrypt)",
@@ -90,7 +90,7 @@ pub async fn list(call: ServerCall) -> Outcome {
 }
 
 /// See [`Wan::keys`](crate::wan::Wan::keys).
-async fn of_others(call: &Call) -> Result<Option<(PoolKeys, Vec<(String, PoolKeys)>)>, Error> {
+async fn of_others(call: &Call) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>, Error> {
     match &call.edge.node.wan {
         Some(wan) => wan.keys().await,
         None => Ok(None),
@@ -98,7 +98,7 @@ async fn of_others(call: &Call) -> Result<Option<(PoolKeys, Vec<(String, PoolKey
 }
 
 /// Counts how many members of a pool have each key.
-fn counted(datacenter: &str, wan: bool, members: &PoolKeys) -> Keyring {
+fn counted(datacenter: &str, wan: bool, members: &ListKeysResponse) -> Keyring {
     let (mut keys, mut primary_keys, mut num_nodes) = (BTreeMap::new(), BTreeMap::new(), 0);
     for held in &members.0 {
         num_nodes += 1;

@@ -90,7 +90,8 @@ fn a_leader_is_heard_before_its_message_is_answered() {
         for (term, is_heard) in [(term - 1, false), (term + 1, true)] {
             let vote = Vote::new_committed(term, leader);
             let request = AppendEntriesRequest { vote, prev_log_id: None, leader_commit: None, entries: Vec::new() };
-            let body = message::call::Append::encode_request(&Append::of(request, News::default()).unwrap()).unwrap();
+            let body =
+                message::call::Append::encode_request(&AppendRequest::of(request, News::default()).unwrap()).unwrap();
             let _ = raft.answer_append(leader, &body).now_or_never();
             assert_eq!(raft.inner.links.contact.heard().is_some(), is_heard, "term {term}");
         }
