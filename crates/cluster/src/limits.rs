@@ -453,12 +453,12 @@ pub const FORWARD_RETRY: Duration = Duration::from_millis(25);
 
 // --- Joining and leaving ---------------------------------------------------------------------------------------------
 
-/// Timeout of a greeting, the call in which a server asks another server about its cluster.
-pub const GREETING_WAIT: Duration = Duration::from_secs(3);
-/// How long a server remembers the responses to its greetings. This covers a few rounds of greetings.
-pub const GREETING_MEMORY: Duration = Duration::from_secs(10);
-/// Pause between rounds of greetings while any server responds.
-pub const GREETING_PAUSE: Duration = Duration::from_millis(500);
+/// Timeout of a hello, the call in which a server asks another server about its cluster.
+pub const HELLO_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a server remembers the responses to its hellos. This covers a few rounds of hellos.
+pub const HELLO_MEMORY: Duration = Duration::from_secs(10);
+/// Pause between rounds of hellos while any server responds.
+pub const HELLO_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause before a change of the membership is retried.
 pub const MEMBERSHIP_RETRY: Duration = Duration::from_millis(200);
 /// After this time without a leader, a member asks to join again, because it may have been removed while it was away.

@@ -47,7 +47,7 @@ pub(super) mod call {
         Transfer: super::TransferRequest => super::TransferResponse;
         Write: super::WriteRequest => crate::state::EncodedResponse;
         Read: super::TargetServer => super::ReadIndexResponse;
-        Greet: super::Greeting => super::Greeting;
+        Hello: super::BootstrapHello => super::BootstrapHello;
         Join: super::JoinRequest => super::JoinResponse;
         Remove: super::TargetServer => super::Empty;
         HandOver: super::TargetServer => super::Empty;
@@ -69,7 +69,7 @@ stored!(SnapshotHead, "snapshot head", version 1);
 stored!(SnapshotRows, "snapshot rows", version 1);
 stored!(SnapshotResponse, "snapshot answer", version 1);
 stored!(ReadIndexResponse, "read index", version 1);
-stored!(Greeting, "greeting", version 1);
+stored!(BootstrapHello, "greeting", version 1);
 stored!(JoinRequest, "join message", version 1);
 stored!(JoinResponse, "join answer", version 1);
 stored!(TargetServer, "server choice", version 1);
@@ -461,9 +461,9 @@ impl Stored for WriteRequest {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReadIndexResponse(pub u64);
 
-/// A server without a cluster introduces itself to another. The answer is the greeting of the other server.
+/// A server without a cluster introduces itself to another. The answer is the hello of the other server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Greeting {
+pub(super) struct BootstrapHello {
     pub id: Uuid,
     pub member: Member,
     /// Whether the server belongs to a cluster.
@@ -474,8 +474,8 @@ pub(super) struct Greeting {
     pub sees: Vec<(Uuid, Member)>,
 }
 
-impl Greeting {
-    /// Refuses a greeting that is too large to remember.
+impl BootstrapHello {
+    /// Refuses a hello that is too large to remember.
     pub fn check(self) -> Result<Self> {
         let long =
             |member: &Member| member.name.len() > limits::MEMBER_TEXT || member.address.len() > limits::MEMBER_TEXT;

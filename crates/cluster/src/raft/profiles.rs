@@ -99,7 +99,7 @@ impl Raft {
         let mut expects = self.is_for_restore();
         for (id, member) in founders {
             if !expects && *id != self.inner.joining.id {
-                let response = self.inner.links.ask::<call::Version>((*id, member), &request, limits::GREETING_WAIT);
+                let response = self.inner.links.ask::<call::Version>((*id, member), &request, limits::HELLO_TIMEOUT);
                 let VersionResponse { profile, .. } = response.await.map_err(|failed| failed.error)?;
                 expects = profile.is_some_and(|profile| profile.settings.contains_key(AWAIT_RESTORE));
             }

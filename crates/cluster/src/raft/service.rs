@@ -140,8 +140,8 @@ impl rpc::Service for Service {
             Some(CallType::Read) => {
                 call::Read::encode_response(&ReadIndexResponse(self.leader_for(&peer)?.inner.reads.index().await?))
             }
-            Some(CallType::Greet) => {
-                call::Greet::encode_response(&self.raft()?.greeted(call::Greet::decode_request(&body)?)?)
+            Some(CallType::Hello) => {
+                call::Hello::encode_response(&self.raft()?.handle_hello(call::Hello::decode_request(&body)?)?)
             }
             Some(CallType::Join) => {
                 let raft = self.raft()?;

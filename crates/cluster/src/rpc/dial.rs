@@ -7,7 +7,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::error::{Lost, RpcError};
-use super::handshake::{Hello, Lane, greet};
+use super::handshake::{Hello, Lane, handshake};
 use super::{Guard, Identity, hold};
 use crate::backoff::Backoff;
 use crate::limits;
@@ -76,7 +76,7 @@ impl Dialer {
                 Ok((stream, _)) => Ok(stream),
                 Err(exclusion) => Err(Lost::Io(exclusion.to_string())),
             };
-            greet(stream, hello, (self.peer, self.identity.admission()), admit).await
+            handshake(stream, hello, (self.peer, self.identity.admission()), admit).await
         });
         let late = || Err(self.not_sent(format!("no connection within {:?}", limits::RPC_CONNECT)));
         let connected = connected.await;

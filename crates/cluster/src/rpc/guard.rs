@@ -278,8 +278,8 @@ impl Guard {
         hold(&self.0.host).as_ref().map(|(hosts, _)| hosts.clone())
     }
 
-    /// Judges a peer by the node id of its greeting, and by whether its certificate is a server's. Returns its stream, which
-    /// ends when the peer is revoked, and whether it is a server.
+    /// Judges a peer by the node id of its hello, and by whether its certificate is a server's. Returns its stream,
+    /// which ends when the peer is revoked, and whether it is a server.
     pub(super) fn admit(
         stream: BoxStream,
         unjudged: Unjudged,

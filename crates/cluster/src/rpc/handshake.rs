@@ -218,7 +218,7 @@ impl HelloResponse {
 
 /// The client's side of the handshake. The caller limits the time. Errors other than refusals are
 /// [`RpcError::NotSent`]. `admit` gets the stream and the server's node id before anything else in its answer counts.
-pub(super) async fn greet(
+pub(super) async fn handshake(
     mut stream: BoxStream,
     hello: &Hello,
     (peer, admission): (SocketAddr, Admission),

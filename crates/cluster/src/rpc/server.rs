@@ -86,7 +86,7 @@ struct Node {
     service: Arc<dyn Service>,
     connections: Arc<Tasks>,
     /// The numbers of connections that have not finished the handshake.
-    greeting: Mutex<BTreeSet<u64>>,
+    handshaking: Mutex<BTreeSet<u64>>,
     shares: Arc<Shares>,
     port: u16,
 }
@@ -104,7 +104,7 @@ pub async fn serve(world: &World, addr: SocketAddr, identity: &Identity, service
         identity: identity.clone(),
         service: service.clone(),
         connections: Tasks::new(),
-        greeting: Mutex::default(),
+        handshaking: Mutex::default(),
         shares: Shares::new(service, world.disk.open_files(), Memory::of(world)),
         port: addr.port(),
     });
@@ -161,10 +161,10 @@ impl Node {
     /// If too many connections have not finished the handshake, the oldest one is closed. So strangers that only
     /// connect cannot keep out peers that do the handshake.
     fn make_room_for(&self, number: u64) {
-        let mut greeting = hold(&self.greeting);
-        greeting.insert(number);
-        let oldest = if greeting.len() > self.shares.handshakes() { greeting.pop_first() } else { None };
-        drop(greeting);
+        let mut handshake = hold(&self.handshaking);
+        handshake.insert(number);
+        let oldest = if handshake.len() > self.shares.handshakes() { handshake.pop_first() } else { None };
+        drop(handshake);
         if let Some(oldest) = oldest {
             self.connections.abort(oldest);
         }
@@ -172,9 +172,10 @@ impl Node {
 
     async fn connection(self: Arc<Self>, stream: BoxStream, address: SocketAddr, number: u64) {
         let mut is_enrollment = false;
-        let greeted = self.world.timeout(limits::RPC_HANDSHAKE, self.greet(stream, address, &mut is_enrollment)).await;
-        hold(&self.greeting).remove(&number);
-        let lost = match greeted {
+        let result =
+            self.world.timeout(limits::RPC_HANDSHAKE, self.handshake(stream, address, &mut is_enrollment)).await;
+        hold(&self.handshaking).remove(&number);
+        let lost = match result {
             Some(Ok(Some((lane, seat, stream)))) => self.serve(lane, seat, stream).await,
             // The refusal is in the log.
             Some(Ok(None)) => return,
@@ -200,7 +201,7 @@ impl Node {
     }
 
     /// Does the handshake. Returns the lane, the seat of the peer and the stream, or `None` if the peer was refused.
-    async fn greet(
+    async fn handshake(
         &self,
         stream: BoxStream,
         address: SocketAddr,

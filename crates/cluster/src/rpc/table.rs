@@ -84,7 +84,7 @@ table! {
         4  Transfer          Servers  Always;
         5  Write             Servers  WithId;
         6  Read              Servers  Always;
-        7  Greet             Servers  Always;
+        7  Hello             Servers  Always;
         8  Join              Servers  Always;
         9  Remove            Servers  Never;
         10 HandOver          Servers  Never;
@@ -206,7 +206,7 @@ mod tests {
             .map(|kind| format!("{}:{kind:?}", kind.number()));
         assert_eq!(
             Vec::from_iter(rows).join(" "),
-            "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Greet 8:Join 9:Remove 10:HandOver 11:Servers \
+            "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Hello 8:Join 9:Remove 10:HandOver 11:Servers \
              12:LeaderRequest 13:Recall 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery \
              19:ListKeys 20:SourcePosition 28:MemoryLimit 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
              73:UpdateCoordinate 79:ReadNodeDelta 96:Locate 97:LocateWan"

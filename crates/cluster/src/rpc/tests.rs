@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::error::Lost;
 use super::frame::{Frame, HEAD, What};
-use super::handshake::{HELLO, Hello, Lane, REPLY, answer, greet, hear};
+use super::handshake::{HELLO, Hello, Lane, REPLY, answer, handshake, hear};
 use super::{Admission, Client, Identity, Peer, Pool, Receiver, Refusal, RpcError, Sender, Server, Service, serve};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -166,7 +166,7 @@ async fn echo_again(world: &World, client: &Client) -> Result<Bytes, RpcError> {
 async fn raw(world: &World, server: &Server, lane: Lane) -> BoxStream {
     let mut stream = world.net.connect(server.addr).await.unwrap();
     let to = (server.addr, Admission::default());
-    stream = greet(stream, &Hello::new(&me(9), None, lane), to, |stream, _| Ok(stream)).await.unwrap();
+    stream = handshake(stream, &Hello::new(&me(9), None, lane), to, |stream, _| Ok(stream)).await.unwrap();
     stream
 }
 
@@ -545,7 +545,7 @@ fn a_version_in_common_is_needed_and_the_reason_reaches_both() {
         let hello = Hello { versions: (8, 9), ..Hello::new(&me(2), None, Lane::Calls) };
         let reason = Refusal::Version { server: (1, 1), client: (8, 9) };
         let refused =
-            greet(stream, &hello, (server.addr, Admission::default()), |stream, _| Ok(stream)).await.map(drop);
+            handshake(stream, &hello, (server.addr, Admission::default()), |stream, _| Ok(stream)).await.map(drop);
         assert_eq!(refused, Err(RpcError::Refused { peer: server.addr, reason }));
     });
 }

@@ -176,7 +176,7 @@ fn discovery(config: &Config, members: Option<watch::Receiver<Members>>) -> Disc
         rejoin: join.rejoin_after_leave || (gossips && !told.is_empty()),
         addresses: if gossips { Vec::new() } else { told },
         port: config.ports.server.unwrap_or(limits::SERVER_PORT),
-        interval: if gossips { limits::GREETING_PAUSE } else { join.retry_interval },
+        interval: if gossips { limits::HELLO_INTERVAL } else { join.retry_interval },
         most: join.retry_max,
         members,
     }

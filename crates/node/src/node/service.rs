@@ -114,7 +114,7 @@ impl rpc::Service for Service {
             | CallType::Transfer
             | CallType::Write
             | CallType::Read
-            | CallType::Greet
+            | CallType::Hello
             | CallType::Join
             | CallType::Remove
             | CallType::HandOver

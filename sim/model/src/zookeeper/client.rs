@@ -70,7 +70,7 @@ impl ZooKeeperClient {
         else {
             return self.world.sleep(LONG_PAUSE).await;
         };
-        let mut requests = self.greeting(&connection.session);
+        let mut requests = self.initial_requests(&connection.session);
         let is_open = loop {
             let is_last = !goes_on() || self.chance(3);
             let closes = is_last && self.chance(25);
@@ -131,7 +131,7 @@ impl ZooKeeperClient {
     }
 
     /// Some clients repeat their credentials before their watches, and others after them.
-    fn greeting(&self, session: &Session) -> Vec<Request> {
+    fn initial_requests(&self, session: &Session) -> Vec<Request> {
         let mut requests = Vec::from_iter(session.login.secrets().map(|(secret, _)| Request::Auth(secret)));
         if session.generation > 1 {
             let watches = self.generator.draw_resumed_watches(&*self.world.entropy);

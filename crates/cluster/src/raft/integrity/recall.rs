@@ -261,7 +261,7 @@ impl Recall {
         if hold(&self.heard).contains(&peer) {
             return Ok(());
         }
-        self.ask(peer, member, None, limits::GREETING_WAIT).await.map(drop)
+        self.ask(peer, member, None, limits::HELLO_TIMEOUT).await.map(drop)
     }
 
     /// Tells a server what this one knows, and adds its answer.

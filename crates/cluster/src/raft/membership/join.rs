@@ -1,6 +1,6 @@
 //! Finds the cluster of a server, or founds a new one with others (`bootstrap_expect`).
 //!
-//! A server without a cluster sends greetings to the configured addresses, and to all servers that it learns of. If one
+//! A server without a cluster sends hellos to the configured addresses, and to all servers that it learns of. If one
 //! of them is in a cluster, it asks to join. Otherwise the servers found a new cluster: when exactly N servers all see
 //! the same N servers, the one with the lowest id founds the cluster with all of them. If the numbers or the lists
 //! differ, nothing happens. So the same servers can never found two clusters.
@@ -24,7 +24,7 @@ use crate::error::{Error, Result};
 use crate::gossip::Members;
 use crate::limits;
 use crate::raft::Raft;
-use crate::raft::message::{Greeting, JoinRequest, JoinResponse, call};
+use crate::raft::message::{BootstrapHello, JoinRequest, JoinResponse, call};
 use crate::raft::types::Member;
 use crate::sync::MutexExt;
 use crate::world::{Instant, ProblemKind, World};
@@ -48,7 +48,7 @@ pub struct Discovery {
     pub most: u32,
     /// Whether a server that has left its cluster joins it again by itself. Otherwise it uses only `addresses`.
     pub rejoin: bool,
-    /// The members of the datacenter, if the node uses gossip. The server also greets the servers among them.
+    /// The members of the datacenter, if the node uses gossip. The server also sends hellos to the servers among them.
     pub members: Option<watch::Receiver<Members>>,
 }
 
@@ -66,10 +66,10 @@ pub(crate) struct Joining {
     pub(crate) leaving: tokio::sync::Mutex<Instant>,
     /// Other servers without a cluster, and when they last answered.
     met: Mutex<BTreeMap<Uuid, (Member, Instant)>>,
-    /// Members of a cluster that have greeted this server. It can ask them to join, even if the configuration does not
-    /// name them.
+    /// Members of a cluster that have sent a hello to this server. It can ask them to join, even if the configuration
+    /// does not name them.
     hosts: Mutex<BTreeMap<Uuid, Member>>,
-    /// While this server asks to join: the members of the cluster that have answered its last greetings.
+    /// While this server asks to join: the members of the cluster that have answered its last hellos.
     answered: Mutex<Vec<(Uuid, Member)>>,
     /// One permit for each check of a server that asks to join.
     visits: Semaphore,
@@ -100,20 +100,20 @@ impl Joining {
         self.answered.locked().clone()
     }
 
-    fn set_answered(&self, greetings: &[(SocketAddr, Greeting)]) {
-        let members = greetings.iter().map(|(_, greeting)| greeting).filter(|greeting| greeting.initialized);
-        let members = members.map(|greeting| (greeting.id, greeting.member.clone())).collect();
+    fn set_answered(&self, hellos: &[(SocketAddr, BootstrapHello)]) {
+        let members = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.initialized);
+        let members = members.map(|hello| (hello.id, hello.member.clone())).collect();
         *self.answered.locked() = members;
     }
 
     /// Remembers a server that can found a cluster, for a while. Ignores a server that only joins.
-    fn meet(&self, world: &World, Greeting { id, member, expect, .. }: &Greeting) {
+    fn meet(&self, world: &World, BootstrapHello { id, member, expect, .. }: &BootstrapHello) {
         if *expect == 0 {
             return;
         }
         let mut met = self.met.locked();
         let now = world.clock.now();
-        met.retain(|_, (_, last)| now.since(*last) < limits::GREETING_MEMORY);
+        met.retain(|_, (_, last)| now.since(*last) < limits::HELLO_MEMORY);
         if *id != self.id && (met.len() < limits::MAX_SERVERS - 1 || met.contains_key(id)) {
             met.insert(*id, (member.clone(), now));
         }
@@ -142,31 +142,31 @@ impl Joining {
     fn sees(&self, world: &World) -> BTreeMap<Uuid, Member> {
         let met = self.met.locked();
         let now = world.clock.now();
-        let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::GREETING_MEMORY);
+        let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::HELLO_MEMORY);
         let own = (self.id, self.member.clone());
         recent.map(|(id, (member, _))| (*id, member.clone())).chain([own]).collect()
     }
 }
 
 impl Raft {
-    /// Answers a greeting with a greeting.
-    pub(in crate::raft) fn greeted(&self, greeting: Greeting) -> Result<Greeting> {
-        let greeting = greeting.check()?;
+    /// Responds to a hello with this server's hello.
+    pub(in crate::raft) fn handle_hello(&self, hello: BootstrapHello) -> Result<BootstrapHello> {
+        let hello = hello.check()?;
         let joining = &self.inner.joining;
-        self.inner.links.meet(greeting.id, &greeting.member);
-        match greeting.initialized {
+        self.inner.links.meet(hello.id, &hello.member);
+        match hello.initialized {
             _ if self.initialized() => {}
-            true => joining.hear_of(greeting.id, &greeting.member),
-            false => joining.meet(&self.inner.world, &greeting),
+            true => joining.hear_of(hello.id, &hello.member),
+            false => joining.meet(&self.inner.world, &hello),
         }
-        Ok(self.greeting())
+        Ok(self.hello())
     }
 
-    fn greeting(&self) -> Greeting {
+    fn hello(&self) -> BootstrapHello {
         let joining = &self.inner.joining;
         let initialized = self.initialized();
         let sees = if initialized { BTreeMap::new() } else { joining.sees(&self.inner.world) };
-        Greeting {
+        BootstrapHello {
             id: joining.id,
             member: joining.member.clone(),
             initialized,
@@ -180,7 +180,7 @@ impl Raft {
         !self.servers_here().is_empty()
     }
 
-    /// The addresses to greet: those of the configuration, and those of all known servers.
+    /// The addresses that get a hello: those of the configuration, and those of all known servers.
     async fn addresses(&self) -> Vec<SocketAddr> {
         let (world, joining) = (&self.inner.world, &self.inner.joining);
         let mut found = Vec::new();
@@ -206,30 +206,30 @@ impl Raft {
         found
     }
 
-    /// Greets all addresses once. Returns the answers with their addresses.
-    async fn greet(&self) -> Vec<(SocketAddr, Greeting)> {
-        let own = self.greeting();
-        let greet = async |address: SocketAddr| {
-            let answer = self.inner.links.ask_at::<call::Greet>(address, &own, limits::GREETING_WAIT).await;
-            match answer.map_err(|failed| failed.error).and_then(Greeting::check) {
-                Ok(greeting) => Some((address, greeting)),
+    /// Sends a hello to all addresses, once. Returns the answers with their addresses.
+    async fn send_hellos(&self) -> Vec<(SocketAddr, BootstrapHello)> {
+        let own = self.hello();
+        let send_hello = async |address: SocketAddr| {
+            let answer = self.inner.links.ask_at::<call::Hello>(address, &own, limits::HELLO_TIMEOUT).await;
+            match answer.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
+                Ok(hello) => Some((address, hello)),
                 Err(error) => {
                     tracing::debug!(%address, %error, "a server does not answer a greeting");
                     None
                 }
             }
         };
-        let answers = join_all(self.addresses().await.into_iter().map(greet)).await;
-        let answers: Vec<_> = answers.into_iter().flatten().filter(|(_, greeting)| greeting.id != own.id).collect();
-        for (_, greeting) in answers.iter().filter(|(_, greeting)| !greeting.initialized) {
-            self.inner.joining.meet(&self.inner.world, greeting);
+        let answers = join_all(self.addresses().await.into_iter().map(send_hello)).await;
+        let answers: Vec<_> = answers.into_iter().flatten().filter(|(_, hello)| hello.id != own.id).collect();
+        for (_, hello) in answers.iter().filter(|(_, hello)| !hello.initialized) {
+            self.inner.joining.meet(&self.inner.world, hello);
         }
         answers
     }
 
     pub(super) async fn answers_now(&self, server: &super::Server) -> bool {
-        let (own, to) = (self.greeting(), (server.id, &server.member));
-        server.id == own.id || self.inner.links.ask::<call::Greet>(to, &own, limits::GREETING_WAIT).await.is_ok()
+        let (own, to) = (self.hello(), (server.id, &server.member));
+        server.id == own.id || self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await.is_ok()
     }
 
     /// Checks that a server answers at its new address. Anybody can ask to join, and a configuration can have a wrong
@@ -240,16 +240,16 @@ impl Raft {
         }
         let busy = |_| Error::Retry("too many servers ask to join at once".into());
         let _visit = self.inner.joining.visits.try_acquire().map_err(busy)?;
-        let own = self.greeting();
+        let own = self.hello();
         let answer = match *id == own.id {
             true => Ok(own),
             false => {
                 let at = crate::raft::links::address(member)?;
-                self.inner.links.ask_at::<call::Greet>(at, &own, limits::GREETING_WAIT).await
+                self.inner.links.ask_at::<call::Hello>(at, &own, limits::HELLO_TIMEOUT).await
             }
         };
-        match answer.map_err(|failed| failed.error).and_then(Greeting::check) {
-            Ok(greeting) if greeting.id == *id && greeting.member == *member => Ok(()),
+        match answer.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
+            Ok(hello) if hello.id == *id && hello.member == *member => Ok(()),
             _ => Err(Error::Retry(format!(
                 "the leader cannot reach server {} at {}: check its advertise_addr and the network",
                 member.name, member.address
@@ -265,15 +265,15 @@ impl Raft {
         if known.map_or(*moves, |server| server.member.name.eq_ignore_ascii_case(&member.name)) {
             return Ok(());
         }
-        let own = self.greeting();
+        let own = self.hello();
         for other in &servers {
             if !is_namesake(&other.member, member) {
                 continue;
             }
             let answers = other.id == own.id || {
                 let to = (other.id, &other.member);
-                let answer = self.inner.links.ask::<call::Greet>(to, &own, limits::GREETING_WAIT).await;
-                answer.is_ok_and(|greeting| greeting.id == other.id && is_namesake(&greeting.member, member))
+                let answer = self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await;
+                answer.is_ok_and(|hello| hello.id == other.id && is_namesake(&hello.member, member))
             };
             if answers {
                 return Err(Error::Request(format!(
@@ -333,11 +333,11 @@ impl Raft {
     }
 
     /// Founds the cluster if this server is the one to do it.
-    async fn found(&self, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
-        let own = self.greeting();
-        check_founder_names(&own, greetings)?;
-        check_founder_count(&own, greetings)?;
-        let Some(members) = founders(&own, greetings) else { return Ok(()) };
+    async fn found(&self, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+        let own = self.hello();
+        check_founder_names(&own, hellos)?;
+        check_founder_count(&own, hellos)?;
+        let Some(members) = founders(&own, hellos) else { return Ok(()) };
         debug_assert!(
             !own.initialized && members.len() == own.expect as usize,
             "a cluster is founded twice, or by the wrong number"
@@ -376,9 +376,9 @@ impl From<Error> for JoinError {
 }
 
 /// Refuses to found a cluster while two of its servers have one name.
-fn check_founder_names(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
-    let all = greetings.iter().map(|(_, greeting)| greeting).chain([own]);
-    let members = Vec::from_iter(all.filter(|greeting| greeting.expect > 1).map(|greeting| &greeting.member));
+fn check_founder_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+    let all = hellos.iter().map(|(_, hello)| hello).chain([own]);
+    let members = Vec::from_iter(all.filter(|hello| hello.expect > 1).map(|hello| &hello.member));
     for one in &members {
         if let Some(other) = members.iter().find(|other| is_namesake(one, other)) {
             return Err(Error::Operator(format!(
@@ -392,9 +392,9 @@ fn check_founder_names(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> 
 }
 
 /// Says why waiting founds no cluster. With more servers than expected, two groups of them could each found one.
-fn check_founder_count(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Result<()> {
+fn check_founder_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
     let (expect, found) = (own.expect, own.sees.len());
-    let mut others = greetings.iter().map(|(_, greeting)| greeting);
+    let mut others = hellos.iter().map(|(_, hello)| hello);
     let why = match others.find(|other| ![0, expect].contains(&other.expect)) {
         _ if expect < 2 => return Ok(()),
         Some(other) => format!("{} has bootstrap_expect {}", other.member.name, other.expect),
@@ -409,18 +409,17 @@ fn check_founder_count(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> 
 
 /// The members of the new cluster, if the server `own` has to found it. There must be exactly as many as expected. Each
 /// of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not count.
-fn founders(own: &Greeting, greetings: &[(SocketAddr, Greeting)]) -> Option<BTreeMap<Uuid, Member>> {
+fn founders(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Option<BTreeMap<Uuid, Member>> {
     let members: BTreeMap<Uuid, Member> = own.sees.iter().cloned().collect();
     // A server that only joins cannot found another cluster, so it does not matter whether others see it.
-    let answered = greetings.iter().map(|(_, greeting)| greeting).filter(|greeting| greeting.expect > 0);
-    let answered: BTreeMap<Uuid, &Greeting> = answered.map(|greeting| (greeting.id, greeting)).collect();
-    let agrees =
-        |greeting: &Greeting| !greeting.initialized && greeting.expect == own.expect && greeting.ids() == own.ids();
+    let answered = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.expect > 0);
+    let answered: BTreeMap<Uuid, &BootstrapHello> = answered.map(|hello| (hello.id, hello)).collect();
+    let agrees = |hello: &BootstrapHello| !hello.initialized && hello.expect == own.expect && hello.ids() == own.ids();
     let all = own.expect > 1
         && members.len() == own.expect as usize
         && members.keys().filter(|id| **id != own.id).eq(answered.keys())
         && agrees(own)
-        && answered.values().all(|greeting| agrees(greeting));
+        && answered.values().all(|hello| agrees(hello));
     (all && members.keys().next() == Some(&own.id)).then_some(members)
 }
 
@@ -445,26 +444,25 @@ pub(crate) async fn run(raft: Raft) {
         if !looks && !lost {
             joining.set_answered(&[]);
             answered = world.clock.now();
-            world.sleep(limits::GREETING_PAUSE).await;
+            world.sleep(limits::HELLO_INTERVAL).await;
             continue;
         }
         let lead = raft.leads_in();
         let leaving = joining.leaving.lock().await;
         if world.clock.now() < *leaving {
             drop(leaving);
-            world.sleep(limits::GREETING_PAUSE).await;
+            world.sleep(limits::HELLO_INTERVAL).await;
             continue;
         }
         probe!(lost && !looks, "a member without a leader asks to join again");
-        let greetings = raft.greet().await;
-        joining.set_answered(&greetings);
-        let members: Vec<_> =
-            greetings.iter().filter(|(_, greeting)| greeting.initialized).map(|(at, _)| *at).collect();
+        let hellos = raft.send_hellos().await;
+        joining.set_answered(&hellos);
+        let members: Vec<_> = hellos.iter().filter(|(_, hello)| hello.initialized).map(|(at, _)| *at).collect();
         let tried = match members.is_empty() {
             // The leader itself has a new address.
             _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await.map_err(JoinError::from),
             false => raft.ask_any_to_join(&members, &raft.wish(lost)).await,
-            true if !raft.initialized() => raft.found(&greetings).await.map_err(JoinError::from),
+            true if !raft.initialized() => raft.found(&hellos).await.map_err(JoinError::from),
             true => Ok(()),
         };
         if let Err(JoinError::NameTaken(error)) = &tried {
@@ -473,7 +471,7 @@ pub(crate) async fn run(raft: Raft) {
         }
         world.problems().observe(ProblemKind::NotAdmitted, "raft", &tried);
         // A member never gives up.
-        if !greetings.is_empty() || !looks {
+        if !hellos.is_empty() || !looks {
             answered = world.clock.now();
         }
         if joining.gives_up(world.clock.now().since(answered)) {
@@ -482,10 +480,10 @@ pub(crate) async fn run(raft: Raft) {
         drop(leaving);
         // Servers that found a cluster must see each other at the same time. So a server that waits for others pauses
         // only briefly.
-        let alone = greetings.is_empty() && joining.discovery.expect < 2;
+        let alone = hellos.is_empty() && joining.discovery.expect < 2;
         let pause = match looks {
-            true if alone => joining.discovery.interval.max(limits::GREETING_PAUSE),
-            true => limits::GREETING_PAUSE,
+            true if alone => joining.discovery.interval.max(limits::HELLO_INTERVAL),
+            true => limits::HELLO_INTERVAL,
             false => limits::LOST,
         };
         tokio::select! {
@@ -500,54 +498,54 @@ pub(crate) async fn run(raft: Raft) {
 mod tests {
     use super::*;
 
-    fn greeting(id: u128, sees: &[u128]) -> Greeting {
+    fn hello(id: u128, sees: &[u128]) -> BootstrapHello {
         let member = |id: u128| Member { name: format!("n{id}"), address: format!("10.0.0.{id}:8300") };
         let sees = sees.iter().map(|id| (Uuid::from_u128(*id), member(*id))).collect();
-        Greeting { id: Uuid::from_u128(id), member: member(id), initialized: false, expect: 3, sees }
+        BootstrapHello { id: Uuid::from_u128(id), member: member(id), initialized: false, expect: 3, sees }
     }
 
     #[test]
     fn servers_say_why_they_found_no_cluster() {
-        let other = |expect| [("10.0.0.2:8300".parse().unwrap(), Greeting { expect, ..greeting(2, &[]) })];
-        let why = |sees: &[u128], expect| check_founder_count(&greeting(1, sees), &other(expect)).err();
+        let other = |expect| [("10.0.0.2:8300".parse().unwrap(), BootstrapHello { expect, ..hello(2, &[]) })];
+        let why = |sees: &[u128], expect| check_founder_count(&hello(1, sees), &other(expect)).err();
         assert!(why(&[1, 2, 3], 3).or(why(&[1], 0)).is_none());
         assert!(why(&[1, 2, 3, 4], 3).unwrap().to_string().contains("4 servers have bootstrap_expect"));
         assert!(why(&[1, 2], 5).unwrap().to_string().contains("n2 has bootstrap_expect 5"));
     }
 
-    fn founds(own: &Greeting, others: &[Greeting]) -> bool {
+    fn founds(own: &BootstrapHello, others: &[BootstrapHello]) -> bool {
         let address = SocketAddr::from(([10, 0, 0, 1], 8300));
-        let greetings: Vec<_> = others.iter().map(|greeting| (address, greeting.clone())).collect();
-        founders(own, &greetings).is_some_and(|members| members.len() == 3)
+        let hellos: Vec<_> = others.iter().map(|hello| (address, hello.clone())).collect();
+        founders(own, &hellos).is_some_and(|members| members.len() == 3)
     }
 
     #[test]
     fn exactly_as_many_as_expected_that_see_each_other_found_a_cluster_and_the_lowest_does_it() {
         let all = [1, 2, 3];
-        let [one, two, three] = all.map(|id| greeting(id, &all));
+        let [one, two, three] = all.map(|id| hello(id, &all));
         assert!(founds(&one, &[two.clone(), three.clone()]));
         assert!(!founds(&two, &[one.clone(), three.clone()]), "it is not the lowest");
         assert!(!founds(&one, std::slice::from_ref(&two)), "one was not heard in this round");
-        let wrong: [(&str, Greeting); 4] = [
-            ("it sees one more", greeting(3, &[1, 2, 3, 4])),
-            ("it does not see all", greeting(3, &[1, 3])),
-            ("it has a cluster", Greeting { initialized: true, ..three.clone() }),
-            ("it expects another number", Greeting { expect: 5, ..three.clone() }),
+        let wrong: [(&str, BootstrapHello); 4] = [
+            ("it sees one more", hello(3, &[1, 2, 3, 4])),
+            ("it does not see all", hello(3, &[1, 3])),
+            ("it has a cluster", BootstrapHello { initialized: true, ..three.clone() }),
+            ("it expects another number", BootstrapHello { expect: 5, ..three.clone() }),
         ];
         for (why, third) in wrong {
             assert!(!founds(&one, &[two.clone(), third]), "{why}");
         }
-        assert!(!founds(&one, &[two.clone(), three, greeting(4, &[1, 2, 3])]), "a fourth is there");
-        let joins = Greeting { expect: 0, ..greeting(4, &[4]) };
-        assert!(founds(&one, &[two.clone(), greeting(3, &all), joins]), "a fourth waits to join");
-        let alone = Greeting { expect: 0, ..one };
+        assert!(!founds(&one, &[two.clone(), three, hello(4, &[1, 2, 3])]), "a fourth is there");
+        let joins = BootstrapHello { expect: 0, ..hello(4, &[4]) };
+        assert!(founds(&one, &[two.clone(), hello(3, &all), joins]), "a fourth waits to join");
+        let alone = BootstrapHello { expect: 0, ..one };
         assert!(!founds(&alone, &[two]), "it only joins");
     }
 
     #[test]
     fn servers_with_one_name_found_no_cluster() {
-        let [one, two, mut three] = [1, 2, 3].map(|id| greeting(id, &[1, 2, 3]));
-        let check = |third: &Greeting| {
+        let [one, two, mut three] = [1, 2, 3].map(|id| hello(id, &[1, 2, 3]));
+        let check = |third: &BootstrapHello| {
             let address = SocketAddr::from(([10, 0, 0, 1], 8300));
             check_founder_names(&one, &[(address, two.clone()), (address, two.clone()), (address, third.clone())])
         };

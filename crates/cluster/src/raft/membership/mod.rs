@@ -64,7 +64,7 @@ impl Raft {
         let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
         let ask = |Server { id, member, .. }: Server| {
             Box::pin(async move {
-                let asked = self.inner.links.ask::<call::Servers>((id, &member), &Empty, limits::GREETING_WAIT);
+                let asked = self.inner.links.ask::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
                 asked.await.map(|ServersResponse(servers)| servers)
             })
         };

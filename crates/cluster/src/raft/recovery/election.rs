@@ -153,7 +153,7 @@ impl<'a> Election<'a> {
                 tracing::warn!("the recovery waits, because {reason}");
                 logged = reason;
             }
-            self.world.sleep(limits::GREETING_PAUSE).await;
+            self.world.sleep(limits::HELLO_INTERVAL).await;
         }
     }
 
@@ -189,7 +189,7 @@ impl<'a> Election<'a> {
             match self
                 .pool
                 .get(address, Some(id))
-                .call(CallType::Recovery.number(), Bytes::new(), limits::GREETING_WAIT)
+                .call(CallType::Recovery.number(), Bytes::new(), limits::HELLO_TIMEOUT)
                 .await
             {
                 Ok(body) => return message::decode(&body).map_err(|error| error.to_string()),

@@ -17,7 +17,7 @@ use openraft::{ChangeMembers, EntryPayload, Membership};
 use super::*;
 use crate::identity::VERSION;
 use crate::raft::contact::News;
-use crate::raft::message::{self, AppendRequest, Greeting, SnapshotHead, TransferRequest, log_id};
+use crate::raft::message::{self, AppendRequest, BootstrapHello, SnapshotHead, TransferRequest, log_id};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote};
 use crate::rpc::{self, CallType, StreamType};
 use crate::storage::wal::EntryKind;
@@ -259,7 +259,7 @@ async fn lie(client: &rpc::Client, term: u64) {
         (CallType::Transfer.number(), message::encode(&TransferRequest::of(&transfer)).unwrap()),
     ];
     for (kind, body) in said {
-        let _ = client.call(kind, body, limits::GREETING_WAIT).await;
+        let _ = client.call(kind, body, limits::HELLO_TIMEOUT).await;
     }
     let members = Membership::new(vec![BTreeSet::from([STRANGER])], BTreeMap::from([(STRANGER, Member::default())]));
     let membership = StoredMembership::new(Some(log_id((1, 0))), members.unwrap());
@@ -312,9 +312,10 @@ fn a_stranger_that_speaks_for_members_moves_none() {
             let client = stranger(&world, to).await;
             for Server { id, .. } in &servers {
                 let (id, member) = (*id, nowhere.clone());
-                let greeting = Greeting { id, member: member.clone(), initialized: true, expect: 0, sees: Vec::new() };
+                let hello =
+                    BootstrapHello { id, member: member.clone(), initialized: true, expect: 0, sees: Vec::new() };
                 client
-                    .call(CallType::Greet.number(), message::encode(&greeting).unwrap(), limits::GREETING_WAIT)
+                    .call(CallType::Hello.number(), message::encode(&hello).unwrap(), limits::HELLO_TIMEOUT)
                     .await
                     .unwrap();
                 let join = message::encode(&JoinRequest { id, member, moves: true }).unwrap();
