@@ -430,11 +430,11 @@ pub const SNAPSHOT_WAIT: Duration = Duration::from_secs(20);
 pub const SNAPSHOT_INSTALL: Duration = Duration::from_secs(600);
 /// How often servers exchange their records of what each member has acknowledged, to detect a server that has lost
 /// data. Only the leader knows of later acknowledgements.
-pub const RECALL_INTERVAL: Duration = Duration::from_secs(1);
+pub const DATA_LOSS_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Timeout of one exchange of acknowledgement records. The next round waits for all servers, or for this timeout.
-pub const RECALL_WAIT: Duration = Duration::from_secs(1);
+pub const DATA_LOSS_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a server persists its acknowledgement records, if they have changed.
-pub const RECALL_KEEP: Duration = Duration::from_secs(10);
+pub const DATA_LOSS_SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// Log entries between two state digests, which servers compare to detect divergence. A digest costs less than an
 /// entry.
 pub const DIGEST_STRIDE: u64 = 64;

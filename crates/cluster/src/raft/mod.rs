@@ -95,8 +95,8 @@ use crate::{codec, limits};
 use admission::Admission;
 use checkpointer::Checkpointer;
 use forward::{Leader, Numbers};
+use integrity::data_loss::DataLossCheck;
 use integrity::digests::Digests;
-use integrity::recall::Recall;
 use integrity::terms::Terms;
 use integrity::unreadable::Unreadable;
 use leadership::Leadership;
@@ -113,7 +113,7 @@ pub use checkpointer::Checkpoints;
 pub use diagnostics::Diagnostics;
 pub use duties::Duties;
 pub use figures::{Activity, Figures};
-pub use integrity::recall::{Records, records};
+pub use integrity::data_loss::{Records, records};
 pub use lag::Lag;
 pub use membership::Server;
 pub use membership::cluster::{Cluster, read_id, write_id};
@@ -161,7 +161,7 @@ struct Inner {
     unreadable: Unreadable,
     published: Arc<Published>,
     links: Arc<Links>,
-    recall: Arc<Recall>,
+    data_loss_check: Arc<DataLossCheck>,
     second_leader: integrity::two_leaders::StopReason,
     joining: Joining,
     multiplier: u32,
@@ -247,8 +247,13 @@ impl Raft {
         let message_bytes = world.entropy.portion(limits::APPEND_BYTES);
         let log = LogStore::new(wal.clone(), unreadable.clone(), message_bytes, links.retention.clone());
         log.forget_impossible_vote().await?;
-        let recall = Arc::new(Recall::open(links.clone(), wal.clone(), published.clone(), digests).await?);
-        let network = network::Network { links: links.clone(), recall: recall.clone(), multiplier: options.multiplier };
+        let data_loss_check =
+            Arc::new(DataLossCheck::open(links.clone(), wal.clone(), published.clone(), digests).await?);
+        let network = network::Network {
+            links: links.clone(),
+            data_loss_check: data_loss_check.clone(),
+            multiplier: options.multiplier,
+        };
         // Boxed, because the future contains the state machine several times.
         let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
         let raft = raft.map_err(|error| match error {
@@ -287,7 +292,7 @@ impl Raft {
             unreadable,
             published,
             links,
-            recall,
+            data_loss_check,
             second_leader: Default::default(),
             joining: Joining::new(id, options.member, options.discovery),
             multiplier: options.multiplier,
@@ -331,7 +336,7 @@ impl Raft {
             world.spawn(membership::addresses(self.clone())),
             world.spawn(membership::finish_changes(self.clone())),
             world.spawn(membership::join::run(self.clone())),
-            world.spawn(integrity::recall::run(self.clone())),
+            world.spawn(integrity::data_loss::run(self.clone())),
             world.spawn(upgrade::run(self.clone())),
             world.spawn(profiles::run(self.clone())),
             world.spawn(memory::run(self.clone())),
@@ -504,7 +509,7 @@ impl Raft {
                 changed = server.changed() => changed.is_ok(),
                 changed = gave_up.changed() => changed.is_ok(),
                 error = self.inner.wal.failed() => return error,
-                error = self.inner.recall.refused() => return error,
+                error = self.inner.data_loss_check.refused() => return error,
                 error = self.stopped_by_second_leader() => return error,
             };
             if !changed {

@@ -30,7 +30,7 @@ use uuid::Uuid;
 pub(super) mod tests;
 
 use super::contact::Contact;
-use super::integrity::recall::Recall;
+use super::integrity::data_loss::DataLossCheck;
 use super::links::Links;
 use super::message::{self, AppendRequest, AppendResponse, TransferRequest, TransferResponse, call};
 use super::piggyback::{Race, Requests, is_small};
@@ -45,14 +45,14 @@ use crate::world::{Instant, World};
 /// Creates the connections to other servers.
 pub(super) struct Network {
     pub(super) links: Arc<Links>,
-    pub(super) recall: Arc<Recall>,
+    pub(super) data_loss_check: Arc<DataLossCheck>,
     /// See [`limits::RAFT_MULTIPLIER`].
     pub(super) multiplier: u32,
 }
 
 pub(super) struct Connection {
     links: Arc<Links>,
-    recall: Arc<Recall>,
+    data_loss_check: Arc<DataLossCheck>,
     target: Uuid,
     member: Member,
     multiplier: u32,
@@ -69,8 +69,16 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: Uuid, member: &Member) -> Connection {
-        let (links, recall, multiplier) = (self.links.clone(), self.recall.clone(), self.multiplier);
-        Connection { links, recall, target, member: member.clone(), multiplier, heartbeats: None, answered: 0.into() }
+        let (links, data_loss_check, multiplier) = (self.links.clone(), self.data_loss_check.clone(), self.multiplier);
+        Connection {
+            links,
+            data_loss_check,
+            target,
+            member: member.clone(),
+            multiplier,
+            heartbeats: None,
+            answered: 0.into(),
+        }
     }
 
     async fn new_heartbeat_client(&mut self, target: Uuid, member: &Member) -> Connection {
@@ -92,7 +100,7 @@ impl Connection {
     /// What must come before the first message to a server.
     async fn introduce(&self) -> Result<(), Fault> {
         self.links.require_supported(self.target, &self.member).await.map_err(fault)?;
-        self.recall.hear(self.target, &self.member).await.map_err(fault)
+        self.data_loss_check.hear(self.target, &self.member).await.map_err(fault)
     }
 
     async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {

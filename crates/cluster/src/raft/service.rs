@@ -69,7 +69,7 @@ impl Service {
             return Err(stopped("its disk stands still"));
         }
         raft.check_sender(peer.node).await.map_err(stopped)?;
-        let heard = raft.inner.recall.hear(peer.node, &Member::default()).await;
+        let heard = raft.inner.data_loss_check.hear(peer.node, &Member::default()).await;
         heard.map_err(|error| Error::Retry(format!("this server first needs what you know about it: {error}")))?;
         Ok(raft)
     }
@@ -124,9 +124,10 @@ impl rpc::Service for Service {
                 let result = inner.raft.handle_transfer_leader(request).await.map_err(stopped)?;
                 call::Transfer::encode_response(&TransferResponse::of(&result))
             }
-            Some(CallType::Recall) => {
+            Some(CallType::DataLossCheck) => {
                 let raft = self.among_members(&peer).await?;
-                raft.recall(peer.node, &body).map_err(|error| raft.check_forgotten_member(peer.node, error))
+                raft.handle_data_loss_check(peer.node, &body)
+                    .map_err(|error| raft.check_forgotten_member(peer.node, error))
             }
             Some(CallType::Write) => {
                 let WriteRequest { request, command, rights, guard, host } = call::Write::decode_request(&body)?;

@@ -90,7 +90,7 @@ table! {
         10 HandOver          Servers  Never;
         11 Servers           Servers  Always;
         12 LeaderRequest     Servers  Always;
-        13 Recall            Servers  Always;
+        13 DataLossCheck     Servers  Always;
         14 Version           Servers  Always;
         15 Role              Servers  Always;
         16 ClusterVersion    Servers  Always;
@@ -207,7 +207,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(rows).join(" "),
             "1:Append 2:Vote 3:PreVote 4:Transfer 5:Write 6:Read 7:Hello 8:Join 9:Remove 10:HandOver 11:Servers \
-             12:LeaderRequest 13:Recall 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery \
+             12:LeaderRequest 13:DataLossCheck 14:Version 15:Role 16:ClusterVersion 17:Recovery 18:ExecuteQuery \
              19:ListKeys 20:SourcePosition 28:MemoryLimit 65:Dns 66:Rights 70:ResolveToken 71:SyncCatalog 72:ReadNode \
              73:UpdateCoordinate 79:ReadNodeDelta 96:Locate 97:LocateWan"
         );

@@ -120,7 +120,7 @@ impl rpc::Service for Service {
             | CallType::HandOver
             | CallType::Servers
             | CallType::LeaderRequest
-            | CallType::Recall
+            | CallType::DataLossCheck
             | CallType::Version
             | CallType::Role
             | CallType::ClusterVersion

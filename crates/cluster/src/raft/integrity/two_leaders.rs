@@ -4,7 +4,7 @@
 //! rolled back, or if it runs on a copy. Then a term can get a second leader in two ways:
 //!
 //! - The server goes back to the time when it was the only voter. It elects itself at once, in the term in which the
-//!   others elect its successor. `recall.rs` does not stop it, because it knows no member that it could ask.
+//!   others elect its successor. `data_loss.rs` does not stop it, because it knows no member that it could ask.
 //! - The server votes a second time in one term, before it has met a server that remembers the first vote.
 //!
 //! Neither leader gives way to the other, and their logs have different entries with the same term and index. So one
@@ -14,7 +14,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::recall::REFUSED;
+use super::data_loss::REFUSED;
 use crate::error::{Error, Result};
 use crate::raft::contact::News;
 use crate::raft::types::Vote;

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use super::checkpointer::Checkpointer;
-use super::integrity::recall;
+use super::integrity::data_loss;
 use super::membership::cluster;
 use super::types::{Member, Membership, StoredMembership, to_log_id, to_position, to_raft_entry};
 use super::view::View;
@@ -131,7 +131,7 @@ impl Survivor {
 pub async fn enter_cluster(world: &World, dir: &Path, id: Uuid) -> Result<()> {
     let failed = |error| Error::io(format!("cannot store the recovered cluster in {}", dir.display()), &error);
     cluster::write_id(world, dir, cluster::FILE, id).await.map_err(failed)?;
-    for name in [cluster::LEFT, recall::FILE, recall::REFUSED] {
+    for name in [cluster::LEFT, data_loss::FILE, data_loss::REFUSED] {
         match world.disk.remove(&dir.join(name)).await {
             Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(failed(error)),
             _ => {}

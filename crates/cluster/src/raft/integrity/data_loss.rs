@@ -6,7 +6,7 @@
 //! server that was once further than it is now has lost data. It stops, and its data directory cannot be used again.
 //!
 //! Two servers exchange no message of raft before they have told each other what they know, since both of them started
-//! ([`Recall::hear`]). So a server with old data learns of it before it can vote, be elected or accept entries.
+//! ([`DataLossCheck::hear`]). So a server with old data learns of it before it can vote, be elected or accept entries.
 //!
 //! Servers also compare their states (`digests.rs`). One that differs from a majority stops in the same way. So does
 //! one whose cluster was recovered without it, and a copy that meets its original (`meeting.rs`).
@@ -83,17 +83,17 @@ struct DataLossCheckMessage {
     state: Option<Fingerprint>,
 }
 
-struct RecallCall;
+struct DataLossCheckCall;
 
-impl TypedCall for RecallCall {
-    const TYPE: CallType = CallType::Recall;
+impl TypedCall for DataLossCheckCall {
+    const TYPE: CallType = CallType::DataLossCheck;
     type Request = DataLossCheckMessage;
     type Response = DataLossCheckMessage;
 }
 
 stored!(DataLossCheckMessage, "what a server remembers", version 1);
 
-pub(crate) struct Recall {
+pub(crate) struct DataLossCheck {
     links: Arc<Links>,
     wal: Wal,
     published: Arc<Published>,
@@ -147,7 +147,7 @@ pub async fn records(world: &World, dir: &Path) -> Result<Records> {
     Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
 }
 
-impl Recall {
+impl DataLossCheck {
     /// Reads what this server knew when it last ran.
     ///
     /// # Errors
@@ -163,7 +163,7 @@ impl Recall {
             return Err(Error::Operator(why));
         }
         let (heard, refused) = (Mutex::default(), watch::Sender::new(None));
-        Ok(Recall { links, wal, published, digests, known: Mutex::new(known), heard, refused })
+        Ok(DataLossCheck { links, wal, published, digests, known: Mutex::new(known), heard, refused })
     }
 
     /// The progress that this server cannot lose in a crash. `None` before its first vote.
@@ -273,7 +273,7 @@ impl Recall {
         deadline: Duration,
     ) -> Result<Option<Fingerprint>> {
         let client = self.links.client(peer, member)?;
-        match client.request::<RecallCall>(&self.tell(state), deadline).await {
+        match client.request::<DataLossCheckCall>(&self.tell(state), deadline).await {
             Ok(DataLossCheckMessage { members, state }) => self.take(peer, &members, true).map(|()| state),
             Err(CallError::Rpc(
                 refusal @ RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, .. } },
@@ -359,13 +359,13 @@ impl Recall {
 
 impl Raft {
     /// Answers a server that tells what it knows.
-    pub(crate) fn recall(&self, peer: Uuid, body: &[u8]) -> Result<bytes::Bytes> {
-        let recall = &self.inner.recall;
-        let DataLossCheckMessage { members, state } = RecallCall::decode_request(body)?;
-        recall.take(peer, &members, false)?;
+    pub(crate) fn handle_data_loss_check(&self, peer: Uuid, body: &[u8]) -> Result<bytes::Bytes> {
+        let data_loss_check = &self.inner.data_loss_check;
+        let DataLossCheckMessage { members, state } = DataLossCheckCall::decode_request(body)?;
+        data_loss_check.take(peer, &members, false)?;
         self.notice_followers();
-        let asked = state.and_then(|state| recall.digests.like(&state, &recall.published.view()));
-        RecallCall::encode_response(&recall.tell(asked))
+        let asked = state.and_then(|state| data_loss_check.digests.like(&state, &data_loss_check.published.view()));
+        DataLossCheckCall::encode_response(&data_loss_check.tell(asked))
     }
 
     /// Notes how far the followers are, if this server leads.
@@ -374,45 +374,49 @@ impl Raft {
         let data = data.borrow_watched();
         let index = |log_id: &Option<LogId>| count(log_id.as_ref().map(|log_id| log_id.index));
         for (id, matched) in data.replication.iter().flatten() {
-            self.inner.recall.follows(*id, index(matched).min(index(&data.local_committed)));
+            self.inner.data_loss_check.follows(*id, index(matched).min(index(&data.local_committed)));
         }
     }
 }
 
 /// Exchanges this knowledge with the other servers again and again, until this server stops.
 pub(crate) async fn run(raft: Raft) {
-    let recall = &raft.inner.recall;
-    let (mut kept, mut kept_at) = (hold(&recall.known).clone(), raft.inner.world.clock.now());
+    let data_loss_check = &raft.inner.data_loss_check;
+    let (mut kept, mut kept_at) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
     loop {
         raft.notice_followers();
-        if let Some((cluster, at)) = recall.links.cluster.identity().guard.take_original() {
+        if let Some((cluster, at)) = data_loss_check.links.cluster.identity().guard.take_original() {
             // The reason to stop reaches `refused`.
-            let _ = recall.meet(cluster, at, false).await;
+            let _ = data_loss_check.meet(cluster, at, false).await;
         }
         let servers = raft.servers_here();
-        hold(&recall.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
-        let own = recall.digests.chosen(&recall.published.view());
-        let others = servers.iter().filter(|server| server.id != recall.id());
+        hold(&data_loss_check.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
+        let own = data_loss_check.digests.chosen(&data_loss_check.published.view());
+        let others = servers.iter().filter(|server| server.id != data_loss_check.id());
         let asked = others.map(async |server| {
-            let state = recall.ask(server.id, &server.member, Some(own), limits::RECALL_WAIT).await.ok().flatten();
+            let state = data_loss_check
+                .ask(server.id, &server.member, Some(own), limits::DATA_LOSS_CHECK_TIMEOUT)
+                .await
+                .ok()
+                .flatten();
             state.filter(|_| server.voter).map(|state| (server.id, state))
         });
         let states: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
         let voters = servers.iter().filter(|server| server.voter).count();
-        if let Some(why) = recall.digests.judge(&own, &states, voters) {
-            recall.refuse(&why);
+        if let Some(why) = data_loss_check.digests.judge(&own, &states, voters) {
+            data_loss_check.refuse(&why);
         }
         let differs = |server: Uuid| (server.to_string(), "one of the two gives wrong answers".into());
         raft.inner
             .world
             .problems()
-            .replace(ProblemKind::DataDiffers, recall.digests.undecided().into_iter().map(differs));
-        let (known, now) = (hold(&recall.known).clone(), raft.inner.world.clock.now());
-        if known != kept && now.since(kept_at) >= limits::RECALL_KEEP {
-            recall.keep().await;
+            .replace(ProblemKind::DataDiffers, data_loss_check.digests.undecided().into_iter().map(differs));
+        let (known, now) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
+        if known != kept && now.since(kept_at) >= limits::DATA_LOSS_SAVE_INTERVAL {
+            data_loss_check.keep().await;
             (kept, kept_at) = (known, now);
         }
-        raft.inner.world.sleep(limits::RECALL_INTERVAL).await;
+        raft.inner.world.sleep(limits::DATA_LOSS_CHECK_INTERVAL).await;
     }
 }
 
@@ -440,7 +444,7 @@ mod tests {
     }
 
     /// A server that has voted, and has no entries.
-    async fn server(mut world: World, id: Uuid) -> Recall {
+    async fn server(mut world: World, id: Uuid) -> DataLossCheck {
         world.disk = Arc::new(MemoryDisk::default());
         let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
         let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
@@ -448,7 +452,7 @@ mod tests {
         let published = Arc::new(Published::new(View::default(), Vec::new()));
         let links = Arc::new(Links::new(&world, cluster, terms, published.clone()));
         wal.save_vote(wal::Vote { term: 1, candidate: 1, committed: true }, Box::new(drop));
-        Recall::open(links, wal, published, Arc::default()).await.unwrap()
+        DataLossCheck::open(links, wal, published, Arc::default()).await.unwrap()
     }
 
     #[test]
@@ -479,15 +483,15 @@ mod tests {
     fn a_stranger_cannot_stop_a_server_that_has_data() {
         real::block_on(|world| async move {
             let [own, peer] = [1, 2].map(Uuid::from_u128);
-            let recall = server(world, own).await;
+            let data_loss_check = server(world, own).await;
             let (at, kind) = (wal::Position { term: 1, index: 0 }, wal::EntryKind::Blank);
-            recall.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
+            data_loss_check.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
             let more = [(own, Progress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
 
-            assert!(matches!(recall.take(peer, &more, false), Err(Error::Retry(_))));
-            assert!(recall.refused.borrow().is_none() && !hold(&recall.heard).contains(&peer));
-            assert!(matches!(recall.take(peer, &more, true), Err(Error::Operator(_))));
-            assert!(recall.refused.borrow().is_some());
+            assert!(matches!(data_loss_check.take(peer, &more, false), Err(Error::Retry(_))));
+            assert!(data_loss_check.refused.borrow().is_none() && !hold(&data_loss_check.heard).contains(&peer));
+            assert!(matches!(data_loss_check.take(peer, &more, true), Err(Error::Operator(_))));
+            assert!(data_loss_check.refused.borrow().is_some());
         })
         .unwrap();
     }
