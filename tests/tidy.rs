@@ -95,21 +95,21 @@ fn root() -> PathBuf {
 
 /// All files below a directory, except build results. Each has its path from the root, and its text.
 fn files(dir: &str, ending: &str) -> Vec<(String, String)> {
-    fn walk(path: &Path, ending: &str, found: &mut Vec<PathBuf>) {
+    fn walk(path: &Path, ending: &str, paths: &mut Vec<PathBuf>) {
         let Ok(entries) = fs::read_dir(path) else { return };
         for entry in entries.map(|entry| entry.unwrap().path()) {
             if entry.is_dir() && !entry.ends_with("target") && !entry.ends_with(".git") {
-                walk(&entry, ending, found);
+                walk(&entry, ending, paths);
             } else if entry.to_string_lossy().ends_with(ending) {
-                found.push(entry);
+                paths.push(entry);
             }
         }
     }
-    let mut found = Vec::new();
-    walk(&root().join(dir), ending, &mut found);
-    found.sort();
+    let mut paths = Vec::new();
+    walk(&root().join(dir), ending, &mut paths);
+    paths.sort();
     let name = |path: &Path| path.strip_prefix(root()).unwrap().to_string_lossy().into_owned();
-    found.iter().map(|path| (name(path), fs::read_to_string(path).unwrap())).collect()
+    paths.iter().map(|path| (name(path), fs::read_to_string(path).unwrap())).collect()
 }
 
 fn product_files() -> Vec<(String, String)> {
@@ -128,7 +128,7 @@ fn imports(text: &str, own_modules: &[&str]) -> Vec<String> {
     let code = text.lines().map(|line| line.split("//").next().unwrap_or("")).collect::<Vec<_>>().join("\n");
     // An exported macro names paths for the crates that use it.
     let code = code.replace("$crate::", "");
-    let mut found = Vec::new();
+    let mut imports = Vec::new();
     for start in ["crate::", "use quorate::", " quorate::"] {
         for (at, _) in code.match_indices(start) {
             let rest = &code[at + start.len()..];
@@ -138,10 +138,10 @@ fn imports(text: &str, own_modules: &[&str]) -> Vec<String> {
             };
             let first =
                 |name: &str| name.split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or("").to_string();
-            found.extend(names.into_iter().map(first).filter(|name| own_modules.contains(&name.as_str())));
+            imports.extend(names.into_iter().map(first).filter(|name| own_modules.contains(&name.as_str())));
         }
     }
-    found
+    imports
 }
 
 #[test]
@@ -340,14 +340,14 @@ fn the_repository_speaks_of_quorate_alone() {
 }
 
 fn mentions(files: Vec<(String, String)>, forbidden: &[String]) -> Vec<String> {
-    let mut found = Vec::new();
+    let mut mentions = Vec::new();
     for (file, text) in files {
         if OUTSIDE_WORDS.contains(&file.as_str()) {
             continue;
         }
         for word in forbidden.iter().filter(|word| text.contains(word.as_str())) {
-            found.push(format!("{file}: mentions {word}"));
+            mentions.push(format!("{file}: mentions {word}"));
         }
     }
-    found
+    mentions
 }

@@ -108,8 +108,8 @@ impl Files {
     }
 
     fn directory(&self, inode: INodeNo) -> io::Result<PathBuf> {
-        let found = hold(&self.directories).get(inode.0 as usize - 1).cloned();
-        found.ok_or_else(|| ErrorKind::NotADirectory.into())
+        let path = hold(&self.directories).get(inode.0 as usize - 1).cloned();
+        path.ok_or_else(|| ErrorKind::NotADirectory.into())
     }
 
     fn path(&self, parent: INodeNo, name: &OsStr) -> io::Result<PathBuf> {
@@ -177,9 +177,9 @@ fn answer(reply: ReplyEmpty, outcome: io::Result<()>) {
 }
 
 /// Answers a request whose result is a file or a directory.
-fn answer_entry(reply: ReplyEntry, found: io::Result<FileAttr>) {
-    match found {
-        Ok(found) => reply.entry(&FORGET, &found, Generation(0)),
+fn answer_entry(reply: ReplyEntry, attributes: io::Result<FileAttr>) {
+    match attributes {
+        Ok(attributes) => reply.entry(&FORGET, &attributes, Generation(0)),
         Err(error) => reply.error(number(&error)),
     }
 }
@@ -191,7 +191,7 @@ impl Filesystem for Files {
 
     fn getattr(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
         match self.attributes(inode) {
-            Ok(found) => reply.attr(&FORGET, &found),
+            Ok(attributes) => reply.attr(&FORGET, &attributes),
             Err(error) => reply.error(number(&error)),
         }
     }
@@ -199,7 +199,7 @@ impl Filesystem for Files {
     /// The product compares the time at which a file was created, and so notices a copied data directory.
     fn statx(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, _: StatxMask, reply: ReplyStatx) {
         match self.attributes(inode) {
-            Ok(found) => reply.statx(&FORGET, &StatxAttr { btime: Some(found.crtime), ..found.into() }),
+            Ok(attributes) => reply.statx(&FORGET, &StatxAttr { btime: Some(attributes.crtime), ..attributes.into() }),
             Err(error) => reply.error(number(&error)),
         }
     }
@@ -208,7 +208,7 @@ impl Filesystem for Files {
     fn setattr(&self, _: &Request, inode: INodeNo, changes: SetAttr, _: Option<FileHandle>, _: bool, reply: ReplyAttr) {
         let resized = changes.size.map_or(Ok(()), |size| self.file(inode)?.resize(size));
         match resized.and_then(|()| self.attributes(inode)) {
-            Ok(found) => reply.attr(&FORGET, &found),
+            Ok(attributes) => reply.attr(&FORGET, &attributes),
             Err(error) => reply.error(number(&error)),
         }
     }
@@ -282,8 +282,8 @@ impl Filesystem for Files {
             self.entry(&path)
         });
         match created {
-            Ok(found) => {
-                reply.created(&FORGET, &found, Generation(0), FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
+            Ok(attributes) => {
+                reply.created(&FORGET, &attributes, Generation(0), FileHandle(0), FopenFlags::FOPEN_DIRECT_IO);
             }
             Err(error) => reply.error(number(&error)),
         }

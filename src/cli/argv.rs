@@ -50,9 +50,9 @@ pub fn normalize(root: &Command, args: Vec<OsString>) -> Line {
         let text = arg.to_str().unwrap_or_default();
         if let Some(flag) = flag_name(text) {
             line.push_flag(text, flag, &mut args);
-        } else if let Some(found) = command.find_subcommand(&arg) {
-            (command, line.command) = (found, built(found));
-            line.path = format!("{} {}", line.path, found.get_name()).trim_start().to_owned();
+        } else if let Some(subcommand) = command.find_subcommand(&arg) {
+            (command, line.command) = (subcommand, built(subcommand));
+            line.path = format!("{} {}", line.path, subcommand.get_name()).trim_start().to_owned();
             line.translated.push(arg);
         } else if LATE_FLAGS.contains(&&*line.path) && !text.starts_with('-') {
             line.translated.push(arg);

@@ -89,13 +89,13 @@ fn print(out: &mut dyn Write, diagnosis: &Diagnosis) -> io::Result<()> {
         line(format!("  Cure: {cure}."))?;
         line(String::new())?;
     }
-    let found = match count_lasting(diagnosis) {
+    let findings = match count_lasting(diagnosis) {
         0 => "no problems".into(),
         1 => "1 problem".into(),
         count => format!("{count} problems"),
     };
     line(format!(
-        "Examined {} node{}, and found {found}.",
+        "Examined {} node{}, and found {findings}.",
         diagnosis.nodes,
         if diagnosis.nodes == 1 { "" } else { "s" }
     ))

@@ -35,10 +35,10 @@ impl Policy {
         if reply.status == StatusCode::FORBIDDEN {
             return Ok(Arc::new(Policy { is_refused: true, ..Policy::default() }));
         }
-        let found: BTreeMap<String, Option<Vec<Intention>>> = watch::json(client, reply)?;
+        let by_name: BTreeMap<String, Option<Vec<Intention>>> = watch::json(client, reply)?;
         // Consul has only the second header.
         let default = reply.headers.get(DEFAULT_HEADER).or_else(|| reply.headers.get("x-consul-default-acl-policy"));
-        let intentions = found.into_values().flatten().flatten().collect();
+        let intentions = by_name.into_values().flatten().flatten().collect();
         let allows_by_default = default.is_some_and(|default| default == ALLOW);
         Ok(Arc::new(Policy { intentions, allows_by_default, is_refused: false }))
     }

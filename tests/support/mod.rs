@@ -135,8 +135,10 @@ pub fn retry<T>(what: &str, mut attempt: impl FnMut() -> Result<T, String>) -> T
 
 /// Waits until `found` returns this value.
 #[track_caller]
-pub fn wait_for<T: PartialEq<U> + std::fmt::Debug, U>(what: &str, expected: U, mut found: impl FnMut() -> T) {
-    retry(what, || Some(found()).filter(|found| *found != expected).map_or(Ok(()), |found| Err(format!("{found:?}"))));
+pub fn wait_for<T: PartialEq<U> + std::fmt::Debug, U>(what: &str, expected: U, mut actual: impl FnMut() -> T) {
+    retry(what, || {
+        Some(actual()).filter(|actual| *actual != expected).map_or(Ok(()), |actual| Err(format!("{actual:?}")))
+    });
 }
 
 /// Asks DNS for the addresses of a name. Returns the code of the response, and the number of its answers.

@@ -142,9 +142,9 @@ impl Client {
             return Err(Error::Request(format!("The id of the {} is empty", K::NAME)));
         }
         let all = self.list::<K>().await?;
-        let mut found =
+        let mut matches =
             all.iter().map(K::id).filter(|id| id.to_ascii_lowercase().starts_with(&typed.to_ascii_lowercase()));
-        match (found.next(), found.next()) {
+        match (matches.next(), matches.next()) {
             (Some(id), None) => Ok(id.into()),
             (None, _) => Err(Error::Request(format!("No {} has an id that begins with {typed:?}", K::NAME))),
             (Some(one), Some(other)) => Err(Error::Request(format!(

@@ -149,12 +149,12 @@ impl Http {
     /// # Errors
     /// As [`Http::send`], and errors of the server.
     pub async fn kv_get(&self, key: &str, options: &ReadOptions) -> Result<Answer<Option<Pair>>> {
-        let found: Answer<Vec<Pair>> = self.read(path(key), options).await?;
+        let response: Answer<Vec<Pair>> = self.read(path(key), options).await?;
         Ok(Answer {
-            data: found.data.into_iter().next(),
-            index: found.index,
-            known_leader: found.known_leader,
-            last_contact: found.last_contact,
+            data: response.data.into_iter().next(),
+            index: response.index,
+            known_leader: response.known_leader,
+            last_contact: response.last_contact,
         })
     }
 

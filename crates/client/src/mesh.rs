@@ -69,9 +69,9 @@ impl Http {
     /// The intentions that apply to a service, by precedence. `by` is `source` or `destination`.
     pub async fn matching_intentions(&self, by: &str, service: &str) -> Result<Vec<Intention>> {
         let path = Path::new(format!("{INTENTIONS}/match")).with("by", Some(by)).with("name", Some(service));
-        let found: std::collections::BTreeMap<String, Option<Vec<Intention>>> =
+        let by_name: std::collections::BTreeMap<String, Option<Vec<Intention>>> =
             self.exchange_json(Method::GET, path, None).await?;
-        Ok(found.into_values().flatten().flatten().collect())
+        Ok(by_name.into_values().flatten().flatten().collect())
     }
 
     /// The intention with exactly these names. If it does not exist, the error has the status 404.

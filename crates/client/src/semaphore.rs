@@ -59,7 +59,7 @@ fn map_or_null<'de, D: serde::Deserializer<'de>>(input: D) -> std::result::Resul
 }
 
 /// The current state of a semaphore.
-struct Found {
+struct SemaphoreState {
     /// Without holders whose sessions are gone.
     holders: Holders,
     /// The ModifyIndex of PREFIX/.lock, or 0.
@@ -122,10 +122,10 @@ impl Semaphore {
         let (mut index, mut refused) = (0, None);
         loop {
             let wait = contest.left().min(limits::LOCK_TURN);
-            let found = match places.find(index, wait).await {
-                Ok((found, next)) => {
+            let state = match places.find(index, wait).await {
+                Ok((state, next)) => {
                     index = next;
-                    found
+                    state
                 }
                 Err(error) => {
                     contest.wait_out(error).await?;
@@ -133,7 +133,7 @@ impl Semaphore {
                 }
             };
             // Somebody has deleted the key. A place without it counts for nobody.
-            if !found.contenders.contains(&own) {
+            if !state.contenders.contains(&own) {
                 match self.contend(session, contest).await? {
                     _ if contest.left().is_zero() => return Ok(None),
                     Some(taken) => fence = taken.fence,
@@ -143,17 +143,17 @@ impl Semaphore {
                 index = 0;
                 continue;
             }
-            if found.holders.holders.contains_key(&own) {
+            if state.holders.holders.contains_key(&own) {
                 return Ok(Some(Taken { fence }));
             }
-            if found.holders.holders.len() < places.limit {
+            if state.holders.holders.len() < places.limit {
                 index = 0;
-                let mut holders = found.holders;
+                let mut holders = state.holders;
                 holders.holders.insert(own.clone(), true);
-                match places.write(&holders, found.modified).await {
+                match places.write(&holders, state.modified).await {
                     Ok(true) => return Ok(Some(Taken { fence })),
                     // Another client has changed the list.
-                    Ok(false) if refused.replace(found.modified) != Some(found.modified) => {}
+                    Ok(false) if refused.replace(state.modified) != Some(state.modified) => {}
                     // Nobody has, so the places are delayed (G1.8).
                     Ok(false) if contest.left().is_zero() => return Ok(None),
                     Ok(false) => places.http.world().sleep(limits::LOCK_RETRY).await,
@@ -180,9 +180,9 @@ impl Semaphore {
     /// # Errors
     /// As [`Http::kv_delete`].
     pub async fn remove(&self) -> Result<bool> {
-        let (found, _) = self.places.find(0, Duration::ZERO).await?;
-        match found.modified {
-            _ if !found.holders.holders.is_empty() => Ok(false),
+        let (state, _) = self.places.find(0, Duration::ZERO).await?;
+        match state.modified {
+            _ if !state.holders.holders.is_empty() => Ok(false),
             0 => Ok(true),
             modified => {
                 let (http, key) = (&self.places.http, self.places.key(LOCK));
@@ -210,13 +210,13 @@ impl Places {
     }
 
     /// Waits for a change after `index`. Returns the semaphore, and the index for the next wait.
-    async fn find(&self, index: u64, wait: Duration) -> Result<(Found, u64)> {
+    async fn find(&self, index: u64, wait: Duration) -> Result<(SemaphoreState, u64)> {
         let answer = self.http.kv_list(&self.key(""), &beyond(index, wait)).await?;
         let index = next_index(index, &answer);
-        self.read(&answer.data).map(|found| (found, index))
+        self.read(&answer.data).map(|state| (state, index))
     }
 
-    fn read(&self, pairs: &[Pair]) -> Result<Found> {
+    fn read(&self, pairs: &[Pair]) -> Result<SemaphoreState> {
         let lock = self.key(LOCK);
         let pair = pairs.iter().find(|pair| pair.key == lock);
         let mut holders = pair.map_or_else(|| Ok(Holders::default()), |pair| self.decode(pair))?;
@@ -224,7 +224,7 @@ impl Places {
         let holds = |pair: &&Pair| pair.session.as_ref().is_some_and(|session| pair.key == self.key(session));
         let contenders: Vec<String> = pairs.iter().filter(holds).filter_map(|pair| pair.session.clone()).collect();
         holders.holders.retain(|session, _| contenders.contains(session));
-        Ok(Found { holders, modified: pair.map_or(0, |pair| pair.modify_index), contenders })
+        Ok(SemaphoreState { holders, modified: pair.map_or(0, |pair| pair.modify_index), contenders })
     }
 
     fn decode(&self, pair: &Pair) -> Result<Holders> {
@@ -261,17 +261,17 @@ impl Places {
 
     /// Gives up the place of a session. Returns `false` if it was not among the holders.
     async fn leave(&self, session: &str) -> Result<bool> {
-        let (mut found, _) = self.find(0, Duration::ZERO).await?;
+        let (mut state, _) = self.find(0, Duration::ZERO).await?;
         // The release frees the place. Any other step would only revoke it, until the end of the lease.
         let key = self.key(session);
         let options =
             PutOptions { flags: SEMAPHORE_FLAGS, when: When::Release(session.into(), None), ..PutOptions::default() };
         self.http.kv_put(&key, Bytes::new(), &options).await?;
         self.http.kv_delete(&key, &Delete::Key, None, None).await?;
-        let was_holder = found.holders.holders.remove(session).is_some();
+        let was_holder = state.holders.holders.remove(session).is_some();
         if was_holder {
             // If another client has changed the list, the next one to write it drops this session.
-            self.write(&found.holders, found.modified).await?;
+            self.write(&state.holders, state.modified).await?;
         }
         Ok(was_holder)
     }
@@ -320,13 +320,13 @@ impl Place {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
             // The keeper deals with an agent that does not answer.
             match world.timeout(left, self.places.find(index, left / 2)).await {
-                Some(Ok((found, _))) if !found.contenders.contains(&own) => {
+                Some(Ok((state, _))) if !state.contenders.contains(&own) => {
                     return Loss::Taken(format!(
                         "{} was released or may no longer be read, or the session was ended",
                         self.key()
                     ));
                 }
-                Some(Ok((found, _))) if !found.holders.holders.contains_key(&own) => {
+                Some(Ok((state, _))) if !state.holders.holders.contains_key(&own) => {
                     return Loss::Taken(format!(
                         "{} does not count it among the holders any more",
                         self.places.key(LOCK)
@@ -354,7 +354,7 @@ impl Place {
         let find = || async {
             match self.places.find(0, Duration::ZERO).await {
                 Err(Error::Retry(_)) => self.places.with(self.keeper.http().clone()).find(0, Duration::ZERO).await,
-                found => found,
+                state => state,
             }
         };
         let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, find);

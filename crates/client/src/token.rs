@@ -48,7 +48,7 @@ fn header(secret: &str) -> Result<HeaderValue> {
 /// `None` for a file that is being written, and for a pipe, which can be read only once.
 async fn read(world: &World, file: &Path) -> Option<HeaderValue> {
     let file = world.disk.canonicalize(file).await.ok()?;
-    world.disk.file_type(&file).await.ok().filter(|found| *found == FileType::File)?;
+    world.disk.file_type(&file).await.ok().filter(|file_type| *file_type == FileType::File)?;
     let text = quorate_base::text::decode(&world.disk.read_all(&file, limits::TOKEN_FILE).await.ok()?).ok()?;
     header(text.trim()).ok().filter(|secret| !secret.is_empty())
 }

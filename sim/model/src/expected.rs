@@ -110,42 +110,42 @@ impl Expected {
     pub(crate) fn first_difference(&self, answer: &Answer) -> Option<String> {
         let body = if self.shared { own_rows(&answer.body) } else { answer.body.clone() };
         let mut pattern = self.body.as_ref().filter(|_| self.status == answer.status)?;
-        let mut found = &body;
+        let mut actual = &body;
         let mut path = String::new();
-        while let Some((step, inner, other)) = self.differing_part(pattern, found) {
+        while let Some((step, inner, other)) = self.differing_part(pattern, actual) {
             path += &step;
             pattern = inner;
-            found = other;
+            actual = other;
         }
-        (!path.is_empty()).then(|| format!("body{path} is {found}, and not {}", readable(pattern)))
+        (!path.is_empty()).then(|| format!("body{path} is {actual}, and not {}", readable(pattern)))
     }
 
-    fn differing_part<'a>(&self, pattern: &'a Value, found: &'a Value) -> Option<(String, &'a Value, &'a Value)> {
-        let parts = match (pattern, found) {
+    fn differing_part<'a>(&self, pattern: &'a Value, actual: &'a Value) -> Option<(String, &'a Value, &'a Value)> {
+        let parts = match (pattern, actual) {
             (Value::Object(fields), Value::Object(_)) => {
-                Vec::from_iter(fields.iter().map(|(name, field)| (format!(".{name}"), field, &found[name])))
+                Vec::from_iter(fields.iter().map(|(name, field)| (format!(".{name}"), field, &actual[name])))
             }
             (Value::Array(items), Value::Array(others)) if items.len() == others.len() && !self.unordered => {
                 items.iter().enumerate().map(|(place, item)| (format!("[{place}]"), item, &others[place])).collect()
             }
             _ => Vec::new(),
         };
-        parts.into_iter().find(|(_, pattern, found)| !self.matches(pattern, found))
+        parts.into_iter().find(|(_, pattern, actual)| !self.matches(pattern, actual))
     }
 
-    fn matches(&self, pattern: &Value, found: &Value) -> bool {
-        match (pattern, found) {
+    fn matches(&self, pattern: &Value, actual: &Value) -> bool {
+        match (pattern, actual) {
             (Value::Object(fields), Value::Object(others)) => {
                 let is_same = || others.len() + 1 == fields.len() && others.keys().all(|own| fields.contains_key(own));
                 let is_closed = || others.iter().all(|(name, other)| is_blank(other) || fields.contains_key(name));
                 (!fields.contains_key(NO_OTHERS) || is_same())
                     && (!fields.contains_key(OTHERS_BLANK) || is_closed())
-                    && fields.iter().all(|(name, field)| self.matches(field, &found[name]))
+                    && fields.iter().all(|(name, field)| self.matches(field, &actual[name]))
             }
             (Value::Object(_), Value::Number(_) | Value::String(_)) => {
-                pattern[AT_LEAST].as_u64().is_some_and(|least| least <= number(found))
+                pattern[AT_LEAST].as_u64().is_some_and(|least| least <= number(actual))
             }
-            (Value::Object(fields), Value::Null) => fields.values().all(|field| self.matches(field, found)),
+            (Value::Object(fields), Value::Null) => fields.values().all(|field| self.matches(field, actual)),
             (Value::Array(items), Value::Array(others)) if self.unordered => {
                 let mut others = Vec::from_iter(others);
                 let mut take = |item| Some(others.remove(others.iter().position(|other| self.matches(item, other))?));
@@ -155,7 +155,7 @@ impl Expected {
                 items.len() == others.len() && items.iter().zip(others).all(|(item, other)| self.matches(item, other))
             }
             (Value::Number(number), Value::String(digits)) => number.to_string() == *digits,
-            _ => pattern == found || is_empty(pattern) && is_empty(found),
+            _ => pattern == actual || is_empty(pattern) && is_empty(actual),
         }
     }
 }

@@ -16,12 +16,12 @@ static ENCODED: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Decoded values are in backticks, so that nobody takes them for what was sent.
 pub fn readable(text: &str) -> String {
-    let text = ENCODED.replace_all(text, |found: &Captures| {
-        let is_cut = &found[3] == "…";
-        let Some(value) = decode(&found[2], is_cut) else { return found[0].to_owned() };
-        let other = found.get(4).map(|other| decode(other.as_str(), false).unwrap_or_else(|| other.as_str().into()));
+    let text = ENCODED.replace_all(text, |captures: &Captures| {
+        let is_cut = &captures[3] == "…";
+        let Some(value) = decode(&captures[2], is_cut) else { return captures[0].to_owned() };
+        let other = captures.get(4).map(|other| decode(other.as_str(), false).unwrap_or_else(|| other.as_str().into()));
         let other = other.map(|other| format!(", and not `{other}`")).unwrap_or_default();
-        format!("{}`{value}{}`{other}", &found[1], if is_cut { "…" } else { "" })
+        format!("{}`{value}{}`{other}", &captures[1], if is_cut { "…" } else { "" })
     });
     without_some(&text)
 }

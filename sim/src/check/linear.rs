@@ -24,13 +24,13 @@ pub const BUDGET: u64 = 1_000_000;
 /// explain a violation takes at most as many again.
 pub fn check(operations: &[&Operation], budget: u64) -> Verdict {
     match Search::new(operations).run(budget) {
-        Found::Order { .. } => Verdict::Ok,
-        Found::OutOfBudget => Verdict::GaveUp { steps: budget },
-        Found::NoOrder { until, .. } => explain(operations, until, budget),
+        SearchResult::Order { .. } => Verdict::Ok,
+        SearchResult::OutOfBudget => Verdict::GaveUp { steps: budget },
+        SearchResult::NoOrder { until, .. } => explain(operations, until, budget),
     }
 }
 
-enum Found {
+enum SearchResult {
     Order {
         steps: u64,
     },
@@ -128,14 +128,14 @@ impl Search {
         Search { required, optional: twins, events, fingerprint: 0, content, visited: BTreeMap::new() }
     }
 
-    fn run(mut self, budget: u64) -> Found {
+    fn run(mut self, budget: u64) -> SearchResult {
         let mut choices: Vec<Choice> = Vec::new();
         let mut cursor = Cursor::Required { event: self.events.first() };
         let mut furthest = 0;
         for steps in 0..budget {
             let chosen = match cursor {
                 Cursor::Required { event } => {
-                    let Some(task) = self.events.tasks[event] else { return Found::Order { steps } };
+                    let Some(task) = self.events.tasks[event] else { return SearchResult::Order { steps } };
                     if self.events.ends[task] == event {
                         // It has to be done before anything else may start: only what need not be done can still help.
                         let until = self.required[task].deadline;
@@ -147,7 +147,9 @@ impl Search {
                 }
                 Cursor::Optional { nth, until } => {
                     let Some(&condition) = Condition::that_hold(self.content).get(nth) else {
-                        let Some(choice) = choices.pop() else { return Found::NoOrder { until: furthest, steps } };
+                        let Some(choice) = choices.pop() else {
+                            return SearchResult::NoOrder { until: furthest, steps };
+                        };
                         self.take_back(&choice);
                         cursor = self.after(choice.task);
                         continue;
@@ -166,7 +168,7 @@ impl Search {
             }
             cursor = Cursor::Required { event: self.events.first() };
         }
-        Found::OutOfBudget
+        SearchResult::OutOfBudget
     }
 
     /// Marks an operation as done and returns the content after it, if it is possible next and leads to where the search
@@ -322,10 +324,10 @@ fn explain(operations: &[&Operation], until: u64, budget: u64) -> Verdict {
     let mut is_proof = |kept: &BTreeSet<u64>| {
         let found = weakened(operations, kept).run(steps_left);
         steps_left -= match found {
-            Found::Order { steps } | Found::NoOrder { steps, .. } => steps,
-            Found::OutOfBudget => steps_left,
+            SearchResult::Order { steps } | SearchResult::NoOrder { steps, .. } => steps,
+            SearchResult::OutOfBudget => steps_left,
         };
-        matches!(found, Found::NoOrder { .. })
+        matches!(found, SearchResult::NoOrder { .. })
     };
     let starts = |early: &dyn Fn(&Operation) -> bool| -> BTreeSet<u64> {
         operations.iter().filter(|operation| early(operation)).map(|operation| operation.start).collect()

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use super::realtime::{Future, Past, Shown};
 use super::verdict::Verdict;
 use super::versions::{Version, Versions};
-use crate::record::history::{Call, Found, Operation, Outcome};
+use crate::record::history::{Call, ObservedRow, Operation, Outcome};
 
 /// Checks the operations of one key, given in the order of their starts.
 pub fn check(operations: &[&Operation]) -> Verdict {
@@ -50,7 +50,7 @@ impl<'a> Key<'a> {
                 return broken("R3", "a write without a condition was answered with false", [operation]);
             }
             let (found, index) = operation.read()?;
-            let Found { value, modify_index, create_index } = found?;
+            let ObservedRow { value, modify_index, create_index } = found?;
             let Some(put) = self.versions.put_of(value) else {
                 return broken("R1", format!("{value} was read, but nobody wrote it"), [operation]);
             };
@@ -120,7 +120,7 @@ impl<'a> Key<'a> {
         self.operations.iter().find_map(|&operation| {
             let (None, index) = operation.read()? else { return None };
             let alive = self.versions.from(index).filter(|version| version.seen.create_index <= index)?;
-            let Found { modify_index, create_index, .. } = alive.seen;
+            let ObservedRow { modify_index, create_index, .. } = alive.seen;
             let sentence =
                 format!("missing at revision {index}, although the key lived from {create_index} to {modify_index}");
             broken("R1", sentence, [operation, alive.seen_by])
@@ -129,7 +129,7 @@ impl<'a> Key<'a> {
 
     /// The condition of a put held at the place where it took effect.
     fn condition(&self, version: &Version) -> Option<Verdict> {
-        let Found { modify_index, create_index, .. } = version.seen;
+        let ObservedRow { modify_index, create_index, .. } = version.seen;
         match version.put.cas()? {
             0 if create_index != modify_index => {
                 broken("R1", "a put with cas=0 replaced a key that was there", [version.put, version.seen_by])

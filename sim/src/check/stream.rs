@@ -10,7 +10,7 @@
 use std::collections::BTreeMap;
 
 use super::verdict::Verdict;
-use crate::record::history::{Found, History, Operation};
+use crate::record::history::{History, ObservedRow, Operation};
 use crate::record::register::Kind;
 use crate::record::tape::{Change, Row, Tape};
 
@@ -99,7 +99,7 @@ fn agreement(tapes: &[Tape]) -> Option<String> {
 }
 
 /// A read of what a tape covers and does not have.
-fn untold(tape: &Tape, read: &Operation, found: &Found) -> Option<String> {
+fn untold(tape: &Tape, read: &Operation, found: &ObservedRow) -> Option<String> {
     let index = found.modify_index;
     if !read.key.starts_with(&tape.prefix) || index <= tape.begin || index > tape.end {
         return None;
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn a_read_that_the_stream_knows_nothing_of_is_found() {
         let read = |value, modify_index| {
-            let found = Some(Found { value, modify_index, create_index: 5 });
+            let found = Some(ObservedRow { value, modify_index, create_index: 5 });
             let outcome = Outcome::Read { found, index: modify_index };
             Operation { client: Player::client(1), key: "k0".into(), call: Call::Get, start: 1, end: Some(2), outcome }
         };

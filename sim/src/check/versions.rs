@@ -5,13 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::record::history::{Found, Operation};
+use crate::record::history::{ObservedRow, Operation};
 
 /// A put whose revision is known, because a read found it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Version<'a> {
     pub put: &'a Operation,
-    pub seen: Found,
+    pub seen: ObservedRow,
     pub seen_by: &'a Operation,
 }
 

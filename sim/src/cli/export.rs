@@ -150,7 +150,7 @@ fn edn_value(value: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::history::Found;
+    use crate::record::history::ObservedRow;
     use crate::record::player::Player;
 
     #[test]
@@ -163,7 +163,7 @@ mod tests {
         let list = recorder.begin(client, LIST, Call::Get);
         recorder.end(list, Outcome::Read { found: None, index: 5 });
         let read = recorder.begin(client, "k0", Call::Get);
-        let found = Some(Found { value: 7, modify_index: 5, create_index: 5 });
+        let found = Some(ObservedRow { value: 7, modify_index: 5, create_index: 5 });
         recorder.end(read, Outcome::Read { found, index: 5 });
         let compare = recorder.begin(client, "k0", Call::Put { value: 8, cas: Some(5) });
         recorder.end(compare, Outcome::Written { applied: false });

@@ -33,7 +33,7 @@ pub enum Call {
 
 /// What a read found.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Found {
+pub struct ObservedRow {
     /// The value, as a put named it.
     pub value: u64,
     /// Revision that wrote it.
@@ -53,7 +53,7 @@ pub enum Outcome {
     /// The answer to a read.
     Read {
         /// The key's row; `None` for 404.
-        found: Option<Found>,
+        found: Option<ObservedRow>,
         /// `X-Consul-Index`: the row's ModifyIndex, or for a missing key the whole table's index.
         index: u64,
     },
@@ -111,12 +111,12 @@ impl Operation {
     }
 
     /// What an answered read found, and its index.
-    pub fn read(&self) -> Option<(Option<Found>, u64)> {
+    pub fn read(&self) -> Option<(Option<ObservedRow>, u64)> {
         if let Outcome::Read { found, index } = self.outcome { Some((found, index)) } else { None }
     }
 
     /// The row that an answered read found.
-    pub fn found(&self) -> Option<Found> {
+    pub fn found(&self) -> Option<ObservedRow> {
         self.read().and_then(|(found, _)| found)
     }
 }
@@ -169,7 +169,7 @@ impl History {
     }
 
     /// Gives the values that were found other names.
-    pub fn rename(&mut self, name: impl Fn(&str, &Found) -> u64) {
+    pub fn rename(&mut self, name: impl Fn(&str, &ObservedRow) -> u64) {
         for operation in &mut self.operations {
             if let Outcome::Read { found: Some(found), .. } = &mut operation.outcome {
                 found.value = name(&operation.key, found);
@@ -231,7 +231,7 @@ impl fmt::Display for Call {
     }
 }
 
-impl fmt::Display for Found {
+impl fmt::Display for ObservedRow {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} (created {}, modified {})", self.value, self.create_index, self.modify_index)
     }
@@ -243,7 +243,7 @@ impl fmt::Display for Outcome {
             Outcome::Written { applied } => f.pad(&applied.to_string()),
             Outcome::Read { found: None, index } => f.pad(&format!("missing, index {index}")),
             Outcome::Read { found: Some(found), index } => {
-                let Found { value, modify_index, create_index } = found;
+                let ObservedRow { value, modify_index, create_index } = found;
                 f.pad(&format!("{value}, index {index}, modified {modify_index}, created {create_index}"))
             }
             Outcome::Failed => f.pad("failed"),

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use quorate::state::State;
 
-use super::history::{Found, OperationId};
+use super::history::{ObservedRow, OperationId};
 
 /// Names of restored values stand above all others.
 const STEP: u64 = 1_000_000_000_000;
 
 /// What a backup holds of each register.
-pub type Content = BTreeMap<String, Option<Found>>;
+pub type Content = BTreeMap<String, Option<ObservedRow>>;
 
 /// One request to restore a backup.
 #[derive(Debug)]
@@ -113,7 +113,7 @@ impl Restores {
     }
 
     /// The name of a value that was found in a register.
-    pub fn rename(&self, register: &str, found: &Found) -> u64 {
+    pub fn rename(&self, register: &str, found: &ObservedRow) -> u64 {
         let restored = self.attempts.iter().position(|attempt| attempt.revision == Some(found.modify_index));
         let unknown = || {
             self.attempts.iter().position(|attempt| {
@@ -130,8 +130,8 @@ impl Restores {
 mod tests {
     use super::*;
 
-    fn found(value: u64, modify_index: u64) -> Found {
-        Found { value, modify_index, create_index: modify_index }
+    fn found(value: u64, modify_index: u64) -> ObservedRow {
+        ObservedRow { value, modify_index, create_index: modify_index }
     }
 
     fn attempt(ended: Option<u64>, revision: Option<u64>) -> Attempt {

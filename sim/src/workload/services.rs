@@ -21,7 +21,7 @@ use quorate::state::State;
 use quorate::state::catalog::Status;
 use serde_json::{Value, json};
 
-use self::ledger::{Found, Glimpse, Known, Ledger, Look, Shape, Wrong};
+use self::ledger::{Glimpse, Known, Ledger, Look, ObservedInstances, Shape, Wrong};
 use super::http::{Http, Reply};
 use super::{About, Calm, Client, Shared, Workload, display, dns};
 use crate::event;
@@ -287,7 +287,7 @@ impl Program<'_> {
             }
             _ => {
                 let reply = self.reader.send(Method::GET, &path(service, look), None, "", READ).await;
-                found(&reply)
+                instances_in(&reply)
             }
         };
         let Some(found) = found else { return self.turn() };
@@ -373,7 +373,7 @@ fn path(service: &str, look: Look) -> String {
 }
 
 /// The instances in an answer.
-fn found(reply: &Reply) -> Option<Found> {
+fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
     let Reply::Answer { status: 200, body, .. } = reply else { return None };
     let entries: Vec<ServiceEntry> = serde_json::from_slice(body).ok()?;
     let shape = |entry: &ServiceEntry| {
@@ -390,7 +390,7 @@ fn found(reply: &Reply) -> Option<Found> {
 
 impl Services {
     /// Says what cannot be in an answer that has just come.
-    fn judge(&self, shared: &Shared, glimpse: &Glimpse, look: Look, found: &Found) {
+    fn judge(&self, shared: &Shared, glimpse: &Glimpse, look: Look, found: &ObservedInstances) {
         for wrong in hold(&self.ledger).judge(glimpse, look, found, trace::now()) {
             if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) && !is_restored(shared, &wrong) {
                 shared

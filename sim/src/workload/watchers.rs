@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use super::registers::Clerk;
 use super::{About, Calm, Client, Workload, display};
 use crate::event;
-use crate::record::history::{Found, Outcome};
+use crate::record::history::{ObservedRow, Outcome};
 use crate::record::player::Player;
 use crate::record::register::Kind;
 use crate::rng::Rng;
@@ -43,7 +43,7 @@ struct Watched {
     /// In calm, the nodes to watch at: until then watchers rest.
     at: Option<Vec<SocketAddr>>,
     /// What each saw last in calm, and of what.
-    seen: BTreeMap<Player, (String, Option<Option<Found>>)>,
+    seen: BTreeMap<Player, (String, Option<Option<ObservedRow>>)>,
 }
 
 #[async_trait]

@@ -123,8 +123,8 @@ pub async fn run(cx: &mut Context, command: BindingRules) -> anyhow::Result<()> 
 }
 
 async fn find(acl: &Client, id: &str) -> anyhow::Result<BindingRule> {
-    let found = acl.read(&acl.whole_id::<BindingRule>(id).await?).await?;
-    found.with_context(|| format!("There is no binding rule {id:?}: quorate acl binding-rule list shows all"))
+    let rule = acl.read(&acl.whole_id::<BindingRule>(id).await?).await?;
+    rule.with_context(|| format!("There is no binding rule {id:?}: quorate acl binding-rule list shows all"))
 }
 
 impl Content {

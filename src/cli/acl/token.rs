@@ -274,16 +274,16 @@ async fn read(cx: &mut Context, read: Read) -> anyhow::Result<()> {
     if !read.expanded {
         return read.output.print(cx, &token, |meta| page(&token, &token.extension, meta));
     }
-    let found = Extended { base: acl.expanded(&token.accessor_id).await?, extension: token.extension };
+    let expanded = Extended { base: acl.expanded(&token.accessor_id).await?, extension: token.extension };
     let mut roles = Vec::new();
-    for role in found.expanded_roles.iter().flatten() {
+    for role in expanded.expanded_roles.iter().flatten() {
         roles.extend(acl.read::<Extended<Role>>(&role.id).await?);
     }
-    let mut document = json!(found);
+    let mut document = json!(expanded);
     document["ExpandedRoles"] = json!(Some(&roles).filter(|roles| !roles.is_empty()));
     document["ExpandedPolicies"] =
-        json!(found.expanded_policies.as_ref().map(|all| all.iter().map(policy::document).collect::<Vec<_>>()));
-    read.output.print(cx, &document, |meta| whole_page(&found, &roles, meta))
+        json!(expanded.expanded_policies.as_ref().map(|all| all.iter().map(policy::document).collect::<Vec<_>>()));
+    read.output.print(cx, &document, |meta| whole_page(&expanded, &roles, meta))
 }
 
 async fn update(cx: &mut Context, mut update: Update) -> anyhow::Result<()> {
@@ -371,9 +371,9 @@ pub fn page(token: &Token, extension: &Extension, meta: bool) -> String {
 }
 
 /// The token with the rules of its policies and roles.
-fn whole_page(found: &Extended<Expanded>, roles: &[Extended<Role>], meta: bool) -> String {
-    let mut text = page(&found.token, &found.extension, meta);
-    for policy in found.expanded_policies.iter().flatten() {
+fn whole_page(expanded: &Extended<Expanded>, roles: &[Extended<Role>], meta: bool) -> String {
+    let mut text = page(&expanded.token, &expanded.extension, meta);
+    for policy in expanded.expanded_policies.iter().flatten() {
         let role = |role: &&Extended<Role>| role.policies.iter().any(|link| link.id == policy.id);
         let roles: Vec<&str> = roles.iter().filter(role).map(|role| &*role.name).collect();
         let by = if roles.is_empty() { String::new() } else { format!(", by the role {}", roles.join(", ")) };
@@ -390,6 +390,6 @@ fn whole_page(found: &Extended<Expanded>, roles: &[Extended<Role>], meta: bool) 
             text += &format!("\nBy the role {}:\n{rights}", role.name);
         }
     }
-    let Expanded { agent_acl_default_policy: otherwise, resolved_by_agent: agent, .. } = &found.base;
+    let Expanded { agent_acl_default_policy: otherwise, resolved_by_agent: agent, .. } = &expanded.base;
     text + &format!("\nWithout a matching rule: {otherwise} (acl.default_policy of {agent})\n")
 }

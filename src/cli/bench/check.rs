@@ -69,8 +69,8 @@ pub async fn run(plan: &Plan, bar: &ProgressBar) -> anyhow::Result<Verdict> {
     };
     let mut link = Link::new(plan);
     for key in &expected {
-        let found = read_back(plan, &mut link, key).await?;
-        verdict.lost.extend(judge(key, found.as_deref(), plan.value_size));
+        let actual = read_back(plan, &mut link, key).await?;
+        verdict.lost.extend(judge(key, actual.as_deref(), plan.value_size));
     }
     Ok(verdict)
 }
@@ -151,27 +151,27 @@ async fn read_back(plan: &Plan, link: &mut Link, key: &Expected) -> anyhow::Resu
 }
 
 /// The message for a key with a wrong value.
-fn judge(key: &Expected, found: Option<&[u8]>, size: usize) -> Option<String> {
+fn judge(key: &Expected, actual: Option<&[u8]>, size: usize) -> Option<String> {
     let mut allowed = vec![key.acknowledged];
     allowed.extend(key.unknown);
-    let fine = allowed.iter().any(|&sequence| match (sequence, found) {
+    let fine = allowed.iter().any(|&sequence| match (sequence, actual) {
         (0, None) => true,
         (0, Some(_)) | (_, None) => false,
-        (sequence, Some(found)) => {
+        (sequence, Some(actual)) => {
             let mut value = Vec::new();
             set_value(&mut value, sequence, size);
-            value == found
+            value == actual
         }
     });
     if fine {
         return None;
     }
-    let found = found.map_or("nothing".into(), |bytes| {
+    let actual = actual.map_or("nothing".into(), |bytes| {
         let number = String::from_utf8_lossy(&bytes[..bytes.len().min(20)]).into_owned();
         number.parse::<u64>().map_or_else(|_| "something else".into(), |number| number.to_string())
     });
     let unknown = key.unknown.map(|number| format!(" or {number}, whose outcome is unknown,")).unwrap_or_default();
-    Some(format!("{}: acknowledged {}{unknown} but found {found}", key.path, key.acknowledged))
+    Some(format!("{}: acknowledged {}{unknown} but found {actual}", key.path, key.acknowledged))
 }
 
 #[cfg(test)]
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn only_the_acknowledged_and_the_unknown_number_are_right() {
         let key = |acknowledged, unknown| Expected { path: "k".into(), acknowledged, unknown };
-        let fine = |key: &Expected, found: Option<Vec<u8>>| judge(key, found.as_deref(), 32).is_none();
+        let fine = |key: &Expected, actual: Option<Vec<u8>>| judge(key, actual.as_deref(), 32).is_none();
         assert!(fine(&key(5, None), Some(value(5))));
         assert!(!fine(&key(5, None), Some(value(4))));
         assert!(!fine(&key(5, None), Some(value(6))));

@@ -187,7 +187,7 @@ async fn lock(cx: &Context) -> anyhow::Result<(PathBuf, Box<dyn Lock>)> {
     let (disk, path) = (&cx.world.disk, required_path(cx)?);
     directory(cx).await?;
     let path = behind_links(cx, &path).await;
-    let is_special = disk.file_type(&path).await.is_ok_and(|found| found != FileType::File);
+    let is_special = disk.file_type(&path).await.is_ok_and(|file_type| file_type != FileType::File);
     ensure!(!is_special, "{} is no regular file: set {PATH_VARIABLE} to one", path.display());
     let (beside, began) = (path.with_added_extension("lock"), cx.world.clock.now());
     loop {

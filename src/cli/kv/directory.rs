@@ -33,7 +33,7 @@ pub struct Source {
     is_unknown: bool,
 }
 
-struct Found {
+struct ScannedFile {
     name: String,
     is_ignored: bool,
     content: Content,
@@ -130,7 +130,7 @@ impl Reader<'_> {
                 .retain(|name| !(LEFT_OUT.contains(&name.as_str()) || (dir.is_empty() && name.starts_with(RESERVED))));
             let reads = listed.into_iter().map(|name| self.entry(format!("{dir}{name}"), real.join(name)));
             let mut reads = stream::iter(reads).buffered(limits::DIRECTORY_READS);
-            while let Some(Found { name, is_ignored, content }) = reads.try_next().await? {
+            while let Some(ScannedFile { name, is_ignored, content }) = reads.try_next().await? {
                 match content {
                     Content::LeftOut => drop(source.ignored.insert(name)),
                     Content::Dir(real) => dirs.push((format!("{name}/"), real)),
@@ -164,13 +164,13 @@ impl Reader<'_> {
     }
 
     /// `real` is the path of the entry without links in its directories.
-    async fn entry(&self, name: String, real: PathBuf) -> anyhow::Result<Found> {
+    async fn entry(&self, name: String, real: PathBuf) -> anyhow::Result<ScannedFile> {
         let Reader { root, inside, .. } = self;
         let disk = &self.world.disk;
         let path = root.join(&name);
         let ignores = |path: &Path| self.checkout.as_ref().is_some_and(|checkout| checkout.ignores(path));
         if self.gitignore && ignores(&real) {
-            return Ok(Found { name, is_ignored: true, content: Content::LeftOut });
+            return Ok(ScannedFile { name, is_ignored: true, content: Content::LeftOut });
         }
         let target = match disk.canonicalize(&path).await {
             Err(error) if error.kind() == ErrorKind::NotFound && name.contains(char::REPLACEMENT_CHARACTER) => {
@@ -197,7 +197,7 @@ impl Reader<'_> {
             }
             _ => bail!("{} is neither a file nor a directory: remove it", path.display()),
         };
-        Ok(Found { name, is_ignored, content })
+        Ok(ScannedFile { name, is_ignored, content })
     }
 }
 

@@ -68,8 +68,8 @@ pub async fn run(cx: &mut Context, Recover { data_dir, keep }: Recover) -> anyho
 fn resolve(offline: &Offline, text: &str) -> anyhow::Result<(Uuid, String)> {
     let (name, address) = text.split_once('=').map_or((text, None), |(name, address)| (name, Some(address)));
     let id = Uuid::try_parse(name).ok();
-    let found = offline.survivor.members().filter(|(own, member)| member.name == name || Some(*own) == id);
-    match (&found.collect::<Vec<_>>()[..], id.zip(address)) {
+    let matching = offline.survivor.members().filter(|(own, member)| member.name == name || Some(*own) == id);
+    match (&matching.collect::<Vec<_>>()[..], id.zip(address)) {
         ([(id, member)], _) => Ok((*id, address.unwrap_or(&member.address).into())),
         ([], Some((id, address))) => Ok((id, address.into())),
         ([], None) => bail!("this data knows no server {name:?}: use a name of the table, or ID=IP:PORT"),

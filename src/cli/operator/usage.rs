@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use anyhow::Context as _;
 use clap::{Args, Subcommand};
 
-use crate::api::operator::{Counts, Usage as Found};
+use crate::api::operator::{Counts, Usage as UsageReport};
 use crate::cli::context::Context;
 use crate::cli::http_flags::HttpFlags;
 
@@ -40,49 +40,49 @@ pub struct Instances {
 pub async fn run(cx: &mut Context, usage: Usage) -> anyhow::Result<ExitCode> {
     let Usage::Instances(asked) = usage;
     let http = asked.http.client(cx).await?;
-    let mut found = http.usage().await?;
+    let mut report = http.usage().await?;
     if asked.all_datacenters {
         for name in http.catalog_datacenters(&asked.http.read_options()).await? {
-            if !found.usage.contains_key(&name) {
+            if !report.usage.contains_key(&name) {
                 let remote = http.another().in_datacenter(Some(name.clone())).usage().await;
                 let cause = || format!("cannot count {name}; use -datacenter to count each of the others");
-                found.usage.extend(remote.with_context(cause)?.usage);
+                report.usage.extend(remote.with_context(cause)?.usage);
             }
         }
     }
-    cx.print_json(&found)?;
+    cx.print_json(&report)?;
     if !asked.connect {
-        write!(cx.text_out(), "{}", billable(&found))?;
+        write!(cx.text_out(), "{}", billable(&report))?;
     }
     if !asked.connect && !asked.billable {
         write!(cx.text_out(), "\n\n")?;
     }
     if !asked.billable {
-        write!(cx.text_out(), "{}", connect(&found))?;
+        write!(cx.text_out(), "{}", connect(&report))?;
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn billable(found: &Found) -> String {
-    let sum = |count: fn(&Counts) -> usize| found.usage.values().map(count).sum::<usize>();
+fn billable(usage: &UsageReport) -> String {
+    let sum = |count: fn(&Counts) -> usize| usage.usage.values().map(count).sum::<usize>();
     let instances = sum(|counts| counts.billable_service_instances);
     let mut text = format!("Billable Service Instances Total: {instances}\n");
-    for (datacenter, counts) in &found.usage {
+    for (datacenter, counts) in &usage.usage {
         text += &format!("{datacenter} Billable Service Instances: {}\n", counts.billable_service_instances);
     }
     let services = sum(|counts| counts.services);
     text += "\nBillable Services\n";
     text += &table(&[("Services".into(), "Service instances".into()), (services.to_string(), instances.to_string())]);
     text += "\n\nNodes\n";
-    let nodes = found.usage.iter().map(|(datacenter, counts)| (datacenter.clone(), counts.nodes.to_string()));
+    let nodes = usage.usage.iter().map(|(datacenter, counts)| (datacenter.clone(), counts.nodes.to_string()));
     let total = [(String::new(), String::new()), ("Total".into(), sum(|counts| counts.nodes).to_string())];
     let head = ("Datacenter".to_string(), "Count".to_string());
     text + &table(&std::iter::once(head).chain(nodes).chain(total).collect::<Vec<_>>())
 }
 
-fn connect(found: &Found) -> String {
+fn connect(usage: &UsageReport) -> String {
     let mut totals = BTreeMap::<&str, usize>::new();
-    for (kind, count) in found.usage.values().flat_map(|counts| &counts.connect_service_instances) {
+    for (kind, count) in usage.usage.values().flat_map(|counts| &counts.connect_service_instances) {
         *totals.entry(kind).or_default() += count;
     }
     let mut rows = vec![("Type".to_string(), "Service instances".to_string())];

@@ -96,7 +96,7 @@ async fn place(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
 /// A rename would replace a pipe or a device, and not write to it.
 async fn check_replaceable(cx: &Context, path: &Path) -> anyhow::Result<()> {
     let disk = &cx.world.disk;
-    let is_other = async |path: &Path| disk.file_type(path).await.is_ok_and(|found| found == FileType::Other);
+    let is_other = async |path: &Path| disk.file_type(path).await.is_ok_and(|file_type| file_type == FileType::Other);
     // `/dev/stdout` is a link, too, and can lead to a file. A link to a pipe without a name has no canonical path.
     let leads_to_file = path.parent() != Some(Path::new("/dev"))
         && match disk.canonicalize(path).await {

@@ -1,6 +1,6 @@
 //! Decides the status of a check from its results, or from the status of other checks.
 
-use super::probe::Found;
+use super::probe::ProbeResult;
 use crate::api::definition::CheckDefinition;
 use crate::state::catalog::{Check, Status};
 
@@ -28,9 +28,9 @@ impl Judge {
     }
 
     /// Takes the next result, and returns the new status.
-    pub fn judge(&mut self, found: Status, standing: Status) -> Status {
+    pub fn judge(&mut self, result: Status, standing: Status) -> Status {
         self.is_known = true;
-        if found == Status::Critical {
+        if result == Status::Critical {
             (self.good, self.bad) = (0, self.bad.saturating_add(1));
             match self.bad {
                 bad if bad >= self.critical => Status::Critical,
@@ -39,7 +39,7 @@ impl Judge {
             }
         } else {
             (self.good, self.bad) = (self.good.saturating_add(1), 0);
-            if self.good >= self.passing { found } else { standing }
+            if self.good >= self.passing { result } else { standing }
         }
     }
 
@@ -71,7 +71,7 @@ pub fn counts_for_services(check: &Check) -> bool {
 }
 
 /// The worst status of several checks. `there` says whether their service or node exists.
-pub fn together<'a>(there: bool, checks: impl Iterator<Item = &'a Check>) -> Found {
+pub fn together<'a>(there: bool, checks: impl Iterator<Item = &'a Check>) -> ProbeResult {
     let worst = checks.max_by(|a, b| a.status.cmp(&b.status).then(b.id.cmp(&a.id)));
     let (status, output) = match worst {
         _ if !there => (Status::Critical, "The service or node that this check follows is not registered.".into()),
@@ -79,7 +79,7 @@ pub fn together<'a>(there: bool, checks: impl Iterator<Item = &'a Check>) -> Fou
         Some(check) if check.status == Status::Passing => (Status::Passing, "All checks passing.".into()),
         Some(check) => (check.status, format!("Aliased check {:?} failing: {}", check.name, check.output)),
     };
-    Found { status, output }
+    ProbeResult { status, output }
 }
 
 /// The output of a check whose TTL has expired.
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use Status::{Critical, Passing, Warning};
 
-    fn standing(passing: u32, warning: u32, critical: u32, found: &[Status]) -> Vec<Status> {
+    fn standing(passing: u32, warning: u32, critical: u32, results: &[Status]) -> Vec<Status> {
         let mut judge = Judge::of(&CheckDefinition {
             success_before_passing: passing,
             failures_before_warning: warning,
@@ -114,24 +114,24 @@ mod tests {
             ..CheckDefinition::default()
         });
         let mut now = Critical;
-        let stand = |found: &Status| {
-            now = judge.judge(*found, now);
+        let stand = |results: &Status| {
+            now = judge.judge(*results, now);
             now
         };
-        found.iter().map(stand).collect()
+        results.iter().map(stand).collect()
     }
 
     #[test]
     fn without_thresholds_every_result_counts() {
-        let found = [Passing, Critical, Warning, Passing, Critical];
-        assert_eq!(standing(0, 0, 0, &found), found);
+        let results = [Passing, Critical, Warning, Passing, Critical];
+        assert_eq!(standing(0, 0, 0, &results), results);
     }
 
     #[test]
     fn the_first_result_counts_and_later_ones_only_in_a_row() {
-        let found = [Passing, Critical, Critical, Passing, Critical, Critical, Critical, Passing, Passing];
+        let results = [Passing, Critical, Critical, Passing, Critical, Critical, Critical, Passing, Passing];
         let stands = [Passing, Passing, Passing, Passing, Passing, Passing, Critical, Critical, Passing];
-        assert_eq!(standing(2, 0, 3, &found), stands);
+        assert_eq!(standing(2, 0, 3, &results), stands);
         assert_eq!(standing(0, 0, 30, &[Critical, Passing, Critical]), [Critical, Passing, Passing]);
     }
 

@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use twox_hash::XxHash3_128;
 
 use super::judge::{self, Judge};
-use super::probe::{Found, Probe};
+use super::probe::{Probe, ProbeResult};
 use super::work::{Work, output_limit};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::phrase;
@@ -446,17 +446,17 @@ impl Local {
     }
 
     /// Takes the result of a check that was due.
-    pub fn found(&mut self, id: &str, run: u64, found: Found, now: Instant) {
+    pub fn record_result(&mut self, id: &str, run: u64, result: ProbeResult, now: Instant) {
         let Some(own) = self.checks.get_mut(id).filter(|own| own.run == run) else { return };
         let interval = match &own.work {
             Work::Probe(probe) => probe.interval,
             _ => limits::FOLLOW_INTERVAL,
         };
-        let status = own.judge.judge(found.status, own.check.status);
+        let status = own.judge.judge(result.status, own.check.status);
         // Even a check that takes almost its whole interval pauses before the next run.
         let next = point(&self.node, id, interval, now + interval / 4);
         self.plan(id, Some(next));
-        self.stand(id, status, found.output, now);
+        self.stand(id, status, result.output, now);
         self.follow(now);
     }
 

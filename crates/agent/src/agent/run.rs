@@ -39,7 +39,7 @@ pub(super) async fn run(agent: Opaque<Inner>) {
             let (runner, commands) = (agent.clone(), commands.clone());
             agent.world.spawn(async move {
                 let Due { id, run, what } = due;
-                let found = match what {
+                let result = match what {
                     What::Probe(probe) => {
                         let _turn = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
                         probe::look(&runner.world, &probe, &runner.certificates.load_full()).await
@@ -47,7 +47,7 @@ pub(super) async fn run(agent: Opaque<Inner>) {
                     What::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,
                 };
                 drop(permit);
-                runner.change(|local, now| local.found(&id, run, found, now));
+                runner.change(|local, now| local.record_result(&id, run, result, now));
             });
         }
         let next = agent.local().next_due();
@@ -57,13 +57,13 @@ pub(super) async fn run(agent: Opaque<Inner>) {
 }
 
 /// The status of the checks on another node, as far as the token of the alias check `id` may read them.
-async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> probe::Found {
+async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> probe::ProbeResult {
     let token = agent.local().credential(&Item::Check(id.into())).resolve(&agent.tokens);
     let view = match aliased_nodes::read(agent, node, &token).await {
         Ok(view) => view,
         Err(error) => {
             agent.local().postpone_deregistration(id, agent.world.clock.now());
-            return probe::Found { status: Status::Critical, output: error.to_string() };
+            return probe::ProbeResult { status: Status::Critical, output: error.to_string() };
         }
     };
     let catalog = &view.seen.catalog;
@@ -73,7 +73,7 @@ async fn follow(agent: &Inner, id: &str, node: &str, service: Option<&str>) -> p
     };
     if view.filtered && !there {
         let output = "What this check follows is not registered, or its token lacks node:read or service:read for it.";
-        return probe::Found { status: Status::Critical, output: output.into() };
+        return probe::ProbeResult { status: Status::Critical, output: output.into() };
     }
     let checks = catalog.checks_of(node, service.unwrap_or_default()).map(|row| &row.check);
     judge::together(there, checks.filter(|check| judge::is_aliased(check, service)))

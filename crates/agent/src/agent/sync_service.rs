@@ -36,7 +36,9 @@ use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
 use crate::state::catalog::{NodeDelta, watch_node};
 use crate::state::{Catalog, Command, Reply, State, Subject};
-use crate::store::{AccessError, AuthorizedStore, Caller, Confirm, Consistency, Found, ReadOptions, Scope, WriteError};
+use crate::store::{
+    AccessError, AuthorizedStore, Caller, Confirm, Consistency, ReadOptions, ReadResult, Scope, WriteError,
+};
 
 /// Answers the agents on one server.
 pub struct SyncService {
@@ -225,12 +227,12 @@ impl SyncService {
             self.store.wait_for_token(&caller).await?;
             self.store.warn_if_read_is_exempt(&caller, node);
             let options = ReadOptions { consistency, index, wait: Some(limits::LOOK_INTERVAL), max_stale: None };
-            let found = |state: &State, authorizer: &Authorizer| {
+            let evaluate = |state: &State, authorizer: &Authorizer| {
                 let value = Some((state.catalog().clone(), authorizer.clone()));
-                Ok::<_, AccessError>(Found { value, index: state.revision() })
+                Ok::<_, AccessError>(ReadResult { value, index: state.revision() })
             };
             let [services, checks] =
-                node_scopes(node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, found)));
+                node_scopes(node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, evaluate)));
             let answer = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
             let (catalog, authorizer) = answer.value.ok_or_else(|| Error::Bug("a catalog is always there".into()))?;
             Ok((Seen { index: answer.index, epoch: answer.epoch, catalog }, authorizer))

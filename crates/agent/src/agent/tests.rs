@@ -29,7 +29,7 @@ use serde::Deserialize;
 
 use super::files::States;
 use super::local::{Due, Item, Kept, Local, Refused, Source};
-use super::probe::Found;
+use super::probe::ProbeResult;
 use super::tell;
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
@@ -130,8 +130,9 @@ impl goldenscript::Runner for Runner {
             }
             "found" => {
                 let due = self.running.remove(&first).ok_or("it does not run")?;
-                let found = Found { status: status(&second.unwrap_or_default()), output: third.unwrap_or_default() };
-                local.found(&due.id, due.run, found, now);
+                let result =
+                    ProbeResult { status: status(&second.unwrap_or_default()), output: third.unwrap_or_default() };
+                local.record_result(&due.id, due.run, result, now);
                 Ok(())
             }
             "reap" => {
@@ -240,7 +241,7 @@ fn thousands_of_checks_are_spread_again_after_all_were_held_up() {
         let due = local.due(now, usize::MAX);
         looks.push(due.len());
         due.iter().for_each(|due| {
-            local.found(&due.id, due.run, Found { status: Status::Passing, output: String::new() }, now)
+            local.record_result(&due.id, due.run, ProbeResult { status: Status::Passing, output: String::new() }, now)
         });
         now = now + second;
     }

@@ -130,6 +130,6 @@ pub fn all() -> &'static [Key] {
 /// The known key of a section that is most similar to an unknown name.
 pub fn nearest(prefix: &str, name: &str) -> Option<String> {
     let siblings = TABLE.iter().filter_map(|key| key.path.strip_prefix(prefix));
-    let found = nearest_of(name, siblings.filter(|rest| !rest.contains('.')))?;
-    Some(format!("{prefix}{found}"))
+    let closest = nearest_of(name, siblings.filter(|rest| !rest.contains('.')))?;
+    Some(format!("{prefix}{closest}"))
 }

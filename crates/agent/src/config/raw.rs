@@ -113,8 +113,8 @@ impl Layer {
             };
             if !key.kind.fits(value) {
                 let is_secret = secrets::purpose(keys::current(key)).is_some();
-                let found = if is_secret { String::new() } else { format!(", not {}", excerpt(value)) };
-                return Err(Error::Operator(format!("{}: {path}: must be {}{found}", self.source, key.kind.wanted())));
+                let actual = if is_secret { String::new() } else { format!(", not {}", excerpt(value)) };
+                return Err(Error::Operator(format!("{}: {path}: must be {}{actual}", self.source, key.kind.wanted())));
             }
             let defined = |part: &Map<String, Value>| match key.kind {
                 Kind::Services => Registration::read_from_file(Value::Object(part.clone()), &mut Vec::new()).map(drop),

@@ -207,8 +207,8 @@ impl AnswerCache {
             let rest = with(head, &format!("wait={}ms", until.since(forwarder.now()).as_millis().max(1)));
             return forwarder.send(rest.unwrap_or_else(|| head.clone()), Content::nothing()).await.map(missed);
         }
-        let found = known.borrow().clone();
-        match found {
+        let cached = known.borrow().clone();
+        match cached {
             Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder)))),
             Known::Failed(refusal) => refusal.map(|refusal| refusal.given(None)),
             Known::Nothing | Known::TooLarge => forwarder.send(head.clone(), Content::nothing()).await.map(missed),

@@ -19,7 +19,7 @@ enum Claim<'a> {
 
 /// By its name, or by a JSON pointer.
 fn look_up<'a>(document: &'a Value, name: &str) -> Claim<'a> {
-    let (top, found) = match name.strip_prefix('/') {
+    let (top, claim) = match name.strip_prefix('/') {
         Some(path) => {
             let top = path.split('/').next().unwrap_or_default();
             (top.replace("~1", "/").replace("~0", "~"), document.pointer(name))
@@ -28,11 +28,11 @@ fn look_up<'a>(document: &'a Value, name: &str) -> Claim<'a> {
     };
     // Aggregated and distributed claims (Core, 5.6.2), and the short form of Entra ID.
     let has_groups = document["hasgroups"] == true || document["hasgroups"] == "true";
-    let found = found.filter(|value| !value.is_null());
-    if document["_claim_names"].get(&top).is_some() || (top == "groups" && has_groups && found.is_none()) {
+    let claim = claim.filter(|value| !value.is_null());
+    if document["_claim_names"].get(&top).is_some() || (top == "groups" && has_groups && claim.is_none()) {
         return Claim::Withheld;
     }
-    match found {
+    match claim {
         None => Claim::Absent,
         Some(value) if value.as_str() == Some("") => Claim::Blank(value),
         Some(value) => Claim::Known(value),

@@ -24,7 +24,7 @@ use crate::state::enrollment::view::EnrollmentView;
 use crate::state::folder::Protection;
 use crate::state::replica::{Dataset, Item, Position, Record, Update};
 use crate::state::{Digest, Key, State, Subject};
-use crate::store::{Event, Found, ReadOptions, Scope, Store};
+use crate::store::{Event, ReadOptions, ReadResult, Scope, Store};
 
 /// Serves the replicas of other datacenters.
 pub struct Source {
@@ -186,7 +186,8 @@ impl Source {
         let (mut sent, mut index): (Option<T>, u64) = (None, 0);
         loop {
             let options = ReadOptions { index, wait: Some(limits::REPLICA_CHECK), ..ReadOptions::default() };
-            let look = |state: &State| Found { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
+            let look =
+                |state: &State| ReadResult { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
             let answer = self.store.read(&options, Scope::Prefix(subject, "".into()), look).await?;
             let Some(state) = answer.value else { continue };
             self.authorize(subscription, &state)?;

@@ -7,7 +7,7 @@
 //! Only `keyring` and `query` look into a request. Start with [`Wan::link`].
 
 mod failover;
-pub mod found;
+pub mod instances;
 pub mod keyring;
 pub mod query;
 

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Wan;
-use super::found::{self, find_instances};
+use super::instances::{self, find_instances};
 use crate::acl::{AccessControl, Authorizer};
 use crate::api::query::{Execution, Query};
 use crate::codec::stored;
@@ -123,13 +123,13 @@ pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     let find = |state: &State, authorizer: &Authorizer| {
         let rows = find_instances((state, store.access()), (&caller, authorizer), &query, order)?;
         // No larger response fits into a frame.
-        Ok::<_, AccessError>(found::encode(state.catalog(), &rows, limits::RPC_BODY)?)
+        Ok::<_, AccessError>(instances::encode(state.catalog(), &rows, limits::RPC_BODY)?)
     };
-    let found = store.glance(&caller, &ReadOptions { consistency, max_stale, ..ReadOptions::default() }, find).await;
-    let found = found.map_err(|error| match error {
+    let response = store.glance(&caller, &ReadOptions { consistency, max_stale, ..ReadOptions::default() }, find).await;
+    let response = response.map_err(|error| match error {
         AccessError::Failed(error) => error,
         refused => Error::Request(refused.to_string()),
     })?;
-    let nodes = found.value.unwrap_or_default();
+    let nodes = response.value.unwrap_or_default();
     ExecuteQuery::encode_response(&ExecuteQueryResponse { nodes, filtered: caller.filtered().get() })
 }

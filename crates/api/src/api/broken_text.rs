@@ -40,8 +40,8 @@ fn without_lone_surrogates(json: &str) -> Cow<'_, str> {
         Regex::new(r"\\\\|\\u(?i-u:d[89ab][0-9a-f]{2})\\u(?i-u:d[c-f][0-9a-f]{2})|\\u(?i-u:d[89a-f][0-9a-f]{2})")
             .expect("it is valid")
     });
-    ESCAPE.replace_all(json, |found: &Captures<'_>| {
-        if found[0].len() == REPLACEMENT.len() { REPLACEMENT } else { &found[0] }.to_owned()
+    ESCAPE.replace_all(json, |captures: &Captures<'_>| {
+        if captures[0].len() == REPLACEMENT.len() { REPLACEMENT } else { &captures[0] }.to_owned()
     })
 }
 

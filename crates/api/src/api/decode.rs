@@ -147,18 +147,18 @@ impl serde::de::Error for DecodeError {
         Wrong::Said(text.to_string()).into()
     }
 
-    fn invalid_type(found: Unexpected<'_>, expected: &dyn Expected) -> Self {
-        let found = match found {
+    fn invalid_type(actual: Unexpected<'_>, expected: &dyn Expected) -> Self {
+        let actual = match actual {
             Unexpected::Seq => "a list".into(),
             Unexpected::Map => "an object".into(),
             other => other.to_string(),
         };
-        Wrong::Value(format!("must be {expected}, found {found}")).into()
+        Wrong::Value(format!("must be {expected}, found {actual}")).into()
     }
 
-    fn unknown_variant(found: &str, variants: &'static [&'static str]) -> Self {
+    fn unknown_variant(actual: &str, variants: &'static [&'static str]) -> Self {
         let variants: Vec<&str> = variants.iter().copied().filter(|variant| !variant.is_empty()).collect();
-        Wrong::Value(format!("must be one of {}, found {found:?}", variants.join(", "))).into()
+        Wrong::Value(format!("must be one of {}, found {actual:?}", variants.join(", "))).into()
     }
 
     fn duplicate_field(field: &'static str) -> Self {
@@ -174,14 +174,14 @@ impl From<Wrong> for DecodeError {
 
 impl DecodeError {
     /// The value has the wrong type.
-    fn kind(expected: &str, found: &Value) -> Self {
-        let found = match found {
+    fn kind(expected: &str, actual: &Value) -> Self {
+        let actual = match actual {
             Value::Array(_) => "a list".into(),
             Value::Object(_) => "an object".into(),
             Value::String(text) if text.len() > SHOWN => "a long text".into(),
             shown => shown.to_string(),
         };
-        Wrong::Value(format!("must be {expected}, found {found}")).into()
+        Wrong::Value(format!("must be {expected}, found {actual}")).into()
     }
 
     /// Adds the name of the surrounding field.

@@ -61,15 +61,15 @@ pub fn memory(text: &str) -> usize {
 
 fn comparisons(root: Option<grammar::Expression>) -> Vec<grammar::Match> {
     let mut left = Vec::from_iter(root);
-    let mut found = Vec::new();
+    let mut comparisons = Vec::new();
     while let Some(expression) = left.pop() {
         match expression {
             grammar::Expression::Any(parts) | grammar::Expression::All(parts) => left.extend(parts),
             grammar::Expression::Not(inner) => left.push(*inner),
-            grammar::Expression::Match(comparison) => found.push(comparison),
+            grammar::Expression::Match(comparison) => comparisons.push(comparison),
         }
     }
-    found
+    comparisons
 }
 
 fn patterns(comparisons: &[grammar::Match]) -> impl Iterator<Item = &str> {

@@ -200,15 +200,15 @@ impl Selected for Value {
         };
         let path = Vec::from_iter(path.iter().map(|name| name.text.clone()));
         Ok(Box::new(move |row| {
-            let mut found = vec![row];
+            let mut values = vec![row];
             for name in &path {
-                let owners = found.into_iter().flat_map(|value| match value {
+                let owners = values.into_iter().flat_map(|value| match value {
                     Value::Array(list) => list.as_slice(),
                     one => std::slice::from_ref(one),
                 });
-                found = owners.map(|owner| &owner[name]).collect();
+                values = owners.map(|owner| &owner[name]).collect();
             }
-            steps::spend(found.len()) && found.into_iter().any(|value| holds(value) != negated)
+            steps::spend(values.len()) && values.into_iter().any(|value| holds(value) != negated)
         }))
     }
 }

@@ -62,8 +62,8 @@ impl Pattern {
     /// Whether the pattern matches a part of the text.
     pub fn is_match(&self, text: &str) -> bool {
         let mut paid = 0;
-        let found = self.search_while(text, |total| steps::spend(total - std::mem::replace(&mut paid, total)));
-        found.is_some_and(|(is_match, total)| steps::spend(total - paid) && is_match)
+        let matched = self.search_while(text, |total| steps::spend(total - std::mem::replace(&mut paid, total)));
+        matched.is_some_and(|(is_match, total)| steps::spend(total - paid) && is_match)
     }
 
     /// [`Pattern::is_match`], and the steps that it took. `None` if it takes more than `max_steps`.

@@ -236,14 +236,14 @@ impl Inner {
     /// Joins the nodes at addresses that the operator has named, except this node itself. Returns the number of those
     /// that answered, and the errors of the others.
     pub(super) async fn join(&self, addresses: &[String]) -> (usize, Vec<String>) {
-        let (mut found, mut failed) = (Vec::new(), Vec::new());
+        let (mut resolved, mut failed) = (Vec::new(), Vec::new());
         for text in addresses {
             match self.world.addresses(text, self.settings.port).await {
-                Ok(addresses) => found.extend(addresses),
+                Ok(addresses) => resolved.extend(addresses),
                 Err(error) => failed.push(format!("{text}: {error}")),
             }
         }
-        let (joined, refused) = self.join_at(&found, true).await;
+        let (joined, refused) = self.join_at(&resolved, true).await;
         (joined, [failed, refused].concat())
     }
 

@@ -45,7 +45,7 @@ use crate::world::World;
 pub use crate::leader::Condition;
 pub use crate::raft::Server;
 pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, Confirm, WriteOptions};
-pub use query::{Answer, Consistency, Found, ReadOptions};
+pub use query::{Answer, Consistency, ReadOptions, ReadResult};
 pub use restore::Backup;
 pub use sessions::Alive;
 pub use stream::{Event, Forgotten, Stream};
@@ -256,7 +256,7 @@ impl Store {
     pub async fn glance<T>(&self, options: &ReadOptions, look: impl Fn(&State) -> T) -> Result<Answer<T>> {
         let seen = self.look(options).await?;
         let state = &seen.view.state;
-        Ok(self.answer(Found { value: Some(look(state)), index: state.revision() }, &seen))
+        Ok(self.answer(ReadResult { value: Some(look(state)), index: state.revision() }, &seen))
     }
 
     /// Reads the state of this server, however old it is.

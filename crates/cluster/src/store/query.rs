@@ -50,7 +50,7 @@ impl ReadOptions {
 }
 
 /// The result of a read in one state.
-pub struct Found<T> {
+pub struct ReadResult<T> {
     /// `None` if nothing was found.
     pub value: Option<T>,
     /// At least 1.
@@ -103,7 +103,7 @@ impl Store {
         &self,
         options: &ReadOptions,
         scope: Scope,
-        evaluate: impl Fn(&State) -> Found<T>,
+        evaluate: impl Fn(&State) -> ReadResult<T>,
     ) -> Result<Answer<T>> {
         let look = self.look(options).await?;
         if options.index == 0 {
@@ -120,15 +120,15 @@ impl Store {
         let mut look = newer(look, newest);
         loop {
             if !self.unchanged(&look.view, &scope, threshold) {
-                let found = evaluate(&look.view.state);
+                let result = evaluate(&look.view.state);
                 // As in Consul, a query that finds nothing twice in a row continues to wait. Otherwise every write to
                 // another key would end the wait for a key that does not exist.
-                if missed && found.value.is_none() {
-                    threshold = threshold.max(found.index);
+                if missed && result.value.is_none() {
+                    threshold = threshold.max(result.index);
                 }
-                missed = found.value.is_none();
-                if found.index > threshold {
-                    return Ok(self.answer(found, &look));
+                missed = result.value.is_none();
+                if result.index > threshold {
+                    return Ok(self.answer(result, &look));
                 }
             }
             // A waiting read must not keep its state, or the rows that change meanwhile could not be freed.
@@ -218,10 +218,10 @@ impl Store {
         wait + Duration::from_millis(self.inner.world.entropy.below(spread.saturating_add(1)))
     }
 
-    pub(super) fn answer<T>(&self, found: Found<T>, look: &Look) -> Answer<T> {
+    pub(super) fn answer<T>(&self, result: ReadResult<T>, look: &Look) -> Answer<T> {
         Answer {
-            value: found.value,
-            index: found.index.max(1),
+            value: result.value,
+            index: result.index.max(1),
             known_leader: self.inner.raft.knows_leader(),
             last_contact: look.age,
             consistency: look.consistency,

@@ -12,7 +12,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::query::{Answer, ReadOptions};
-use super::{Found, Store};
+use super::{ReadResult, Store};
 use crate::api::restore::{RestoreLockDelay, RestoreReport, RevivedToken};
 use crate::archive::{Archive, Capacity, Origin};
 use crate::error::{Error, Result};
@@ -92,7 +92,7 @@ impl Store {
         };
         let backup = Backup { state: view.state.backup(), origin };
         let index = view.state.revision();
-        Ok(self.answer(Found { value: Some(backup), index }, &look))
+        Ok(self.answer(ReadResult { value: Some(backup), index }, &look))
     }
 
     /// The largest backup that every server can restore now.

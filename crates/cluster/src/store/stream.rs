@@ -14,7 +14,7 @@ use quorate_base::probe::expensive_check;
 
 use super::query::{Answer, ReadOptions};
 use super::watch::{Scope, Wait};
-use super::{Found, Store};
+use super::{ReadResult, Store};
 use crate::acl::Authorizer;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -182,7 +182,7 @@ impl Store {
         if at < table.history().floor() {
             return Ok(Err(Forgotten { oldest: table.history().floor() }));
         }
-        Ok(Ok(self.answer(Found { value: Some(table.clone()), index: at }, &look)))
+        Ok(Ok(self.answer(ReadResult { value: Some(table.clone()), index: at }, &look)))
     }
 
     /// A view that has reached a revision. If this server is behind, it reads linearizably.

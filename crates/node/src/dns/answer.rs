@@ -17,7 +17,7 @@ use rand::{RngExt, SeedableRng};
 use super::names::{self, Asked};
 use super::question::Question;
 use super::settings::Settings;
-use super::wire::{Answer, Data, Found, Name, Record, encode};
+use super::wire::{Answer, AnswerRecord, Data, Name, Record, encode};
 use crate::acl::{AccessControl, Authorizer, Filtered};
 use crate::api::query::Query;
 use crate::limits;
@@ -140,7 +140,7 @@ impl<'a> Search<'a> {
             return Some(self.zone(&zone, kind));
         }
         let settings = self.facts.settings;
-        let found = match names::in_zone(name, &zone, kind, &settings.datacenter) {
+        let answer = match names::in_zone(name, &zone, kind, &settings.datacenter) {
             _ if let Some(query) = self.facts.query.filter(|_| self.followed.len() == 1) => {
                 self.execute(name, &zone, kind, query)
             }
@@ -158,7 +158,7 @@ impl<'a> Search<'a> {
             }
             None => None,
         };
-        Some(found.unwrap_or_else(|| Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NXDOMAIN) }))
+        Some(answer.unwrap_or_else(|| Answer { authority: vec![self.start(&zone)], ..ours(OptRcode::NXDOMAIN) }))
     }
 
     /// `NODE.node.consul`
@@ -169,10 +169,10 @@ impl<'a> Search<'a> {
         let mut answer = ours(OptRcode::NOERROR);
         if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::CNAME) {
             let place = place_of_node(node, kind, self.facts.translate);
-            answer.found = self.reach(name, kind, place, ttl).into_iter().map(Found::from).collect();
+            answer.records = self.reach(name, kind, place, ttl).into_iter().map(AnswerRecord::from).collect();
         }
         match kind {
-            Rtype::TXT | Rtype::ANY => answer.found.extend(notes(name, node, ttl).map(Found::from)),
+            Rtype::TXT | Rtype::ANY => answer.records.extend(notes(name, node, ttl).map(AnswerRecord::from)),
             Rtype::A | Rtype::AAAA => answer.extra = self.notes(name, node, ttl),
             _ => {}
         }
@@ -197,11 +197,11 @@ impl<'a> Search<'a> {
     fn query(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &str) -> Option<Answer> {
         // Resolvers can change the case of letters, and templates use parts of the name.
         let query = prepared_query::resolve(self.facts.state, &query.to_ascii_lowercase()).ok().flatten()?;
-        let found = self.execute(name, zone, kind, &query);
-        if found.is_none() && self.followed.len() == 1 && query.service.failover != Default::default() {
+        let answer = self.execute(name, zone, kind, &query);
+        if answer.is_none() && self.followed.len() == 1 && query.service.failover != Default::default() {
             self.failover = Some(query.into());
         }
-        found
+        answer
     }
 
     fn execute(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &Query) -> Option<Answer> {
@@ -209,13 +209,13 @@ impl<'a> Search<'a> {
         let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
         self.local |= query.service.near == near::CLIENT;
-        let found = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
+        let rows = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
         // The query has already decided which checks count.
         let facts = self.facts;
         let own = (!query.token.is_empty())
             .then(|| facts.access.authorizer_or_deny(state, &query.token, &Filtered::default()));
-        let found = found.into_iter().filter(|row| own.as_ref().unwrap_or(facts.authorizer).instance(row));
-        let instances = found.filter_map(|row| instance(state.catalog(), row, Status::Critical));
+        let rows = rows.into_iter().filter(|row| own.as_ref().unwrap_or(facts.authorizer).instance(row));
+        let instances = rows.filter_map(|row| instance(state.catalog(), row, Status::Critical));
         self.instances(name, zone, kind, ttl, instances)
     }
 
@@ -234,11 +234,12 @@ impl<'a> Search<'a> {
         match kind {
             Rtype::SRV => self.targets(name, zone, ttl, instances, &mut answer),
             Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::TXT | Rtype::CNAME => {
-                answer.found = self.addresses(name, kind, ttl, instances).into_iter().map(Found::from).collect();
+                answer.records =
+                    self.addresses(name, kind, ttl, instances).into_iter().map(AnswerRecord::from).collect();
             }
             _ => {}
         }
-        if answer.found.is_empty() {
+        if answer.records.is_empty() {
             answer.authority.push(self.start(zone));
         }
         Some(answer)
@@ -254,24 +255,24 @@ impl<'a> Search<'a> {
     ) -> Vec<Record> {
         let limit = self.facts.settings.dns.a_record_limit;
         let most = if limit == 0 { self.most } else { self.most.min(limit) };
-        let (mut seen, mut found, mut alias) = (BTreeSet::new(), Vec::new(), None);
+        let (mut seen, mut records, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
             match place_of(&instance, name, kind, self.facts.translate) {
                 Some(Place::At(address)) => {
                     if let Some(record) = address_record(name, kind, address, ttl).filter(|_| seen.insert(address)) {
-                        found.push(record);
+                        records.push(record);
                     }
                 }
                 Some(Place::Alias(to)) => alias = alias.or(Some(to)),
                 None => {}
             }
-            if found.len() == most {
+            if records.len() == most {
                 break;
             }
         }
         match alias {
-            Some(to) if found.is_empty() => self.reach(name, kind, Some(Place::Alias(to)), ttl),
-            _ => found,
+            Some(to) if records.is_empty() => self.reach(name, kind, Some(Place::Alias(to)), ttl),
+            _ => records,
         }
     }
 
@@ -309,7 +310,7 @@ impl<'a> Search<'a> {
             };
             let weight = u16::try_from(weight).unwrap_or(u16::MAX);
             let record = record(name, ttl, Srv::new(1, weight, port, target).into());
-            answer.found.push(Found { record, addresses });
+            answer.records.push(AnswerRecord { record, addresses });
             // Each instance repeats the metadata of its node. Once they fit into no message, all of them are dropped.
             if let Some(host) = host.filter(|_| extra_bytes <= usize::from(u16::MAX)) {
                 let notes = self.notes(&host, node, ttl);
@@ -317,7 +318,7 @@ impl<'a> Search<'a> {
                 extra_bytes += notes.iter().map(length).sum::<usize>();
                 answer.extra.extend(notes);
             }
-            if answer.found.len() == self.most {
+            if answer.records.len() == self.most {
                 break;
             }
         }
@@ -328,7 +329,7 @@ impl<'a> Search<'a> {
         let ttl = self.facts.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         match address_record(name, kind, address, ttl) {
-            Some(record) => answer.found.push(record.into()),
+            Some(record) => answer.records.push(record.into()),
             None => answer.extra.extend(address_record(name, Rtype::ANY, address, ttl)),
         }
         answer
@@ -352,7 +353,7 @@ impl<'a> Search<'a> {
         };
         let (owner, what) = node().or_else(service)?;
         let owner = names::within(settings.zones[0].as_slice(), &[owner, what, &settings.datacenter])?;
-        Some(Answer { found: vec![record(name, 0, Ptr::new(owner).into()).into()], ..ours(OptRcode::NOERROR) })
+        Some(Answer { records: vec![record(name, 0, Ptr::new(owner).into()).into()], ..ours(OptRcode::NOERROR) })
     }
 
     /// The records of a zone itself.
@@ -378,8 +379,8 @@ impl<'a> Search<'a> {
         }
         let answer = Answer { extra: addresses, ..ours(OptRcode::NOERROR) };
         match kind {
-            Rtype::NS => Answer { found: names.into_iter().map(Found::from).collect(), ..answer },
-            _ => Answer { found: vec![self.start(zone).into()], authority: names, ..answer },
+            Rtype::NS => Answer { records: names.into_iter().map(AnswerRecord::from).collect(), ..answer },
+            _ => Answer { records: vec![self.start(zone).into()], authority: names, ..answer },
         }
     }
 
@@ -398,9 +399,9 @@ impl<'a> Search<'a> {
         match place {
             Some(Place::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
             Some(Place::Alias(to)) => {
-                let mut found = vec![record(name, ttl, Cname::new(to.clone()).into())];
-                found.extend(if kind == Rtype::CNAME { Vec::new() } else { self.follow(&to) });
-                found
+                let mut records = vec![record(name, ttl, Cname::new(to.clone()).into())];
+                records.extend(if kind == Rtype::CNAME { Vec::new() } else { self.follow(&to) });
+                records
             }
             None => Vec::new(),
         }
@@ -414,7 +415,7 @@ impl<'a> Search<'a> {
         self.followed.push(alias.clone());
         let found = match self.name(alias, Rtype::ANY) {
             Some(answer) => answer
-                .found
+                .records
                 .into_iter()
                 .map(|found| found.record)
                 .filter(|record| record.rtype() != Rtype::TXT)

@@ -79,8 +79,8 @@ impl<'a> Resolver<'a> {
         };
         match self.store.glance_as(access, caller, &freshness(settings), look).await? {
             Reply { alone, better: Better::Failover(query) } => {
-                let found = Box::pin(self.fail_over(*query, request)).await;
-                Ok(found.unwrap_or(Reply { alone, better: Better::Nothing }))
+                let remote = Box::pin(self.fail_over(*query, request)).await;
+                Ok(remote.unwrap_or(Reply { alone, better: Better::Nothing }))
             }
             reply => {
                 let is_empty =

@@ -304,7 +304,7 @@ impl Edge {
         {
             return Some(reply);
         }
-        let found = match &self.backend {
+        let resolved = match &self.backend {
             Backend::Server(store) => {
                 let caller = self.caller(Secret(token.into()), client);
                 Resolver::new(store, self.wan.as_ref()).resolve(request, &caller).await
@@ -314,7 +314,7 @@ impl Edge {
                 self.world.fault_point(FaultPoint::DnsResponse).await.and(reply)
             }
         };
-        found.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok()
+        resolved.inspect_err(|error| tracing::debug!(%error, "no state to answer DNS from")).ok()
     }
 }
 

@@ -29,7 +29,7 @@ pub struct Answer {
     /// Whether the name is in our zones.
     pub authoritative: bool,
     /// The answer section. Records at its end are dropped if they do not fit.
-    pub found: Vec<Found>,
+    pub records: Vec<AnswerRecord>,
     /// The authority section.
     pub authority: Vec<Record>,
     /// The additional section. It is dropped first.
@@ -41,21 +41,21 @@ pub struct Answer {
 impl Answer {
     /// An answer with only a result code.
     pub fn only(code: OptRcode) -> Answer {
-        let (found, authority, extra) = Default::default();
-        Answer { code, authoritative: false, found, authority, extra, local: false }
+        let (records, authority, extra) = Default::default();
+        Answer { code, authoritative: false, records, authority, extra, local: false }
     }
 }
 
 /// A record, with the addresses of the host that it names. They are kept or dropped together.
 #[derive(Debug, Clone)]
-pub struct Found {
+pub struct AnswerRecord {
     pub record: Record,
     pub addresses: Vec<Record>,
 }
 
-impl From<Record> for Found {
-    fn from(record: Record) -> Found {
-        Found { record, addresses: Vec::new() }
+impl From<Record> for AnswerRecord {
+    fn from(record: Record) -> AnswerRecord {
+        AnswerRecord { record, addresses: Vec::new() }
     }
 }
 
@@ -63,7 +63,7 @@ impl From<Record> for Found {
 #[derive(Clone, Copy)]
 struct Part {
     /// The number of records in the answer section.
-    found: usize,
+    records: usize,
     /// Whether the additional section is encoded.
     extra: bool,
     /// Whether names are compressed.
@@ -72,27 +72,27 @@ struct Part {
 
 /// Encodes as much of an answer as the client accepts.
 pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<u8> {
-    let all = answer.found.len();
+    let all = answer.records.len();
     // Aliases only lead to the answer, so they do not count.
-    let aliases = answer.found.iter().filter(|found| matches!(found.record.data(), ZoneRecordData::Cname(_))).count();
+    let aliases = answer.records.iter().filter(|found| matches!(found.record.data(), ZoneRecordData::Cname(_))).count();
     let found = all.min(question.limit(settings).map_or(all, |limit| limit + aliases));
     let pointers = !settings.dns.disable_compression;
     // A small answer that must be cut is cut to its size without compression, because some name servers on the way do
     // not compress.
-    let mut part = Part { found, extra: found == all, pointers: pointers && found == all };
+    let mut part = Part { records: found, extra: found == all, pointers: pointers && found == all };
     let mut bytes = write(question, answer, settings, part);
-    while bytes.len() > question.room() && (part.extra || part.found > 0) {
+    while bytes.len() > question.room() && (part.extra || part.records > 0) {
         match part.extra {
             true => part.extra = false,
             // Exact if all records have the same size, because the calculation shrinks the rest of the message as well.
-            false => part.found = (part.found * question.room() / bytes.len()).min(part.found - 1),
+            false => part.records = (part.records * question.room() / bytes.len()).min(part.records - 1),
         }
         bytes = write(question, answer, settings, part);
     }
     if pointers && !part.pointers {
         bytes = write(question, answer, settings, Part { pointers, ..part });
     }
-    if part.found < all && (settings.dns.enable_truncate || part.found <= aliases) {
+    if part.records < all && (settings.dns.enable_truncate || part.records <= aliases) {
         HeaderSection::for_message_slice_mut(&mut bytes).header_mut().set_tc(true);
     }
     bytes
@@ -115,7 +115,7 @@ fn write(question: &Question, answer: &Answer, settings: &Settings, part: Part) 
     writer.put(&question.kind.to_int().to_be_bytes());
     writer.put(&question.class.to_int().to_be_bytes());
 
-    let found = &answer.found[..part.found];
+    let found = &answer.records[..part.records];
     found.iter().for_each(|found| writer.record(&found.record));
     answer.authority.iter().for_each(|record| writer.record(record));
     let addresses = found.iter().flat_map(|found| &found.addresses);

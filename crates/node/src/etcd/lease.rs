@@ -74,14 +74,14 @@ pub(super) async fn time_to_live(
     call: &Call,
     request: LeaseTimeToLiveRequest,
 ) -> Result<Listed<LeaseTimeToLiveResponse>, Status> {
-    let found = call.service.keys.lease_with_keys(&call.caller, request.id, request.keys).await?;
+    let result = call.service.keys.lease_with_keys(&call.caller, request.id, request.keys).await?;
     let gone = LeaseTimeToLiveResponse {
         header: call.service.current_header(),
         id: request.id,
         ttl: -1,
         ..Default::default()
     };
-    let Some((LeaseLeft { lease, left }, keys)) = found else { return Ok(Listed::new(gone, None)) };
+    let Some((LeaseLeft { lease, left }, keys)) = result else { return Ok(Listed::new(gone, None)) };
     let keys = keys.map(|key| Some(Element::Key(Bytes::copy_from_slice(key.as_bytes()))));
     let head =
         LeaseTimeToLiveResponse { ttl: left.as_secs().cast_signed(), granted_ttl: lease.ttl.cast_signed(), ..gone };

@@ -19,7 +19,7 @@ use crate::budget::Resource;
 use crate::limits;
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::authorized::Writer;
-use crate::store::{Answer, AuthorizedStore, Consistency, Found, ReadOptions, Scope, WriteOptions};
+use crate::store::{Answer, AuthorizedStore, Consistency, ReadOptions, ReadResult, Scope, WriteOptions};
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.
 pub(crate) struct ServerCall {
@@ -42,7 +42,7 @@ impl ServerCall {
         &self,
         options: &ReadOptions,
         scope: Scope,
-        evaluate: impl Fn(&State, &Authorizer) -> Result<Found<T>, Failure> + Sync,
+        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
     ) -> impl Future<Output = Result<Answer<T>, Failure>> {
         self.store.read(&self.caller, options, scope, evaluate)
     }
@@ -52,7 +52,7 @@ impl ServerCall {
         &self,
         options: &ReadOptions,
         scopes: &[Scope],
-        evaluate: impl Fn(&State, &Authorizer) -> Result<Found<T>, Failure> + Sync,
+        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
     ) -> Result<Answer<T>, Failure> {
         let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
         // The request is charged for its first wait.
@@ -78,11 +78,11 @@ impl ServerCall {
         missing: impl FnOnce() -> Failure,
     ) -> Outcome {
         let subject = scopes[0].subject();
-        let found = |state: &State, authorizer: &Authorizer| {
+        let read_result = |state: &State, authorizer: &Authorizer| {
             let value = find(state, authorizer)?.map(|value| json::to_vec(&value, self.style()));
-            Ok(Found { value, index: state.index_of(subject) })
+            Ok(ReadResult { value, index: state.index_of(subject) })
         };
-        let answer = self.read_any(&self.query.read_options()?, scopes, found).await?;
+        let answer = self.read_any(&self.query.read_options()?, scopes, read_result).await?;
         let headers = if self.route.declares("cached") { reply::discovered(&answer) } else { reply::indexed(&answer) };
         let Some(body) = answer.value else {
             // A client can wait for it to appear.
@@ -271,14 +271,14 @@ impl ServerCall {
         };
         // A change of a node is no change of its checks, but it can add them to a list that selects by nodes.
         let by_nodes = subject == Subject::Check && self.route.declares("node-meta") && self.query.has("node-meta");
-        let found = |state: &State, authorizer: &Authorizer| {
+        let read_result = |state: &State, authorizer: &Authorizer| {
             let index = state.index_of(subject).max(if by_nodes { state.index_of(Subject::Node) } else { 0 });
-            Ok(Found { value: Some(seen(state, authorizer)), index })
+            Ok(ReadResult { value: Some(seen(state, authorizer)), index })
         };
         let answer = if by_nodes {
-            self.read_any(&options, &[scope, whole(Subject::Node)], found).await?
+            self.read_any(&options, &[scope, whole(Subject::Node)], read_result).await?
         } else {
-            self.read(&options, scope, found).await?
+            self.read(&options, scope, read_result).await?
         };
         let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
         Ok((answer.value.ok_or_else(no_state)?, headers))

@@ -165,7 +165,7 @@ impl Source<'_> {
     }
 
     async fn folder(&self, name: &str) -> Result<Vec<(PathBuf, Value)>> {
-        let (folder, mut found) = (self.dir.join(name), Vec::new());
+        let (folder, mut files) = (self.dir.join(name), Vec::new());
         let names = match self.world.disk.list(&folder).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
             names => names.map_err(|error| Error::io(format!("cannot read {}", folder.display()), &error))?,
@@ -173,9 +173,9 @@ impl Source<'_> {
         // Other names are folders, and files that were not completed.
         for name in names.iter().filter(|name| name.bytes().all(|byte| byte.is_ascii_hexdigit())) {
             let path = folder.join(name);
-            found.extend(Some(self.json(&path).await?).filter(|json| !json.is_null()).map(|json| (path, json)));
+            files.extend(Some(self.json(&path).await?).filter(|json| !json.is_null()).map(|json| (path, json)));
         }
-        Ok(found)
+        Ok(files)
     }
 
     async fn registrations(&self) -> Result<(Vec<Kept>, States)> {

@@ -36,7 +36,7 @@ pub(super) struct RuleGaps {
     epoch: Option<u64>,
     /// That of all rules, while some are old.
     digest: Option<Digest>,
-    found: Vec<(String, String)>,
+    gaps: Vec<(String, String)>,
 }
 
 impl RuleGaps {
@@ -52,9 +52,9 @@ impl RuleGaps {
             let is_old = |(prefix, _): (&Key, _)| rules.at(prefix).is_some_and(|rule| !rule.adds_up);
             let may_have_old = state.cluster_version() < STATE_FORMAT || rules.under(b"").any(is_old);
             let (epoch, digest) = (Some(state.epoch()), may_have_old.then(|| rules.digest()));
-            *self = RuleGaps { epoch, digest, found: rules.gaps().map(describe).collect() };
+            *self = RuleGaps { epoch, digest, gaps: rules.gaps().map(describe).collect() };
         }
-        self.found.clone()
+        self.gaps.clone()
     }
 }
 

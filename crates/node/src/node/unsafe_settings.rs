@@ -54,23 +54,23 @@ pub(super) fn find(config: &Config) -> Vec<(&'static str, String)> {
         ("ports.https", config.https_addrs(), Some(&config.tls.https)),
         ("ports.zookeeper", config.zookeeper_addrs(), zookeeper.and_then(|it| it.tls.as_ref())),
     ];
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for (key, addrs, tls) in ports {
-        found.extend(ExposedPort::new(config, addrs, tls).and_then(|port| Some((key, port.check(false).err()?))));
+        findings.extend(ExposedPort::new(config, addrs, tls).and_then(|port| Some((key, port.check(false).err()?))));
     }
     let denies = denies_by_default(config);
     if config.check_rules.remote_scripts && !denies {
         let risk = "every client of the HTTP API can run commands on this host: use enable_local_script_checks";
-        found.push(("enable_script_checks", risk.into()));
+        findings.push(("enable_script_checks", risk.into()));
     }
     if config.remote_exec && !denies {
         let risk = "every client of any agent can run commands on this host: set it to true, or deny by default";
-        found.push(("disable_remote_exec", risk.into()));
+        findings.push(("disable_remote_exec", risk.into()));
     }
     let rpc = &config.tls.internal_rpc;
     if rpc.verify_outgoing && !rpc.verify_server_hostname {
         let risk = "every certificate of the CA can act as a server: set it to true";
-        found.push(("tls.internal_rpc.verify_server_hostname", risk.into()));
+        findings.push(("tls.internal_rpc.verify_server_hostname", risk.into()));
     }
-    found
+    findings
 }

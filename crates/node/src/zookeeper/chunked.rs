@@ -10,7 +10,7 @@ use bytes::{Buf, Bytes};
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
 
-use super::replies::{ReplyTo, end, failed, found, part};
+use super::replies::{ReplyTo, end, failed, part, write_result};
 use super::wire::Writer;
 use super::wire::opcode::{GET_CHILDREN, MULTI_READ};
 use crate::limits;
@@ -18,7 +18,7 @@ use crate::serve::yield_now;
 use crate::state::Key;
 use crate::state::cursor::{Cursor, child_names};
 use crate::state::zookeeper::Code;
-use crate::store::zookeeper::Found;
+use crate::store::zookeeper::ZnodeReadResult;
 
 #[derive(Clone)]
 enum Piece {
@@ -48,7 +48,7 @@ pub(super) struct LongReply {
 
 impl LongReply {
     /// The reply to reads. `None` if it is too long.
-    pub async fn to_reads(to: &ReplyTo, zxid: u64, results: Vec<Result<Found, Code>>) -> Option<LongReply> {
+    pub async fn to_reads(to: &ReplyTo, zxid: u64, results: Vec<Result<ZnodeReadResult, Code>>) -> Option<LongReply> {
         let is_multi = to.opcode == MULTI_READ;
         let opcodes = if is_multi { &to.parts[..] } else { std::slice::from_ref(&to.opcode) };
         let results = Arc::new(Vec::from_iter(opcodes.iter().copied().zip(results)));
@@ -131,23 +131,23 @@ async fn measure(pieces: Pieces, most: usize) -> Option<(usize, usize)> {
 }
 
 /// The same bytes as in [`ReplyTo::read`].
-fn pieces((opcode, result): &(i32, Result<Found, Code>), is_multi: bool) -> Pieces {
+fn pieces((opcode, result): &(i32, Result<ZnodeReadResult, Code>), is_multi: bool) -> Pieces {
     let result = match result {
         Ok(result) => result,
         Err(code) => return Box::new(once(Piece::of(|out| failed(out, *code as i32)))),
     };
     let header = is_multi.then(|| Piece::of(|out| part(out, *opcode, 0))).into_iter();
     match result {
-        Found::Data(node) if node.data.is_some() => {
+        ZnodeReadResult::Data(node) if node.data.is_some() => {
             let data = node.data.clone().map(Bytes::from).unwrap_or_default();
             let length = Piece::of(|out| out.count(data.len()));
             Box::new(header.chain([length, Piece::Raw(data), Piece::of(|out| out.stat(&node.stat()))]))
         }
-        Found::Children(children, stat) => {
+        ZnodeReadResult::Children(children, stat) => {
             let count = Piece::of(|out| out.count(stat.children as usize));
             let stat = (*opcode != GET_CHILDREN).then(|| Piece::of(|out| out.stat(stat)));
             Box::new(header.chain([count]).chain(child_names(children).map(Piece::Text)).chain(stat))
         }
-        short => Box::new(header.chain([Piece::of(|out| found(out, *opcode, short))])),
+        short => Box::new(header.chain([Piece::of(|out| write_result(out, *opcode, short))])),
     }
 }

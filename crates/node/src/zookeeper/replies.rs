@@ -4,7 +4,7 @@ use super::wire::opcode::*;
 use super::wire::{EVENT, Writer};
 use crate::limits;
 use crate::state::zookeeper::{Applied, Code, Credentials, Event, Failure, Identity, Op, Request, Written};
-use crate::store::zookeeper::Found;
+use crate::store::zookeeper::ZnodeReadResult;
 
 /// The state of a client that gets an event.
 const CONNECTED: i32 = 3;
@@ -61,19 +61,21 @@ impl ReplyTo {
         }
     }
 
-    pub fn read(&self, out: &mut Writer, zxid: u64, results: &[Result<Found, Code>]) {
+    pub fn read(&self, out: &mut Writer, zxid: u64, results: &[Result<ZnodeReadResult, Code>]) {
         match (self.opcode, results) {
             (MULTI_READ, _) => self.with(out, zxid, |out| {
                 for (opcode, result) in self.parts.iter().zip(results) {
                     match result {
-                        Ok(result) => found(part(out, *opcode, 0), *opcode, result),
+                        Ok(result) => write_result(part(out, *opcode, 0), *opcode, result),
                         Err(code) => failed(out, *code as i32),
                     };
                 }
                 end(out)
             }),
             (_, [Err(code)]) => self.status(out, zxid, Err(*code)),
-            _ => self.with(out, zxid, |out| results.iter().flatten().fold(out, |out, it| found(out, self.opcode, it))),
+            _ => self.with(out, zxid, |out| {
+                results.iter().flatten().fold(out, |out, it| write_result(out, self.opcode, it))
+            }),
         }
     }
 
@@ -99,21 +101,22 @@ pub(super) fn event(out: &mut Writer, event: &Event) {
 }
 
 /// At least the size of their reply. `None` if it is long, and must be sent in chunks.
-pub(super) fn size(results: &[Result<Found, Code>]) -> Option<usize> {
-    let children = |found: &Found| if let Found::Children(_, stat) = found { stat.children as usize } else { 0 };
+pub(super) fn size(results: &[Result<ZnodeReadResult, Code>]) -> Option<usize> {
+    let children =
+        |read: &ZnodeReadResult| if let ZnodeReadResult::Children(_, stat) = read { stat.children as usize } else { 0 };
     if results.len() + results.iter().flatten().map(children).sum::<usize>() > limits::ZOOKEEPER_LONG_LIST {
         return None;
     }
-    let size = |result: &Result<Found, Code>| match result {
-        Ok(Found::Data(node)) => node.data_length(),
-        Ok(Found::Children(children, _)) => children.after("").map(|(name, _)| 4 + name.len()).sum(),
-        Ok(Found::Acl(acl, _)) => acl.bytes(),
-        Ok(Found::Paths(paths)) => paths.iter().map(|path| 4 + path.len()).sum(),
-        Ok(Found::Stat(_) | Found::Count(_)) | Err(_) => 0,
+    let size = |result: &Result<ZnodeReadResult, Code>| match result {
+        Ok(ZnodeReadResult::Data(node)) => node.data_length(),
+        Ok(ZnodeReadResult::Children(children, _)) => children.after("").map(|(name, _)| 4 + name.len()).sum(),
+        Ok(ZnodeReadResult::Acl(acl, _)) => acl.bytes(),
+        Ok(ZnodeReadResult::Paths(paths)) => paths.iter().map(|path| 4 + path.len()).sum(),
+        Ok(ZnodeReadResult::Stat(_) | ZnodeReadResult::Count(_)) | Err(_) => 0,
     };
     let size = RESULT_BYTES + results.iter().map(|result| RESULT_BYTES + size(result)).sum::<usize>();
     // An access list is bounded by the request that has set it.
-    (size <= limits::ZOOKEEPER_WHOLE_REPLY || matches!(results, [Ok(Found::Acl(..))])).then_some(size)
+    (size <= limits::ZOOKEEPER_WHOLE_REPLY || matches!(results, [Ok(ZnodeReadResult::Acl(..))])).then_some(size)
 }
 
 /// At least the size of the reply to a write.
@@ -143,16 +146,16 @@ fn applied<'a>(out: &'a mut Writer, opcode: i32, result: &Applied) -> &'a mut Wr
     }
 }
 
-pub(super) fn found<'a>(out: &'a mut Writer, opcode: i32, result: &Found) -> &'a mut Writer {
+pub(super) fn write_result<'a>(out: &'a mut Writer, opcode: i32, result: &ZnodeReadResult) -> &'a mut Writer {
     match result {
-        Found::Stat(stat) => out.stat(stat),
-        Found::Data(node) => out.data(node.data.as_deref()).stat(&node.stat()),
-        Found::Children(children, stat) => {
+        ZnodeReadResult::Stat(stat) => out.stat(stat),
+        ZnodeReadResult::Data(node) => out.data(node.data.as_deref()).stat(&node.stat()),
+        ZnodeReadResult::Children(children, stat) => {
             let out = children.after("").fold(out.count(stat.children as usize), |out, (name, _)| out.bytes(name));
             if opcode == GET_CHILDREN { out } else { out.stat(stat) }
         }
-        Found::Acl(acl, stat) => out.acl(acl).stat(stat),
-        Found::Count(count) => out.count(*count),
-        Found::Paths(paths) => out.texts(paths),
+        ZnodeReadResult::Acl(acl, stat) => out.acl(acl).stat(stat),
+        ZnodeReadResult::Count(count) => out.count(*count),
+        ZnodeReadResult::Paths(paths) => out.texts(paths),
     }
 }

@@ -203,9 +203,10 @@ impl Section {
     pub fn longest(&self, name: &[u8]) -> Option<Match> {
         let mut end = name.len();
         loop {
-            let (found, access) = self.beginnings.range::<[u8], _>((Unbounded, Included(&name[..end]))).next_back()?;
-            let common = found.iter().zip(name).take_while(|(one, other)| one == other).count();
-            if common == found.len() {
+            let (beginning, access) =
+                self.beginnings.range::<[u8], _>((Unbounded, Included(&name[..end]))).next_back()?;
+            let common = beginning.iter().zip(name).take_while(|(one, other)| one == other).count();
+            if common == beginning.len() {
                 return Some((common, *access));
             }
             end = common;

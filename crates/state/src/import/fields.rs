@@ -61,13 +61,13 @@ impl Fields {
         self.lost(record.value(), "", &mut |path| report.note(&format!("{what} lose the field {path}"), Some(name)));
     }
 
-    fn lost(&self, object: &Value, path: &str, found: &mut dyn FnMut(&str)) {
+    fn lost(&self, object: &Value, path: &str, report: &mut dyn FnMut(&str)) {
         for (name, value) in object.as_map().into_iter().flatten().filter(|(_, value)| !is_empty(value)) {
             let name = String::from_utf8_lossy(name.as_slice().unwrap_or_default());
             if let Some((_, inner)) = self.1.iter().find(|(own, _)| *own == name) {
-                inner.lost(value, &format!("{path}{name}."), found);
+                inner.lost(value, &format!("{path}{name}."), report);
             } else if !self.0.split(' ').chain(EVERYWHERE).any(|own| own == name) {
-                found(&format!("{path}{name}"));
+                report(&format!("{path}{name}"));
             }
         }
     }

@@ -109,10 +109,10 @@ pub fn find<'a>(
     luck: &mut StdRng,
 ) -> Vec<&'a Arc<ServiceRow>> {
     let name = if query.connect { in_mesh(&query.service) } else { query.service.clone() };
-    let mut found: Vec<_> = catalog.instances(&name).filter(|row| wanted(catalog, query, row)).collect();
-    found.shuffle(luck);
-    near::sort(catalog, &query.near, asking, &mut found, |row| &row.node_name);
-    found
+    let mut instances: Vec<_> = catalog.instances(&name).filter(|row| wanted(catalog, query, row)).collect();
+    instances.shuffle(luck);
+    near::sort(catalog, &query.near, asking, &mut instances, |row| &row.node_name);
+    instances
 }
 
 fn wanted(catalog: &Catalog, asked: &Service, row: &ServiceRow) -> bool {

@@ -117,9 +117,9 @@ impl State {
             Editable::Policy(id) => acl.policy(*id).map(|row| hash(&row.policy)),
             Editable::Role(id) => acl.role(*id).map(|row| hash(&(&row.role, acl.extension(Owner::Role(*id))))),
             Editable::Rule(prefix) => self.rules().at(prefix).map(|stored| hash(&(stored.rule, stored.extension))),
-            Editable::Intention(destination, selector) => self.intention(destination, selector).map(|found| {
+            Editable::Intention(destination, selector) => self.intention(destination, selector).map(|intention| {
                 // Its indexes are those of all intentions of the destination.
-                let Intention { id, source_name, action, permissions, description, meta, .. } = found;
+                let Intention { id, source_name, action, permissions, description, meta, .. } = intention;
                 hash(&(id, source_name, action, permissions, description, meta))
             }),
             Editable::Draft(prefix, name) => self.draft(prefix, name).map(|draft| draft.revision.to_string()),

@@ -43,8 +43,8 @@ impl FromStr for AclMode {
     type Err = String;
 
     fn from_str(text: &str) -> Result<AclMode, String> {
-        let found = [AclMode::Off, AclMode::Allow, AclMode::Deny].into_iter().find(|mode| mode.name() == text);
-        found.ok_or_else(|| format!("{text:?} is none of \"off\", \"allow\" and \"deny\""))
+        let parsed = [AclMode::Off, AclMode::Allow, AclMode::Deny].into_iter().find(|mode| mode.name() == text);
+        parsed.ok_or_else(|| format!("{text:?} is none of \"off\", \"allow\" and \"deny\""))
     }
 }
 

@@ -143,7 +143,7 @@ impl KvTable {
     /// prefix, and if nothing is found, it is the table's index. At least 1.
     pub fn prefix_index(&self, prefix: &[u8]) -> u64 {
         match self.rows.newest(prefix) {
-            Some(found) if !prefix.is_empty() => found.max(self.tombstones.newest_under(prefix)),
+            Some(index) if !prefix.is_empty() => index.max(self.tombstones.newest_under(prefix)),
             _ => self.index(),
         }
     }

@@ -225,10 +225,10 @@ impl State {
         // Uses the node's name as it is registered.
         let session = Session { node: node.node.name.clone(), ..session.clone() };
         for check in session.checks() {
-            let found = self.catalog.check(&session.node, check);
-            let found = found
-                .ok_or_else(|| Refusal::SessionCheckNotFound { check: check.clone(), node: session.node.clone() })?;
-            if found.check.status == Status::Critical {
+            let row = self.catalog.check(&session.node, check);
+            let row =
+                row.ok_or_else(|| Refusal::SessionCheckNotFound { check: check.clone(), node: session.node.clone() })?;
+            if row.check.status == Status::Critical {
                 return Err(Refusal::SessionCheckCritical { check: check.clone() });
             }
         }

@@ -247,10 +247,10 @@ impl Loader {
         state.park_loaded();
         let mut digest = state.digest();
         digest.add(self.since);
-        let (found, stored) = (digest.0, header.digest);
-        if found != stored {
+        let (computed, stored) = (digest.0, header.digest);
+        if computed != stored {
             return Err(Error::Operator(format!(
-                "the stored state is damaged: its rows have digest {found:032x}, its header says {stored:032x} at revision \
+                "the stored state is damaged: its rows have digest {computed:032x}, its header says {stored:032x} at revision \
                  {}",
                 header.revision
             )));

@@ -263,8 +263,8 @@ impl<V: Dated> Tree<V> {
             path.push((branch, step));
             node = branch.child(step)?;
         }
-        let Node::Leaf(found, old) = node else { return None };
-        if found.as_bytes() != key {
+        let Node::Leaf(leaf_key, old) = node else { return None };
+        if leaf_key.as_bytes() != key {
             return None;
         }
         let old = old.clone();
@@ -315,8 +315,8 @@ impl<V: Dated> Tree<V> {
 
     pub fn get(&self, key: &[u8]) -> Option<&V> {
         visits::record();
-        let (found, value) = self.root.as_ref()?.nearest(key);
-        (found.as_bytes() == key).then_some(value)
+        let (leaf_key, value) = self.root.as_ref()?.nearest(key);
+        (leaf_key.as_bytes() == key).then_some(value)
     }
 
     /// The newest change of the values with a prefix, or `None` if there are none.
@@ -350,7 +350,7 @@ impl<V: Dated> Tree<V> {
 
     /// The values from a key on.
     pub fn starting_at(&self, key: &[u8]) -> impl Iterator<Item = (&Key, &V)> + use<'_, V> {
-        let own = self.root.as_ref().map(|root| root.nearest(key)).filter(|(found, _)| found.as_bytes() == key);
+        let own = self.root.as_ref().map(|root| root.nearest(key)).filter(|(leaf_key, _)| leaf_key.as_bytes() == key);
         own.into_iter().chain(self.range(b"", Some(key)))
     }
 

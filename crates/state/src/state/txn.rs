@@ -324,10 +324,10 @@ impl State {
                     Some(row) if !matches!(verb, CatalogVerb::Set | CatalogVerb::Cas(_)) => row.node.name.clone(),
                     _ => node.name.clone(),
                 };
-                let found = |state: &State| {
+                let lookup = |state: &State| {
                     state.catalog.node(&name).map(|row| (row.modify_index, Given::Node(NodeRow::clone(row))))
                 };
-                self.operate_catalog(*verb, (Entity::Node, &name), given, found, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Node, &name), given, lookup, |state, write| match write {
                     Write::Put => state.put_node(node, step),
                     Write::Remove => {
                         state.remove_node(&name, step);
@@ -336,13 +336,13 @@ impl State {
                 })
             }
             Operation::Service { node, service, verb } => {
-                let found = |state: &State| {
+                let lookup = |state: &State| {
                     state
                         .catalog
                         .service(node, &service.id)
                         .map(|row| (row.modify_index, Given::Service(ServiceRow::clone(row))))
                 };
-                self.operate_catalog(*verb, (Entity::Service, &service.id), given, found, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Service, &service.id), given, lookup, |state, write| match write {
                     Write::Put => state.put_service(node, service, step),
                     Write::Remove => {
                         state.remove_service(node, &service.id, step);
@@ -351,13 +351,13 @@ impl State {
                 })
             }
             Operation::Check { node, check, verb } => {
-                let found = |state: &State| {
+                let lookup = |state: &State| {
                     state
                         .catalog
                         .check(node, &check.id)
                         .map(|row| (row.modify_index, Given::Check(CheckRow::clone(row))))
                 };
-                self.operate_catalog(*verb, (Entity::Check, &check.id), given, found, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Check, &check.id), given, lookup, |state, write| match write {
                     Write::Put => state.put_check(node, check, step),
                     Write::Remove => {
                         state.remove_check(node, &check.id, step);
@@ -429,10 +429,10 @@ impl State {
         verb: CatalogVerb,
         (kind, name): (Entity, &str),
         given: &mut Results,
-        found: impl Fn(&State) -> Option<(u64, Given)>,
+        lookup: impl Fn(&State) -> Option<(u64, Given)>,
         write: impl FnOnce(&mut State, Write) -> Result<()>,
     ) -> Result<()> {
-        let there = found(self);
+        let there = lookup(self);
         let index = there.as_ref().map_or(0, |(index, _)| *index);
         let stale_delete = || Err(Refusal::StaleCatalogDelete { kind, name: name.into() });
         match verb {
@@ -447,7 +447,7 @@ impl State {
             }
             CatalogVerb::Get => {}
         }
-        let (_, row) = found(self).ok_or_else(|| Refusal::CatalogRowNotFound { kind, name: name.into() })?;
+        let (_, row) = lookup(self).ok_or_else(|| Refusal::CatalogRowNotFound { kind, name: name.into() })?;
         given.push(row);
         Ok(())
     }

@@ -30,7 +30,7 @@ pub fn next<'a>(rest: &mut &'a [u8]) -> Option<(u8, &'a [u8])> {
 
 /// Reads the next value, which must have this tag.
 pub fn expect<'a>(rest: &mut &'a [u8], tag: u8) -> Option<&'a [u8]> {
-    next(rest).filter(|(found, _)| *found == tag).map(|(_, value)| value)
+    next(rest).filter(|(actual, _)| *actual == tag).map(|(_, value)| value)
 }
 
 /// Reads the next value with its tag and its length.

@@ -107,7 +107,7 @@ impl Section<'_> {
 
 /// Finds the sections, and the traces of lost ones, which the library would skip without an error.
 fn sections(text: &str) -> Vec<Result<Section<'_>, PemError>> {
-    let (mut found, mut lines) = (Vec::new(), lines(text).into_iter().peekable());
+    let (mut sections, mut lines) = (Vec::new(), lines(text).into_iter().peekable());
     // Whether an end may come without a section: after another end, or after a beginning that is commented out.
     let (mut follows_end, mut is_disabled) = (false, false);
     while let Some((number, line)) = lines.next() {
@@ -120,20 +120,20 @@ fn sections(text: &str) -> Vec<Result<Section<'_>, PemError>> {
                     break;
                 }
             }
-            found.push(Ok(Section { line: number, label, body }));
+            sections.push(Ok(Section { line: number, label, body }));
             (follows_end, is_disabled) = (true, false);
             continue;
         }
         if line.contains('\0') {
             // It belongs to a part in DER or in UTF-16.
-            found.push(Err(PemError::NotText));
+            sections.push(Err(PemError::NotText));
         } else if line.trim_matches(['-', '–', '—']) == "END CERTIFICATE" && !follows_end && !is_disabled {
-            found.push(Err(PemError::MissingBegin(number)));
+            sections.push(Err(PemError::MissingBegin(number)));
         }
         follows_end = line.starts_with(END);
         is_disabled = (line.contains(BEGIN) && line.is_ascii()) || (is_disabled && !line.contains(END));
     }
-    found
+    sections
 }
 
 /// The lines that are not blank, with their numbers. Joined files have byte order marks and the zeros of C between them, or

@@ -26,9 +26,9 @@ impl World {
             }
             None => (text, port),
         };
-        let found = self.timeout(limits::RESOLVE_WAIT, self.net.resolve(host)).await;
-        let found = found.ok_or_else(|| Error::Retry(format!("no answer for the name {host}")))?;
-        let found = found.map_err(|e| Error::io(format!("cannot resolve {host}"), &e))?;
-        Ok(found.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
+        let resolved = self.timeout(limits::RESOLVE_WAIT, self.net.resolve(host)).await;
+        let resolved = resolved.ok_or_else(|| Error::Retry(format!("no answer for the name {host}")))?;
+        let resolved = resolved.map_err(|e| Error::io(format!("cannot resolve {host}"), &e))?;
+        Ok(resolved.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
     }
 }

@@ -7,7 +7,7 @@ mod literature;
 mod nodes;
 mod store;
 
-use crate::record::history::{Call, Found, History, Operation, Outcome};
+use crate::record::history::{Call, History, ObservedRow, Operation, Outcome};
 use crate::record::player::Player;
 
 /// An operation on one key between two positions; no answer came if `end` is 0.
@@ -37,7 +37,7 @@ fn get(start: u64, end: u64, value: u64, index: u64) -> Operation {
 
 /// The same of a key that was created at another revision.
 fn get_of(start: u64, end: u64, value: u64, index: u64, create_index: u64) -> Operation {
-    let found = Some(Found { value, modify_index: index, create_index });
+    let found = Some(ObservedRow { value, modify_index: index, create_index });
     op(start, end, Call::Get, Outcome::Read { found, index })
 }
 

@@ -2,7 +2,7 @@
 
 use proptest::prelude::*;
 
-use crate::record::history::{Call, Found, History, Operation, OperationId, Outcome};
+use crate::record::history::{Call, History, ObservedRow, Operation, OperationId, Outcome};
 use crate::record::player::Player;
 
 /// One request of a plan.
@@ -54,7 +54,7 @@ pub fn plans(requests: std::ops::RangeInclusive<usize>, keys: u8) -> impl Strate
 
 #[derive(Default)]
 struct Store {
-    rows: std::collections::BTreeMap<String, Found>,
+    rows: std::collections::BTreeMap<String, ObservedRow>,
     revision: u64,
     /// Newest change of any key.
     newest: u64,
@@ -74,7 +74,7 @@ impl Store {
                 self.revision += 1;
                 self.newest = self.revision;
                 let create_index = row.map_or(self.revision, |row| row.create_index);
-                self.rows.insert(key.into(), Found { value, modify_index: self.revision, create_index });
+                self.rows.insert(key.into(), ObservedRow { value, modify_index: self.revision, create_index });
             }
             Call::Delete { .. } if applied && row.is_some() => {
                 self.revision += 1;
@@ -183,15 +183,15 @@ pub fn mutate(operations: &mut [Operation], (which, how, what): Mutation) {
         Outcome::Read { .. } if how % 5 == 0 => Outcome::Read { found: None, index: step + 1 },
         Outcome::Read { found: Some(found), .. } if how % 2 == 0 => {
             let modify_index = (found.modify_index + step).saturating_sub(3).max(1);
-            Outcome::Read { found: Some(Found { modify_index, ..found }), index: modify_index }
+            Outcome::Read { found: Some(ObservedRow { modify_index, ..found }), index: modify_index }
         }
         Outcome::Read { found: Some(found), index } if how % 7 == 0 => {
             let create_index = (found.create_index + step).saturating_sub(3).max(1);
-            Outcome::Read { found: Some(Found { create_index, ..found }), index }
+            Outcome::Read { found: Some(ObservedRow { create_index, ..found }), index }
         }
         Outcome::Read { .. } if !written.is_empty() => {
             let value = written[usize::from(what) % written.len()];
-            let found = Found { value, modify_index: step + 3, create_index: 3 + step / 2 };
+            let found = ObservedRow { value, modify_index: step + 3, create_index: 3 + step / 2 };
             Outcome::Read { found: Some(found), index: found.modify_index }
         }
         Outcome::Written { applied } if how % 2 == 0 => Outcome::Written { applied: !applied },

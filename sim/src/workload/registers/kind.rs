@@ -17,7 +17,7 @@ use quorate::state::State;
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::record::history::{Found, Outcome};
+use crate::record::history::{ObservedRow, Outcome};
 use crate::record::register::Kind;
 use crate::workload::http::Reply;
 
@@ -159,7 +159,7 @@ impl Kind {
     ///
     /// # Errors
     /// As [`Kind::read`].
-    pub fn in_backup(self, name: &str, state: &State) -> Result<Option<Found>, String> {
+    pub fn in_backup(self, name: &str, state: &State) -> Result<Option<ObservedRow>, String> {
         let key = |name: &str| {
             let row = state.kv().get(name.as_bytes())?;
             let value = std::str::from_utf8(&row.value).ok().and_then(|value| value.trim_end().parse().ok());
@@ -167,7 +167,7 @@ impl Kind {
         };
         let whole = |(value, modify_index, create_index): (Option<u64>, u64, u64)| {
             let value = value.ok_or_else(|| format!("{name} holds nothing that anybody wrote"))?;
-            Ok::<_, String>(Found { value, modify_index, create_index })
+            Ok::<_, String>(ObservedRow { value, modify_index, create_index })
         };
         match self {
             Kind::Key => key(name).map(whole).transpose(),
@@ -236,15 +236,15 @@ struct Part {
     kv: KvEntry,
 }
 
-fn entry(entry: Option<&KvEntry>) -> Result<Found, String> {
+fn entry(entry: Option<&KvEntry>) -> Result<ObservedRow, String> {
     let found = entry.and_then(|entry| {
         let value = std::str::from_utf8(&entry.value).ok()?.trim_end().parse().ok()?;
-        Some(Found { value, modify_index: entry.modify_index, create_index: entry.create_index })
+        Some(ObservedRow { value, modify_index: entry.modify_index, create_index: entry.create_index })
     });
     found.ok_or_else(|| format!("what was read is nothing that anybody wrote: {}", serde_json::json!(entry)))
 }
 
-fn machine(body: &[u8]) -> Result<Option<Found>, String> {
+fn machine(body: &[u8]) -> Result<Option<ObservedRow>, String> {
     let body: Value = serde_json::from_slice(body).unwrap_or_default();
     if body.is_null() {
         return Ok(None);
@@ -254,7 +254,7 @@ fn machine(body: &[u8]) -> Result<Option<Found>, String> {
     let found = || {
         let value = value.filter(|value| number("/Services/s/Port") == Some(port(*value)))?;
         let (modify_index, create_index) = (number("/Node/ModifyIndex")?, number("/Node/CreateIndex")?);
-        Some(Found { value, modify_index, create_index })
+        Some(ObservedRow { value, modify_index, create_index })
     };
     found().map(Some).ok_or_else(|| format!("a machine and its service are of different registrations: {body}"))
 }
@@ -293,7 +293,7 @@ mod tests {
     fn halves_of_pairs_and_machines_are_contradictions() {
         let pair = |rows: &[String]| Kind::Pair.read(&answer(200, 9, &format!("[{}]", rows.join(","))));
         let (a, b, other) = (row("p0/a", "7  ", 5), row("p0/b", "7", 5), row("p0/b", "8", 6));
-        let whole = Found { value: 7, modify_index: 5, create_index: 2 };
+        let whole = ObservedRow { value: 7, modify_index: 5, create_index: 2 };
         assert_eq!(pair(&[a.clone(), b.clone()]), Ok(Outcome::Read { found: Some(whole), index: 9 }));
         assert!(pair(std::slice::from_ref(&a)).is_err());
         assert!(pair(&[a.clone(), other]).is_err());

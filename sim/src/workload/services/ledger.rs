@@ -82,7 +82,7 @@ pub enum Look {
 }
 
 /// What was found: with the shape, where that is shown.
-pub type Found = BTreeMap<u16, Option<Shape>>;
+pub type ObservedInstances = BTreeMap<u16, Option<Shape>>;
 
 /// Something that a reader was shown and must not be.
 #[derive(Debug, PartialEq, Eq)]
@@ -138,7 +138,7 @@ impl Ledger {
     }
 
     /// Looks for what cannot be in an answer that has come now, to a question asked after the glimpse.
-    pub fn judge(&self, glimpse: &Glimpse, look: Look, found: &Found, now: Duration) -> Vec<Wrong> {
+    pub fn judge(&self, glimpse: &Glimpse, look: Look, found: &ObservedInstances, now: Duration) -> Vec<Wrong> {
         let mut wrong = Vec::new();
         for (port, (moves, known)) in &glimpse.0 {
             let Some(entry) = self.entries.get(port).filter(|entry| entry.moves == *moves && now < known.until) else {
@@ -244,7 +244,7 @@ mod tests {
         assert!(ledger.glimpse("web").0.is_empty(), "the cluster has not heard of it");
         ledger.settle(80, known(shape(Passing, 1)), true);
         let glimpse = ledger.glimpse("web");
-        let judge = |ledger: &Ledger, now| ledger.judge(&glimpse, Look::All, &Found::new(), at(now)).len();
+        let judge = |ledger: &Ledger, now| ledger.judge(&glimpse, Look::All, &ObservedInstances::new(), at(now)).len();
         assert_eq!((judge(&ledger, 8), judge(&ledger, 9)), (1, 0));
         let before = ledger.begin(80, "web", AGENT);
         assert_eq!(judge(&ledger, 8), 0, "it is being changed");

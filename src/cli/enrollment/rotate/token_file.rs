@@ -35,7 +35,7 @@ impl TokenFile {
             }
             real => real.with_context(|| format!("cannot read {name}"))?,
         };
-        let is_regular = disk.file_type(&real).await.is_ok_and(|found| found == FileType::File);
+        let is_regular = disk.file_type(&real).await.is_ok_and(|file_type| file_type == FileType::File);
         ensure!(is_regular, "{name} is no regular file, so it cannot keep a token");
         disk.open(path, OpenMode::Write).await.with_context(|| format!("cannot write {name}"))?;
         let bytes = disk.read_all(path, limits::MIB).await.with_context(|| format!("cannot read {name}"))?;

@@ -322,7 +322,7 @@ impl Directory {
     /// `None` if it is missing or torn.
     async fn manifest(&self, generation: &str) -> anyhow::Result<Option<Manifest>> {
         let path = self.root.join(format!("{generation}{MANIFEST}"));
-        let bytes = found(self.world.disk.read_all(&path, limits::MAX_INPUT).await);
+        let bytes = if_exists(self.world.disk.read_all(&path, limits::MAX_INPUT).await);
         let bytes = bytes.with_context(|| failed("read", &path))?;
         let manifest = bytes.and_then(|bytes| serde_json::from_slice::<Manifest>(&bytes).ok());
         Ok(manifest.filter(|manifest| names::check("", manifest.files.keys()).is_ok()))
@@ -348,7 +348,7 @@ impl Directory {
         for (name, file) in files.iter().filter(|(name, file)| now.manifest.files.get(*name) == Some(&file.private)) {
             let (disk, path) = (&self.world.disk, self.root.join(&now.name).join(name));
             let is_equal = disk.read_all(&path, file.bytes.len()).await.is_ok_and(|stored| stored == file.bytes);
-            let is_file = disk.file_type(&path).await.is_ok_and(|found| found == FileType::File);
+            let is_file = disk.file_type(&path).await.is_ok_and(|file_type| file_type == FileType::File);
             let has_mode =
                 disk.mode(&path).await.is_ok_and(|mode| mode.is_none_or(|mode| !file.executable || mode & 0o100 != 0));
             let was_executable = now.manifest.executables.contains(name);
@@ -515,7 +515,7 @@ impl Directory {
 
     async fn adopt(&self, from: &Path, to: &Path) -> io::Result<()> {
         let disk = &self.world.disk;
-        if found(disk.file_type(to).await)?.is_some() {
+        if if_exists(disk.file_type(to).await)?.is_some() {
             return Err(ErrorKind::AlreadyExists.into());
         }
         disk.create_shared_dir_all(to.parent().unwrap_or(to)).await?;
@@ -525,7 +525,7 @@ impl Directory {
     /// Gives each name at the top of a generation its link, unless the name is taken. Returns all these names.
     async fn link_names(&self, generation: &str) -> anyhow::Result<BTreeSet<String>> {
         let (disk, dir) = (&self.world.disk, self.root.join(generation));
-        let names = found(disk.list(&dir).await).with_context(|| failed("read", &dir))?.unwrap_or_default();
+        let names = if_exists(disk.list(&dir).await).with_context(|| failed("read", &dir))?.unwrap_or_default();
         let taken = BTreeSet::from_iter(disk.list(&self.root).await.with_context(|| failed("read", &self.root))?);
         let written = self.manifest(generation).await?.map(|manifest| manifest.files).unwrap_or_default();
         let own: BTreeSet<String> = written.keys().map(|name| names::top(name).to_owned()).collect();
@@ -552,7 +552,7 @@ impl Directory {
         let mut next = 0;
         while let Some(dir) = dirs.get(next).cloned() {
             let path = top.join(&dir);
-            let listed = found(self.world.disk.list(&path).await).with_context(|| failed("read", &path))?;
+            let listed = if_exists(self.world.disk.list(&path).await).with_context(|| failed("read", &path))?;
             for name in listed.unwrap_or_default() {
                 match self.file_type(&path.join(&name)).await? {
                     Some(FileType::Dir) => dirs.push(format!("{dir}{name}/")),
@@ -591,7 +591,7 @@ impl Directory {
 
     /// Removes a file or a link, if it exists.
     async fn remove(&self, path: &Path) -> anyhow::Result<()> {
-        match found(self.world.disk.remove(path).await) {
+        match if_exists(self.world.disk.remove(path).await) {
             // Windows removes a link to a directory as a directory.
             Err(error) if self.world.disk.remove_dir(path).await.is_err() => Err(error).context(failed("remove", path)),
             _ => Ok(()),
@@ -603,7 +603,7 @@ impl Directory {
     }
 
     async fn file_type(&self, path: &Path) -> anyhow::Result<Option<FileType>> {
-        found(self.world.disk.file_type(path).await).with_context(|| failed("read", path))
+        if_exists(self.world.disk.file_type(path).await).with_context(|| failed("read", path))
     }
 }
 
@@ -611,7 +611,7 @@ fn applied(generation: &Path, command: &[String]) -> Vec<u8> {
     format!("{:?} {command:?}\n", generation.file_name().unwrap_or_default()).into_bytes()
 }
 
-fn found<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
+fn if_exists<T>(outcome: io::Result<T>) -> io::Result<Option<T>> {
     match outcome {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
         outcome => outcome.map(Some),

@@ -96,8 +96,8 @@ impl Source for ZooKeeperSource {
         let warnings = warnings(&self.scope, &records);
         records.retain(|name, _| self.scope.covers(name.as_bytes()));
         let ancestors = Vec::from_iter(root.match_indices('/').skip(1).map(|(slash, _)| root[..slash].to_owned()));
-        for (ancestor, found) in ancestors.iter().zip(self.read_nodes(&ancestors).await?) {
-            records.extend(found.map(|(node, _)| (ancestor.as_str().into(), Record::Node(node))));
+        for (ancestor, znode) in ancestors.iter().zip(self.read_nodes(&ancestors).await?) {
+            records.extend(znode.map(|(node, _)| (ancestor.as_str().into(), Record::Node(node))));
         }
         self.has_snapshot = true;
         Ok(Snapshot { position, records, warnings })
@@ -176,16 +176,16 @@ impl ZooKeeperSource {
             let window = Vec::from_iter(paths.take(WINDOW));
             let nodes = self.read_nodes(&window).await?;
             let mut new_parents = Vec::new();
-            for (path, found) in window.into_iter().zip(nodes) {
+            for (path, znode) in window.into_iter().zip(nodes) {
                 let has_parent = path == self.scope.root || path::parent(&path).is_some_and(|it| self.is_lasting(it));
                 // An orphan is read again with its parent.
-                let found = found.filter(|_| has_parent);
+                let znode = znode.filter(|_| has_parent);
                 let known = self.stats.get(&path).copied();
-                let is_replaced = known.map(|stat| stat.czxid) != found.as_ref().map(|(_, stat)| stat.czxid);
+                let is_replaced = known.map(|stat| stat.czxid) != znode.as_ref().map(|(_, stat)| stat.czxid);
                 if is_replaced {
                     self.forget(&path, updates);
                 }
-                let Some((node, stat)) = found.filter(|(_, stat)| known != Some(*stat)) else { continue };
+                let Some((node, stat)) = znode.filter(|(_, stat)| known != Some(*stat)) else { continue };
                 // Without a watch, nothing else tells of a child that is newer than the sweep.
                 let may_lack_children = stat.children > 0 && (is_replaced || !self.has_watch);
                 new_parents.extend(may_lack_children.then(|| (path.clone(), stat)));

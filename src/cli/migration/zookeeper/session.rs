@@ -144,7 +144,7 @@ impl Session {
             let reply = self.expect(first).await?;
             let mut results = reply.fields();
             for (index, (path, _)) in batched {
-                stats[index] = found(path, next_result(&mut results)?)?;
+                stats[index] = if_exists(path, next_result(&mut results)?)?;
             }
         }
         single.iter().for_each(|(_, (path, _))| self.queue(opcode::EXISTS, |out| out.bytes(path).flag(false)));
@@ -197,7 +197,7 @@ impl Session {
     /// The next reply, which is about `path`. `None` if there is no such node.
     pub async fn receive(&mut self, path: &str) -> anyhow::Result<Option<Reply>> {
         let reply = self.next_reply().await?;
-        found(path, if reply.error == 0 { Ok(reply) } else { Err(reply.error) })
+        if_exists(path, if reply.error == 0 { Ok(reply) } else { Err(reply.error) })
     }
 
     /// [`Session::receive`] for a node that must exist.
@@ -236,12 +236,12 @@ fn next_result(fields: &mut Reader<'_>) -> Result<Result<Stat, i32>, Malformed> 
 
 /// Fails unless an operation has succeeded.
 pub fn check_code(path: &str, code: i32) -> anyhow::Result<()> {
-    found(path, if code == 0 { Ok(()) } else { Err(code) })?
+    if_exists(path, if code == 0 { Ok(()) } else { Err(code) })?
         .with_context(|| format!("the source lacks {path:?} or its parent"))
 }
 
 /// Interprets the error code of an operation. `None` if there is no such node.
-fn found<T>(path: &str, result: Result<T, i32>) -> anyhow::Result<Option<T>> {
+fn if_exists<T>(path: &str, result: Result<T, i32>) -> anyhow::Result<Option<T>> {
     match result {
         Ok(value) => Ok(Some(value)),
         Err(code) if code == Code::NoNode as i32 => Ok(None),

@@ -62,15 +62,15 @@ impl Local {
         // The alias of a service needs no right for the node, so it must not quote the node's checks.
         let (of_node, own): (Vec<_>, Vec<_>) =
             others.partition(|other| service.is_some() && other.service_id.is_empty());
-        let mut found = judge::together(there, own.into_iter());
-        if found.status != Status::Passing && service.as_ref().is_some_and(|of| !self.may_quote(alias, of)) {
-            found.output = "A check of the aliased service is failing.".into();
+        let mut result = judge::together(there, own.into_iter());
+        if result.status != Status::Passing && service.as_ref().is_some_and(|of| !self.may_quote(alias, of)) {
+            result.output = "A check of the aliased service is failing.".into();
         }
-        if let Some(status) = of_node.iter().map(|check| check.status).max().filter(|worst| *worst > found.status) {
-            (found.status, found.output) = (status, "A check of the node is failing.".into());
+        if let Some(status) = of_node.iter().map(|check| check.status).max().filter(|worst| *worst > result.status) {
+            (result.status, result.output) = (status, "A check of the node is failing.".into());
         }
         // Two checks can quote each other.
-        found.output.truncate(found.output.floor_char_boundary(self.rules.output));
-        self.stand(id, found.status, found.output, now);
+        result.output.truncate(result.output.floor_char_boundary(self.rules.output));
+        self.stand(id, result.status, result.output, now);
     }
 }

@@ -3,17 +3,17 @@
 use std::time::Duration;
 
 use super::tail::Tail;
-use super::{Found, critical, reason};
+use super::{ProbeResult, critical, reason};
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::catalog::Status;
 use crate::world::{Given, World};
 
 /// Runs the command of a check.
-pub async fn look(world: &World, words: &[String], timeout: Duration, output: usize) -> Found {
+pub async fn look(world: &World, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
     let mut said = Tail::new(output);
     match run_into(world, words, &Given::default(), timeout, &mut said).await {
-        Ok(code) => Found { status: judge(code.map(i64::from)), output: said.report() },
+        Ok(code) => ProbeResult { status: judge(code.map(i64::from)), output: said.report() },
         Err(Unended::Late) => {
             let text = format!("Timed out ({}) running check\n\n{}", GoDuration::from(timeout), said.report());
             critical(if said.total() == 0 { text.trim_end().into() } else { text })

@@ -19,7 +19,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 
 use super::tail::Tail;
-use super::{Found, command, critical, dial, reason};
+use super::{ProbeResult, command, critical, dial, reason};
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::world::{BoxStream, World};
@@ -28,10 +28,10 @@ use crate::world::{BoxStream, World};
 const SOCKET: &str = "/var/run/docker.sock";
 
 /// Runs a command in a container.
-pub async fn look(world: &World, container: &str, words: &[String], timeout: Duration, output: usize) -> Found {
+pub async fn look(world: &World, container: &str, words: &[String], timeout: Duration, output: usize) -> ProbeResult {
     let mut said = Tail::new(output);
     match world.timeout(timeout, run(world, container, words, timeout, &mut said)).await {
-        Some(Ok(code)) => Found { status: command::judge(code), output: said.report() },
+        Some(Ok(code)) => ProbeResult { status: command::judge(code), output: said.report() },
         Some(Err(error)) => critical(format!("Docker container {container}: {}", reason(&error))),
         None => critical(format!("Timed out ({}) running check", GoDuration::from(timeout))),
     }

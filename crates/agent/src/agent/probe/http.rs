@@ -22,7 +22,7 @@ use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_enco
 use super::proxy::Proxy;
 use super::spelling::Respelled;
 use super::tail::Tail;
-use super::{Found, critical, dial, late, reason};
+use super::{ProbeResult, critical, dial, late, reason};
 use crate::limits;
 use crate::state::catalog::Status;
 use crate::tls;
@@ -55,7 +55,7 @@ struct Head {
 
 /// A response with any status.
 pub(crate) struct Fetched {
-    /// Such as `GET https://example.com: 404 Not Found`.
+    /// Such as `GET https://example.com: 404 Not ProbeResult`.
     pub summary: String,
     pub status: StatusCode,
     /// The header `WWW-Authenticate`, or empty.
@@ -67,7 +67,7 @@ pub(crate) struct Fetched {
 type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
 /// Sends the request and judges the status. A body that is cut off or does not end has no influence.
-pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, output: usize) -> Found {
+pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, output: usize) -> ProbeResult {
     let what = format!("HTTP {} {}", question.method, shown(question.url));
     let (mut status, mut body) = (None, Tail::new(output));
     let mut keep = |part: &[u8]| {
@@ -79,7 +79,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
     };
-    Found { status: judge(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
+    ProbeResult { status: judge(status), output: format!("{what}: {phrase} Output: {}", body.text()) }
 }
 
 /// Fetches a document of at most `most` bytes. A redirect may leave neither its host nor HTTPS.

@@ -36,7 +36,7 @@ const USER_AGENT: &str = "Consul Health Check";
 
 /// The result of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
+pub struct ProbeResult {
     pub status: Status,
     /// The output, for people.
     pub output: String,
@@ -162,7 +162,7 @@ impl Target {
 }
 
 /// Runs a probe once. If the future is dropped, the connection is closed and the command is killed.
-pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> Found {
+pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> ProbeResult {
     let client = |tls: &Option<Tls>| tls.as_ref().map(|tls| tls.client(own));
     let (timeout, output) = (probe.timeout, probe.output);
     match &probe.target {
@@ -173,18 +173,20 @@ pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> Found {
         Target::Tcp { address, tls } => {
             let connected =
                 within(world, timeout, dial::connect(world, address, client(tls).as_ref(), None, timeout)).await;
-            found(&format!("TCP connect {address}"), connected.map(drop))
+            to_result(&format!("TCP connect {address}"), connected.map(drop))
         }
-        Target::Udp { address } => found(&format!("UDP connect {address}"), udp::look(world, address, timeout).await),
+        Target::Udp { address } => {
+            to_result(&format!("UDP connect {address}"), udp::look(world, address, timeout).await)
+        }
         Target::Grpc { address, service, tls } => {
             let serving =
                 within(world, timeout, grpc::look(world, address, service, client(tls).as_ref(), timeout)).await;
             let of = if service.is_empty() { "" } else { "/" };
-            found(&format!("gRPC health {address}{of}{service}"), serving)
+            to_result(&format!("gRPC health {address}{of}{service}"), serving)
         }
         Target::H2Ping { address, tls } => {
             let answered = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
-            found(&format!("HTTP/2 ping {address}"), answered)
+            to_result(&format!("HTTP/2 ping {address}"), answered)
         }
         Target::Command { words } => command::look(world, words, timeout, output).await,
         Target::Docker { container, words } => docker::look(world, container, words, timeout, output).await,
@@ -202,15 +204,15 @@ fn late(timeout: Duration) -> io::Error {
 }
 
 /// The result of a probe that can only succeed or fail.
-fn found(what: &str, outcome: io::Result<()>) -> Found {
+fn to_result(what: &str, outcome: io::Result<()>) -> ProbeResult {
     match outcome {
-        Ok(()) => Found { status: Status::Passing, output: format!("{what}: Success") },
+        Ok(()) => ProbeResult { status: Status::Passing, output: format!("{what}: Success") },
         Err(error) => critical(format!("{what}: {}", reason(&error))),
     }
 }
 
-fn critical(output: String) -> Found {
-    Found { status: Status::Critical, output }
+fn critical(output: String) -> ProbeResult {
+    ProbeResult { status: Status::Critical, output }
 }
 
 /// The root cause of an error, without the number of the operating system.

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::tail::Tail;
-use super::{Found, critical, late, reason};
+use super::{ProbeResult, critical, late, reason};
 use crate::limits;
 use crate::state::catalog::Status;
 use crate::world::{Given, World};
@@ -13,7 +13,7 @@ const ANSWER: usize = 1024;
 
 /// Asks systemd. A service that is starting is critical too, because a service that fails again and again is in this
 /// state most of the time.
-pub async fn look(world: &World, name: &str, timeout: Duration) -> Found {
+pub async fn look(world: &World, name: &str, timeout: Duration) -> ProbeResult {
     let what = format!("OS service {name}");
     let words = ["systemctl", "is-active", "--", name].map(str::to_owned);
     let mut said = Tail::new(ANSWER);
@@ -25,7 +25,7 @@ pub async fn look(world: &World, name: &str, timeout: Duration) -> Found {
     match world.timeout(timeout, ask).await {
         Some(Ok(code)) => {
             let status = if code == Some(0) { Status::Passing } else { Status::Critical };
-            Found { status, output: format!("{what}: {}", said.text().trim()) }
+            ProbeResult { status, output: format!("{what}: {}", said.text().trim()) }
         }
         Some(Err(error)) => critical(format!("{what}: cannot ask systemd: {}", reason(&error))),
         None => critical(format!("{what}: {}", late(timeout))),

@@ -85,8 +85,8 @@ impl Handler {
                 let body = String::from_utf8_lossy(&json).into_owned();
                 let (target, timeout) = (request(to, &index, body), self.patience);
                 let probe = Probe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
-                let found = probe::look(world, &probe, &Default::default()).await;
-                if found.status == Status::Passing { Ok(()) } else { Err(without_path(&found.output, &to.path)) }
+                let result = probe::look(world, &probe, &Default::default()).await;
+                if result.status == Status::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
             }
         }
     }

@@ -183,10 +183,10 @@ impl Raft {
     /// The addresses that get a hello: those of the configuration, and those of all known servers.
     async fn addresses(&self) -> Vec<SocketAddr> {
         let (world, joining) = (&self.inner.world, &self.inner.joining);
-        let mut found = Vec::new();
+        let mut resolved = Vec::new();
         for text in &joining.discovery.addresses {
             match world.addresses(text, joining.discovery.port).await {
-                Ok(addresses) => found.extend(addresses),
+                Ok(addresses) => resolved.extend(addresses),
                 Err(error) => tracing::warn!(address = %text, %error, "cannot resolve an address to join"),
             }
         }
@@ -194,16 +194,16 @@ impl Raft {
         if *joining.may_rejoin.borrow() || !self.inner.links.cluster.has_left() {
             let members = self.servers_here().into_iter().map(|server| server.member);
             let known = members.chain(joining.sees(world).into_values()).chain(joining.hosts());
-            found.extend(known.filter_map(|member| crate::raft::links::address(&member).ok()));
+            resolved.extend(known.filter_map(|member| crate::raft::links::address(&member).ok()));
             let gossiped = joining.discovery.members.as_ref().map(|members| members.borrow().clone());
-            found.extend(gossiped.iter().flat_map(|members| members.iter()).filter_map(|member| member.server()));
+            resolved.extend(gossiped.iter().flat_map(|members| members.iter()).filter_map(|member| member.server()));
         }
         let own = crate::raft::links::address(&joining.member).ok();
-        found.retain(|address| Some(*address) != own);
-        found.sort_unstable();
-        found.dedup();
-        found.truncate(limits::MAX_SERVERS);
-        found
+        resolved.retain(|address| Some(*address) != own);
+        resolved.sort_unstable();
+        resolved.dedup();
+        resolved.truncate(limits::MAX_SERVERS);
+        resolved
     }
 
     /// Sends a hello to all addresses, once. Returns the answers with their addresses.
@@ -393,12 +393,12 @@ fn check_founder_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHel
 
 /// Says why waiting founds no cluster. With more servers than expected, two groups of them could each found one.
 fn check_founder_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
-    let (expect, found) = (own.expect, own.sees.len());
+    let (expect, seen) = (own.expect, own.sees.len());
     let mut others = hellos.iter().map(|(_, hello)| hello);
     let why = match others.find(|other| ![0, expect].contains(&other.expect)) {
         _ if expect < 2 => return Ok(()),
         Some(other) => format!("{} has bootstrap_expect {}", other.member.name, other.expect),
-        None if found > expect as usize => format!("{found} servers have bootstrap_expect"),
+        None if seen > expect as usize => format!("{seen} servers have bootstrap_expect"),
         None => return Ok(()),
     };
     Err(Error::Operator(format!(

@@ -237,15 +237,18 @@ impl Wal {
         if let Some(parent) = dir.parent().filter(|parent| *parent != Path::new("")) {
             world.disk.sync_dir(parent).await.map_err(doing)?;
         }
-        let found = recover::recover(world, dir, on_full).await?;
-        let mut keeper = Keeper::new(world.clone(), dir.into(), capacity, found.spares);
-        probe!(found.log.is_some() && found.unneeded.len() > 1, "a start finds a segment that was about to be removed");
-        for sequence in found.unneeded {
+        let recovered = recover::recover(world, dir, on_full).await?;
+        let mut keeper = Keeper::new(world.clone(), dir.into(), capacity, recovered.spares);
+        probe!(
+            recovered.log.is_some() && recovered.unneeded.len() > 1,
+            "a start finds a segment that was about to be removed"
+        );
+        for sequence in recovered.unneeded {
             keeper.retire(sequence).await;
         }
         let ((orders, ordered), clock) = (mpsc::unbounded_channel(), world.clock.clone());
         let to_keeper = orders.downgrade();
-        let (shared, writer) = match found.log {
+        let (shared, writer) = match recovered.log {
             Some(log) => {
                 let shared = Arc::new(Shared::new(log.tail, log.extents));
                 let writer =

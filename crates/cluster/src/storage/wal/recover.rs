@@ -38,7 +38,7 @@ pub fn open_server_log<'a>(world: &'a World, dir: &'a Path, segment_bytes: usize
 }
 
 /// The content of a directory.
-pub(super) struct Found {
+pub(super) struct RecoveredFiles {
     /// `None` if there is no log yet.
     pub(super) log: Option<Log>,
     /// Segments that are no longer needed.
@@ -61,7 +61,7 @@ pub(super) struct Log {
 ///
 /// # Errors
 /// [`Error::Operator`] if the disk cannot be read, or if its data is damaged.
-pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> Result<Found> {
+pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> Result<RecoveredFiles> {
     let names = world.disk.list(dir).await.map_err(|error| Error::io(dir.display(), &error))?;
     let (mut segments, mut spares) = (Vec::new(), Vec::new());
     for name in names.iter().filter_map(|name| Name::parse(name)) {
@@ -78,12 +78,12 @@ pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> R
     segments.sort_unstable();
     let reader = Reader { world, dir, segments, on_full };
     let Some(newest) = reader.newest().await? else {
-        return Ok(Found { log: None, unneeded: reader.segments, spares });
+        return Ok(RecoveredFiles { log: None, unneeded: reader.segments, spares });
     };
     let log = reader.log(newest).await?;
     let needed = log.ledger.first()..=log.segment.header.sequence;
     let unneeded = reader.segments.into_iter().filter(|sequence| !needed.contains(sequence)).collect();
-    Ok(Found { log: Some(log), unneeded, spares })
+    Ok(RecoveredFiles { log: Some(log), unneeded, spares })
 }
 
 struct Reader<'a> {
@@ -200,8 +200,8 @@ impl Reader<'_> {
         let block = file.read_at(0, FIRST_FRAME as usize).await.map_err(io_error)?;
         let header = SegmentHeader::decode(&block).map_err(|fault| match fault {
             HeaderFault::Damaged => damaged(&path, 0, "the segment's header is not what was written"),
-            HeaderFault::Version(found) => Error::Operator(format!(
-                "{} has log format {found}; this quorate reads up to format {}: start the version that wrote it",
+            HeaderFault::Version(version) => Error::Operator(format!(
+                "{} has log format {version}; this quorate reads up to format {}: start the version that wrote it",
                 path.display(),
                 frame::VERSION
             )),

@@ -11,7 +11,7 @@ use crate::acl::{AccessControl, Authorizer, Rights, UnknownToken};
 use crate::error::Error;
 use crate::limits;
 use crate::state::{Key, KvTable, State};
-use crate::store::{Answer, Forgotten, Found, ReadOptions, Scope, Store};
+use crate::store::{Answer, Forgotten, ReadOptions, ReadResult, Scope, Store};
 
 /// What a read has found, without its type.
 type Erased = Box<dyn Any + Send>;
@@ -27,11 +27,11 @@ impl AuthorizedStore {
         caller: &Caller,
         options: &ReadOptions,
         scope: Scope,
-        evaluate: impl Fn(&State, &Authorizer) -> Result<Found<T>, E> + Sync,
+        evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, E> + Sync,
     ) -> Result<Answer<T>, E> {
         let erased = |state: &State, authorizer: &Authorizer| {
-            let Found { value, index } = evaluate(state, authorizer)?;
-            Ok::<_, E>(Found { value: value.map(|value| Box::new(value) as Erased), index })
+            let ReadResult { value, index } = evaluate(state, authorizer)?;
+            Ok::<_, E>(ReadResult { value: value.map(|value| Box::new(value) as Erased), index })
         };
         let answer = self.read_erased(caller, options, &scope, &erased).await?;
         // Every value comes from `erased`, so it has this type.
@@ -44,7 +44,7 @@ impl AuthorizedStore {
         caller: &Caller,
         options: &ReadOptions,
         scope: &Scope,
-        evaluate: Evaluate<'_, Found<Erased>, E>,
+        evaluate: Evaluate<'_, ReadResult<Erased>, E>,
     ) -> Result<Answer<Erased>, E> {
         // Access control is turned on a moment before the first tokens exist.
         let is_early = AtomicBool::new(false);
@@ -53,9 +53,9 @@ impl AuthorizedStore {
             let authorizer = self.authorizer(caller, state);
             is_early.store(matches!(authorizer, Err(AccessError::Failed(_))), Ordering::Relaxed);
             match authorizer.map_err(E::from).and_then(|authorizer| evaluate(state, &authorizer)) {
-                Ok(Found { value, index }) => Found { value: value.map(Ok), index },
+                Ok(ReadResult { value, index }) => ReadResult { value: value.map(Ok), index },
                 // A refusal is sent at once, also by a blocking query.
-                Err(refused) => Found { value: Some(Err(refused)), index: u64::MAX },
+                Err(refused) => ReadResult { value: Some(Err(refused)), index: u64::MAX },
             }
         };
         let store = &self.0.store;
@@ -114,7 +114,7 @@ impl AuthorizedStore {
         let look = self.look(caller, options).await.map_err(AccessError::from)?;
         let state = &look.view.state;
         let value = evaluate(state, &self.authorizer(caller, state)?)?;
-        Ok(self.0.store.answer(Found { value: Some(value), index: state.revision() }, &look))
+        Ok(self.0.store.answer(ReadResult { value: Some(value), index: state.revision() }, &look))
     }
 
     /// The keys under a prefix as they were at a revision, and what the caller may see of them now.
@@ -174,7 +174,7 @@ impl Store {
 /// Turns a refusal inside of an answer into an error.
 fn settled<E: From<AccessError>>(answer: Result<Answer<Result<Erased, E>>, Error>) -> Result<Answer<Erased>, E> {
     let mut refused = None;
-    let answer = answer.map_err(AccessError::from)?.map(|found| found.map_err(|why| refused = Some(why)).ok());
+    let answer = answer.map_err(AccessError::from)?.map(|result| result.map_err(|why| refused = Some(why)).ok());
     refused.map_or(Ok(answer), Err)
 }
 

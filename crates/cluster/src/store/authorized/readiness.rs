@@ -14,17 +14,17 @@ impl AuthorizedStore {
     /// What the caller's token allows. In a state that cannot tell yet, that is [`Error::Retry`] and no refusal.
     pub(super) fn token_authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
         let access = &self.0.access;
-        let found = match self.rights_by_users(caller, state) {
+        let result = match self.rights_by_users(caller, state) {
             Some(rights) => rights.map(|rights| Authorizer::new(rights, caller.filtered().clone())),
             None => access.authorizer(state, caller.token(), caller.filtered()),
         };
-        match found {
+        match result {
             Err(UnknownToken) if self.lacks_token_in(caller, state) => Err(self.not_ready().into()),
-            Ok(found) if found.rights().is_unconfirmed() && access.awaits_confirmation() => {
+            Ok(result) if result.rights().is_unconfirmed() && access.awaits_confirmation() => {
                 Err(self.not_ready().into())
             }
             Err(UnknownToken) => Err(self.0.store.token_awaits_restore(state).map_or(UnknownToken.into(), Into::into)),
-            found => Ok(found?),
+            result => Ok(result?),
         }
     }
 
@@ -56,7 +56,7 @@ impl AuthorizedStore {
         let newest = self.look(caller, &ReadOptions::default()).await?;
         match self.authorizer(caller, &newest.view.state) {
             Err(AccessError::Failed(error)) => Err(error),
-            found => Ok(!matches!(found, Err(AccessError::UnknownToken(_)))),
+            result => Ok(!matches!(result, Err(AccessError::UnknownToken(_)))),
         }
     }
 

@@ -51,9 +51,9 @@ impl AuthorizedStream {
     /// [`AuthorizedStream::ready`] within a budget, for a thread that also serves others.
     pub fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
         while !self.revoked {
-            let found = self.stream.scan(budget)?;
+            let scanned = self.stream.scan(budget)?;
             if self.stream.is_over() {
-                return Some(found);
+                return Some(scanned);
             }
             // This server's state is at least as new as the event, so its rights apply.
             let may_list = |it: &Authorizer| {
@@ -64,15 +64,15 @@ impl AuthorizedStream {
                 self.revoked = true;
                 break;
             };
-            let (revision, mut changes) = match found {
+            let (revision, mut changes) = match scanned {
                 Scanned::Event(Event::Changes { revision, changes }) => (revision, changes),
                 // A bookmark says that the client is up to date.
-                Scanned::Event(_) => return self.is_fresh().then_some(found),
+                Scanned::Event(_) => return self.is_fresh().then_some(scanned),
                 Scanned::Long(mut long) => {
                     long.authorizer = authorizer;
                     return Some(Scanned::Long(long));
                 }
-                Scanned::Paused => return Some(found),
+                Scanned::Paused => return Some(scanned),
             };
             changes.retain(|change| authorizer.key(change.key.as_bytes()));
             if !changes.is_empty() {

@@ -20,7 +20,7 @@ use crate::state::txn::{KvVerb, Operation};
 use crate::state::{AutopilotConfig, ClusterChange, Command, Registration, Reply, STATE_FORMAT, Subject};
 use crate::storage::checkpoint::MemoryCheckpoint;
 use crate::storage::wal::Wal;
-use crate::store::{Answer, Event, Found, Scope, WatchIndex, WriteError};
+use crate::store::{Answer, Event, ReadResult, Scope, WatchIndex, WriteError};
 use crate::world::{MemoryDisk, World, real};
 
 /// The secret of the one token, and the ids of it and of its policy.
@@ -115,7 +115,7 @@ impl Server {
         let options = ReadOptions { index, ..ReadOptions::default() };
         let evaluate = |state: &State, authorizer: &Authorizer| {
             authorizer.demand(Resource::Key, "app/a", Access::Read)?;
-            Ok(Found { value: state.kv().get(b"app/a").map(|row| row.modify_index), index: state.kv().index() })
+            Ok(ReadResult { value: state.kv().get(b"app/a").map(|row| row.modify_index), index: state.kv().index() })
         };
         self.store.read(caller, &options, Scope::Key(Subject::Kv, "app/a".into()), evaluate).await
     }

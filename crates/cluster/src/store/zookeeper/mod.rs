@@ -30,7 +30,7 @@ use crate::world::retry::Retry;
 use crate::{busy, limits};
 
 pub use lease::{Ended, Lease};
-pub use read::{Found, Query, Read, Resumed};
+pub use read::{Query, Read, Resumed, ZnodeReadResult};
 pub use rights::Rights;
 pub use session::Session;
 pub use watches::Watches;
@@ -80,7 +80,7 @@ impl ZooKeeperStore {
         }
         match self.authorized.authorizer(caller, state) {
             Err(AccessError::Failed(error)) => Err(error),
-            found => Ok(Rights::of(found.ok().as_ref())),
+            result => Ok(Rights::of(result.ok().as_ref())),
         }
     }
 

@@ -28,8 +28,8 @@ pub enum Query {
     Ephemerals,
 }
 
-/// The answer to a [`Query`]. Only [`Found::Paths`] takes memory of its own.
-pub enum Found {
+/// The answer to a [`Query`]. Only [`ZnodeReadResult::Paths`] takes memory of its own.
+pub enum ZnodeReadResult {
     Stat(Stat),
     Data(Arc<Znode>),
     Children(Children, Stat),
@@ -60,7 +60,7 @@ pub(super) struct Reader<'a> {
 }
 
 impl Reader<'_> {
-    pub fn read(&self, Read { query, path, watch }: &Read) -> Result<Found, Code> {
+    pub fn read(&self, Read { query, path, watch }: &Read) -> Result<ZnodeReadResult, Code> {
         let find = |permissions: &[Permission]| {
             if let Err(denied) = self.rights.demand(path.as_bytes(), Access::Read) {
                 // Such a client would wait for an event that it may not get.
@@ -76,15 +76,17 @@ impl Reader<'_> {
         };
         let readable = || find(&[Permission::Read]);
         Ok(match query {
-            Query::Exists => Found::Stat(readable()?.stat()),
-            Query::Data => Found::Data(readable()?.clone()),
-            Query::Children => Found::Children(self.namespace.children(path), readable()?.stat()),
-            Query::Descendants => readable().map(|_| Found::Count(self.namespace.descendants(path)))?,
+            Query::Exists => ZnodeReadResult::Stat(readable()?.stat()),
+            Query::Data => ZnodeReadResult::Data(readable()?.clone()),
+            Query::Children => ZnodeReadResult::Children(self.namespace.children(path), readable()?.stat()),
+            Query::Descendants => readable().map(|_| ZnodeReadResult::Count(self.namespace.descendants(path)))?,
             Query::Acl => match find(&[Permission::Read, Permission::Admin])? {
-                node if self.is_listed(&node.acl, Permission::Admin) => Found::Acl(node.acl.clone(), node.stat()),
-                node => Found::Acl(node.acl.redacted(), node.stat()),
+                node if self.is_listed(&node.acl, Permission::Admin) => {
+                    ZnodeReadResult::Acl(node.acl.clone(), node.stat())
+                }
+                node => ZnodeReadResult::Acl(node.acl.redacted(), node.stat()),
             },
-            Query::Ephemerals => Found::Paths(
+            Query::Ephemerals => ZnodeReadResult::Paths(
                 self.namespace.ephemerals(self.session).filter(|own| own.starts_with(path.trim())).collect(),
             ),
         })
@@ -116,7 +118,7 @@ impl Reader<'_> {
 
 impl Read {
     /// The watch that it sets with this result.
-    pub(super) fn watches(&self, result: &Result<Found, Code>) -> Option<Watches> {
+    pub(super) fn watches(&self, result: &Result<ZnodeReadResult, Code>) -> Option<Watches> {
         match (self.query, result) {
             _ if !self.watch => None,
             (Query::Exists, Ok(_) | Err(Code::NoNode)) | (Query::Data, Ok(_)) => Some(Watches::DATA),

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::read::Reader;
 use super::rights::Need;
 use super::watches::{Locked, Watcher};
-use super::{Client, Found, Read, Resumed, Rights, Watches, ZooKeeperStore};
+use super::{Client, Read, Resumed, Rights, Watches, ZnodeReadResult, ZooKeeperStore};
 use crate::acl::Access;
 use crate::budget::{Permit, Resource};
 use crate::error::{Error, Result};
@@ -129,14 +129,14 @@ impl Session {
     }
 
     /// Answers reads from the newest state of this server, and returns its zxid.
-    pub fn read(&mut self, reads: &[Read]) -> Result<(u64, Vec<Result<Found, Code>>)> {
+    pub fn read(&mut self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
         let (zxid, results) = self.answer(reads)?;
         let denied = reads.iter().zip(&results).find(|(_, result)| matches!(result, Err(Code::NoAuth)));
         self.report_denial(denied.map(|(read, _)| Need::to_read(&read.path)));
         Ok((zxid, results))
     }
 
-    fn answer(&self, reads: &[Read]) -> Result<(u64, Vec<Result<Found, Code>>)> {
+    fn answer(&self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
         if !reads.iter().any(|read| read.watch) {
             let view = self.store.store().inner.raft.view();
             let reader = self.reader(&view.state)?;

@@ -218,29 +218,29 @@ impl<'a> Compiler<'a> {
         }
         let fragment = percent_decode_str(fragment).decode_utf8_lossy();
         let dangling = || Invalid::new(1, format!("{keyword} names {reference:?}, and there is no such subschema"));
-        let mut found = self.resources[resource].root;
+        let mut resolved = self.resources[resource].root;
         if let Some(pointer) = fragment.strip_prefix('/') {
             for name in pointer.split('/') {
-                found = found.child(&name.replace("~1", "/").replace("~0", "~")).ok_or_else(dangling)?;
-                resource = self.surveyed.get(&std::ptr::from_ref(found)).copied().unwrap_or(resource);
+                resolved = resolved.child(&name.replace("~1", "/").replace("~0", "~")).ok_or_else(dangling)?;
+                resource = self.surveyed.get(&std::ptr::from_ref(resolved)).copied().unwrap_or(resource);
             }
         } else if !fragment.is_empty() {
-            found = self.resources[resource].anchors.get(&*fragment).ok_or_else(dangling)?;
+            resolved = self.resources[resource].anchors.get(&*fragment).ok_or_else(dangling)?;
         }
         // A pointer can lead to where the standard's schema has not looked.
-        if !self.surveyed.contains_key(&std::ptr::from_ref(found)) {
+        if !self.surveyed.contains_key(&std::ptr::from_ref(resolved)) {
             if self.is_new {
                 let address = self.draft_address.clone();
-                self.standard(address)?.check(found, self.budget)?;
+                self.standard(address)?.check(resolved, self.budget)?;
             }
-            self.survey(found, resource)?;
+            self.survey(resolved, resource)?;
         }
         let anchor = match keyword {
-            "$dynamicRef" => self.text(found, "$dynamicAnchor").filter(|name| *name == fragment),
-            "$recursiveRef" => is_true(self.get(found, "$recursiveAnchor")).then_some(""),
+            "$dynamicRef" => self.text(resolved, "$dynamicAnchor").filter(|name| *name == fragment),
+            "$recursiveRef" => is_true(self.get(resolved, "$recursiveAnchor")).then_some(""),
             _ => None,
         };
-        let target = self.target(found);
+        let target = self.target(resolved);
         Ok(anchor.map_or(Keyword::Ref(target), |name| Keyword::DynamicRef(name.into(), target)))
     }
 

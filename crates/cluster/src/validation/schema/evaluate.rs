@@ -220,15 +220,15 @@ impl<'a> Evaluator<'a, '_> {
                 }
             }
             (Keyword::Contains { target, count, evaluates }, Kind::List(items)) => {
-                let mut found = 0;
+                let mut matches = 0;
                 for (position, item) in items.iter().enumerate() {
                     let fits = self.attempt(*target, item, &mut [])?.is_none();
-                    found += usize::from(fits);
+                    matches += usize::from(fits);
                     if let Some(flag) = evaluated.get_mut(position) {
                         *flag |= fits && *evaluates;
                     }
                 }
-                if !count.contains(&found) {
+                if !count.contains(&matches) {
                     return violated(keyword, value, None);
                 }
             }

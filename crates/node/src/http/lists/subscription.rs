@@ -29,7 +29,7 @@ use crate::http::server::take_all;
 use crate::http::{Outcome, ServerCall};
 use crate::lru::Lru;
 use crate::state::State;
-use crate::store::{Answer, Caller, CallerGroup, Found, ReadOptions};
+use crate::store::{Answer, Caller, CallerGroup, ReadOptions, ReadResult};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
 use crate::{context, limits};
@@ -140,16 +140,16 @@ async fn read(call: &ServerCall, table: &Table, changes: Option<watch::Receiver<
     let store = call.store.unchecked();
     let subject = table.scope().subject();
     let options = call.discovery_options()?;
-    let found = |state: &State| Found { value: Some(state.revision()), index: state.index_of(subject) };
+    let evaluate = |state: &State| ReadResult { value: Some(state.revision()), index: state.index_of(subject) };
     if let Some(mut changes) = changes.filter(|_| options.index > 0) {
         tokio::select! {
             biased;
-            answer = store.read(&options, table.scope(), &found) => return Ok(answer?),
+            answer = store.read(&options, table.scope(), &evaluate) => return Ok(answer?),
             () = call.edge.stopped() => return Err(context::not_serving().into()),
             _ = changes.changed() => {}
         }
     }
-    Ok(store.read(&ReadOptions { index: 0, ..options }, table.scope(), &found).await?)
+    Ok(store.read(&ReadOptions { index: 0, ..options }, table.scope(), &evaluate).await?)
 }
 
 impl Subscription {

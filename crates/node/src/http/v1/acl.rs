@@ -40,7 +40,7 @@ use crate::state::acl::{
 };
 use crate::state::etag::Editable;
 use crate::state::{Acl, Command, Origin, Reply, Response, State, Subject};
-use crate::store::{Found, Scope};
+use crate::store::{ReadResult, Scope};
 use crate::world::WallTime;
 use crate::{acl, limits, tokens};
 
@@ -325,7 +325,7 @@ pub async fn own_token(call: ServerCall) -> Outcome {
         let mut token = token_of(acl, id, row, false);
         token.secret_id = call.caller.token().into();
         let shown = if wants_subject { shown::with_subject(acl, id, &token) } else { json_of(&token) };
-        Ok(Found { value: Some(shown), index: state.index_of(Subject::Acl) })
+        Ok(ReadResult { value: Some(shown), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
@@ -342,7 +342,7 @@ pub async fn token(call: ServerCall) -> Outcome {
             acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(authorizer));
         let shown = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
-        Ok(Found { value: Some((shown, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
+        Ok(ReadResult { value: Some((shown, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     let (headers, (shown, etag)) = (reply::indexed(&answer), answer.value.ok_or_else(no_token)?);
@@ -648,7 +648,7 @@ async fn one<T: Serialize + Send + 'static>(
 ) -> Outcome {
     let look = |state: &State, _: &Authorizer| {
         let value = find(state.acl()).map(|(shown, object)| (shown, object.and_then(|object| state.etag(&object))));
-        Ok(Found { value, index: state.index_of(Subject::Acl) })
+        Ok(ReadResult { value, index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     let Some((found, etag)) = &answer.value else {

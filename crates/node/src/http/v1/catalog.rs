@@ -160,14 +160,14 @@ pub async fn services(call: ServerCall) -> Outcome {
             let offers = catalog.offers().filter(|offer| authorizer.service(split_offer(offer).0));
             return service_map(offers.cloned(), split_offer);
         }
-        let mut found = BTreeMap::new();
+        let mut by_name = BTreeMap::new();
         let rows = wanted.nodes(catalog).flat_map(|row| catalog.services_on(&row.node.name));
         for row in rows.filter(selector(&filter, catalog)).filter(|row| authorizer.service(&row.service.name)) {
             for position in (0..row.service.tags.len()).map(Some).chain([None]) {
-                found.insert((&row.service.name, position.map(|at| &row.service.tags[at])), (row, position));
+                by_name.insert((&row.service.name, position.map(|at| &row.service.tags[at])), (row, position));
             }
         }
-        service_map(found.into_values().map(|(row, position)| (row.clone(), position)), |(row, position)| {
+        service_map(by_name.into_values().map(|(row, position)| (row.clone(), position)), |(row, position)| {
             (&*row.service.name, position.map(|at| &*row.service.tags[at]))
         })
     };
@@ -241,7 +241,7 @@ pub fn listing(call: &Call, route: &str) -> Result<String, Failure> {
 pub async fn node(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE)?;
     let (scope, filter) = (on_node(&name), call.filter().await?);
-    let found = move |state: &State, authorizer: &Authorizer| {
+    let evaluate = move |state: &State, authorizer: &Authorizer| {
         let Some((node, mut services)) = with_services(state, authorizer, &name, &filter) else {
             return Document::value(&());
         };
@@ -249,7 +249,7 @@ pub async fn node(call: ServerCall) -> Outcome {
         let services = Document::map(services, |row| &row.service.id, |row| to_api::service(row));
         Document::envelope(&NodeServices { node, services: BTreeMap::new() }, [("Services", services)])
     };
-    call.answer_subject(scope, Reuse::Watchers, found).await
+    call.answer_subject(scope, Reuse::Watchers, evaluate).await
 }
 
 /// `GET /v1/catalog/node-services/:node`
@@ -257,14 +257,14 @@ pub async fn node_services(call: ServerCall) -> Outcome {
     let name = node_named(&call, NODE_SERVICES)?;
     call.store.warn_if_read_is_exempt(&call.caller, &name);
     let (scope, filter) = (on_node(&name), call.filter().await?);
-    let found = move |state: &State, authorizer: &Authorizer| {
+    let evaluate = move |state: &State, authorizer: &Authorizer| {
         let Some((node, services)) = with_services(state, authorizer, &name, &filter) else {
             return Document::value(&NodeServiceList::default());
         };
         let services = Document::list(services, |row| to_api::service(row));
         Document::envelope(&NodeServiceList { node: Some(node), services: None }, [("Services", services)])
     };
-    call.answer_subject(scope, Reuse::Watchers, found).await
+    call.answer_subject(scope, Reuse::Watchers, evaluate).await
 }
 
 /// A node and the services on it, as far as the client may see them and wants them.

@@ -19,7 +19,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::state::{Key, State, Subject};
-use crate::store::{Found, Scope};
+use crate::store::{ReadResult, Scope};
 use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[
@@ -130,7 +130,7 @@ pub async fn node(call: ServerCall) -> Outcome {
             .node(&name)
             .filter(|row| here && authorizer.node(&row.node.name))
             .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
-        Ok(Found { value: at.map(|(node, at)| [shown(node, at)]), index: state.index_of(Subject::Place) })
+        Ok(ReadResult { value: at.map(|(node, at)| [shown(node, at)]), index: state.index_of(Subject::Place) })
     };
     let scope = Scope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
     let answer = call.read(&call.query.read_options()?, scope, look).await?;

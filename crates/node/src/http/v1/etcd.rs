@@ -17,7 +17,7 @@ use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::etcd::{self, Change, KeyRange, KeyRow, Query};
 use crate::state::{Command, Key, Reply, State, Subject};
-use crate::store::{Found, Scope};
+use crate::store::{ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -67,7 +67,7 @@ async fn keys(call: ServerCall) -> Outcome {
         Query { limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))), ..Query::all(range) };
     let authorized = |state: &State, authorizer: &Authorizer| {
         authorizer.rights().demand_range(&query.range, Access::Read)?;
-        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
     };
     let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());
     let answer = call.read(&call.query.read_options()?, scope, authorized).await?;

@@ -91,14 +91,14 @@ pub async fn list(call: Call) -> Outcome {
         let heard = events.borrow_and_update().clone();
         // Internal messages of `quorate exec` are not shown.
         let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
-        let found = heard.iter().filter(|event| wanted(event) && authorizer.event(&event.name));
-        let found: Vec<UserEvent> = found.map(|event| shown(event)).collect();
+        let visible = heard.iter().filter(|event| wanted(event) && authorizer.event(&event.name));
+        let visible: Vec<UserEvent> = visible.map(|event| shown(event)).collect();
         // Agents receive different events, so the index comes from the newest event of this agent.
-        let index = found.last().map_or(1, |event| index_of(event.id));
+        let index = visible.last().map_or(1, |event| index_of(event.id));
         let left = until.since(call.edge.world.clock.now());
         if options.index != index || left.is_zero() {
             let headers = HeaderMap::from_iter([(reply::INDEX, index.into())]);
-            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&found, call.style())));
+            return Ok(reply::json(&call.head.headers, headers, json::to_vec(&visible, call.style())));
         }
         tokio::select! {
             _ = call.edge.world.timeout(left, events.changed()) => {}

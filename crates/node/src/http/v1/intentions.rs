@@ -34,7 +34,7 @@ use crate::state::config::{self, ConfigChange, Selector};
 use crate::state::etag::Editable;
 use crate::state::replica::Dataset;
 use crate::state::{AclMode, State, Subject};
-use crate::store::{Found, ReadOptions, Scope};
+use crate::store::{ReadOptions, ReadResult, Scope};
 use crate::tls::mesh::ServiceId;
 
 const ALL: &str = "/v1/connect/intentions";
@@ -246,7 +246,7 @@ async fn matching(call: ServerCall) -> Outcome {
         for text in &names {
             authorizer.demand(Resource::Intention, service_in(text).map_err(Failure::bad_request)?, Access::Read)?;
         }
-        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(scopes[0].subject()) })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(scopes[0].subject()) })
     };
     let answer = call.read_any(&call.query.read_options()?, &scopes, authorized).await?;
     let (state, _) = answer.value.as_deref().ok_or_else(no_state)?;
@@ -289,18 +289,19 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
     let id = extract::rest(&call.head.uri, "/v1/connect/intentions/")?;
     let find = |state: &State, authorizer: &Authorizer| {
         let config = state.config();
-        let found = match &names {
+        let intention = match &names {
             Some((source, destination)) => config
                 .get(SERVICE_INTENTIONS, destination)
                 .and_then(|entry| entry.intentions.iter().find(|own| own.source_name == *source)),
             None => config.intention_by_id(&id),
         };
-        let found = found.ok_or_else(missing)?;
-        if !authorizer.intention(found) {
-            authorizer.demand(Resource::Intention, &found.destination_name, Access::Read)?;
+        let intention = intention.ok_or_else(missing)?;
+        if !authorizer.intention(intention) {
+            authorizer.demand(Resource::Intention, &intention.destination_name, Access::Read)?;
         }
-        let object = Editable::Intention(found.destination_name.clone(), Selector::Source(found.source_name.clone()));
-        Ok((shown(found), state.etag(&object)))
+        let object =
+            Editable::Intention(intention.destination_name.clone(), Selector::Source(intention.source_name.clone()));
+        Ok((shown(intention), state.etag(&object)))
     };
     call.glance(options, find).await?.value.ok_or_else(missing)
 }
@@ -389,8 +390,9 @@ async fn authorize(call: Call, body: Body) -> Outcome {
     let path = String::from(
         Path::new(MATCH.into()).with("by", Some("destination")).with("name", Some(&target)).with("cached", None),
     );
-    let (headers, found) = call.subrequest::<BTreeMap<String, Vec<Intention>>>(Method::GET, &path, Vec::new()).await?;
+    let (headers, by_name) =
+        call.subrequest::<BTreeMap<String, Vec<Intention>>>(Method::GET, &path, Vec::new()).await?;
     let allows = headers.get(DEFAULT_HEADER).is_some_and(|default| default == ALLOW)
         && !call.edge.config.mesh.overrides_default();
-    answer(&call, &decide(&Vec::from_iter(found.into_values().flatten()), &client.name, allows))
+    answer(&call, &decide(&Vec::from_iter(by_name.into_values().flatten()), &client.name, allows))
 }

@@ -19,7 +19,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
-use crate::store::{Answer, Found, Scope};
+use crate::store::{Answer, ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -149,8 +149,8 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         now.as_of_between(at, changed.as_bytes(), b"", next.as_deref())
     };
     let answer = if let Some((then, authorizer)) = past(call, (&prefix, !is_exact), undo).await? {
-        let found = find(then.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
-        then.map(|_| found)
+        let entry = find(then.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
+        then.map(|_| entry)
     } else {
         let scope = if name.cleaned.is_some() { Scope::Prefix } else { Scope::Key };
         let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, authorizer| {
@@ -159,7 +159,7 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
                 true => state.kv().key_index(name.exact.as_bytes()),
                 false => state.kv().prefix_index(prefix.as_bytes()),
             };
-            Ok(Found { value, index })
+            Ok(ReadResult { value, index })
         });
         reading.await?
     };
@@ -209,14 +209,14 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         Selection { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
     };
     let answer = if let Some((then, authorizer)) = past(call, (&prefix, true), undo).await? {
-        let found = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
-        then.map(|_| found)
+        let listed = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
+        then.map(|_| listed)
     } else {
         let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, authorizer| {
             let table = state.kv();
             let value = selected(table, authorizer)?;
             let is_exact = value.as_ref().is_some_and(|(_, selection)| selection.prefix == name.exact);
-            Ok(Found { value, index: table.prefix_index(if is_exact { &name.exact } else { &prefix }.as_bytes()) })
+            Ok(ReadResult { value, index: table.prefix_index(if is_exact { &name.exact } else { &prefix }.as_bytes()) })
         });
         reading.await?
     };
@@ -226,7 +226,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         .as_ref()
         .and_then(|(_, selection)| call.sharing_at((answer.epoch, answer.index), &selection.authorizer));
     let (table, selection) = match answer.value {
-        Some(found) => found,
+        Some(listed) => listed,
         None if never_missing => {
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&[(); 0], call.style())));
         }

@@ -70,8 +70,8 @@ impl Selection {
             return None;
         }
         let beyond = self.prefix.as_bytes().len();
-        let found = key[beyond..].windows(separator.len()).position(|window| window == separator);
-        found.map(|at| beyond + at + separator.len())
+        let position = key[beyond..].windows(separator.len()).position(|window| window == separator);
+        position.map(|at| beyond + at + separator.len())
     }
 
     pub fn is_empty(&self, table: &KvTable) -> bool {

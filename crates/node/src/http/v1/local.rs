@@ -238,9 +238,9 @@ pub async fn service(call: Call) -> Outcome {
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     let until = call.edge.world.clock.now() + wait;
     loop {
-        let (found, seen) = look(&call, &id, |_, own| service_of(&call.edge, own)).await?;
+        let (value, seen) = look(&call, &id, |_, own| service_of(&call.edge, own)).await?;
         let mut service =
-            found.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
+            value.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
         let hash = format!("{:016x}", XxHash3_128::oneshot(&text) as u64);
         let left = until.since(call.edge.world.clock.now());
@@ -497,7 +497,7 @@ impl Guarded {
 
 /// Reads a service of this node with the client's right to it. Also returns the number of the agent's changes.
 async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T) -> Result<(Option<T>, u64), Failure> {
-    let (name, found, changes) = call.edge.node.agent.look(|local| {
+    let (name, service, changes) = call.edge.node.agent.look(|local| {
         let own = local.service(id);
         (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
     });
@@ -505,7 +505,7 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
         name.iter().try_for_each(|name| authorizer.demand(Resource::Service, name, Access::Read))
     })
     .await?;
-    Ok((found, changes))
+    Ok((service, changes))
 }
 
 pub(super) async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {

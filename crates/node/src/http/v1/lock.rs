@@ -20,7 +20,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, State, Subject};
-use crate::store::{Found, Scope, WriteError};
+use crate::store::{ReadResult, Scope, WriteError};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -66,7 +66,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let scope = Scope::Key(Subject::Lock, key.clone());
     let look = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
-        Ok(Found { value: shown(state, &key), index: state.index_of(Subject::Lock) })
+        Ok(ReadResult { value: shown(state, &key), index: state.index_of(Subject::Lock) })
     };
     let answer = call.read(&options, scope, look).await?;
     let headers = reply::indexed(&answer);

@@ -17,7 +17,7 @@ use crate::http::server::reply::Failure;
 use crate::http::server_call::{no_state, whole};
 use crate::http::{Outcome, ServerCall};
 use crate::state::{Catalog, State, Subject};
-use crate::store::{Found, Server};
+use crate::store::{ReadResult, Server};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -143,7 +143,7 @@ pub async fn usage(call: ServerCall) -> Outcome {
     let subjects = [Subject::Service, Subject::Node];
     let look = |state: &State, _: &Authorizer| {
         let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
-        Ok(Found { value: Some(state.catalog().clone()), index })
+        Ok(ReadResult { value: Some(state.catalog().clone()), index })
     };
     let answer = call.read_any(&call.query.read_options()?, &subjects.map(whole), look).await?;
     let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));

@@ -20,8 +20,8 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::prepared_query::near::Asking;
 use crate::prepared_query::{self};
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
-use crate::store::{Answer, Found, Scope};
-use crate::wan::found::find_instances;
+use crate::store::{Answer, ReadResult, Scope};
+use crate::wan::instances::find_instances;
 use crate::wan::query::{fail_over, resolve_token};
 
 pub static ROUTES: &[Route] = &[
@@ -134,7 +134,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let one = |state: &State, authorizer: &Authorizer| {
         let row = state.queries().get(id);
         row.map_or(Ok(()), |row| readable(authorizer, &row.query.name, row.query.template))?;
-        Ok(Found { value: row.map(|row| [shown_to(authorizer, id, row)]), index: state.index_of(Subject::Query) })
+        Ok(ReadResult { value: row.map(|row| [shown_to(authorizer, id, row)]), index: state.index_of(Subject::Query) })
     };
     let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
     let answer = call.read(&call.query.read_options()?, scope, one).await?;
@@ -171,13 +171,13 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let name = extract::rest(&call.head.uri, QUERY)?;
     let token = |state: &State| Some(prepared_query::resolve(state, name.strip_suffix("/execute")?).ok()??.token);
     resolve_token((call.store.unchecked(), &call.edge.access), &token).await?;
-    let found = resolved(&call, "/execute", |state, authorizer, mut query| {
+    let result = resolved(&call, "/execute", |state, authorizer, mut query| {
         query.service.connect |= in_mesh;
         query.service.near = asked_near.clone().unwrap_or(query.service.near);
         Ok((seen(state, authorizer), query))
     });
-    let (origin, headers, found) = found.await?;
-    let Some((seen, query)) = found else { return Ok(missing(&origin, headers)) };
+    let (origin, headers, result) = result.await?;
+    let Some((seen, query)) = result else { return Ok(missing(&origin, headers)) };
     let service = &query.service.service;
     let listing = if query.service.connect { catalog::in_mesh(service) } else { service.clone() };
     let is_long = call.is_long(seen.0.catalog().instance_count(&listing));

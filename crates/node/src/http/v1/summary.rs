@@ -32,7 +32,7 @@ use crate::limits;
 use crate::state::catalog::{NodeRow, Status};
 use crate::state::folder::Content;
 use crate::state::{Key, KvRow, State, Subject};
-use crate::store::{Answer, Found, Scope};
+use crate::store::{Answer, ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
@@ -137,9 +137,9 @@ pub async fn services(call: ServerCall) -> Outcome {
     let only_failing = call.query.has("failing");
     let services = move |state: &State, authorizer: &Authorizer| {
         let catalog = state.catalog();
-        let found = offers(catalog, authorizer, selector(&filter, catalog));
+        let offered = offers(catalog, authorizer, selector(&filter, catalog));
         let wanted =
-            found.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
+            offered.into_iter().filter(|(name, offer)| part.has(name) || offer.tags.iter().any(|tag| part.has(tag)));
         part.judged(
             only_failing,
             wanted.map(|(name, offer)| (offer.condition().status(), (name, offer))),
@@ -366,9 +366,9 @@ fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
         session: row.and_then(|row| row.holder).map(|holder| holder.session),
     };
     // If a revision changed the key twice, only the last version counts.
-    let mut found = BTreeMap::from_iter(first.map(|row| (row.modify_index, version(Some(row), row.modify_index))));
-    found.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
-    found.into_values().collect()
+    let mut versions = BTreeMap::from_iter(first.map(|row| (row.modify_index, version(Some(row), row.modify_index))));
+    versions.extend(changes.map(|change| (change.revision, version(change.after.as_deref(), change.revision))));
+    versions.into_values().collect()
 }
 
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
@@ -388,14 +388,14 @@ async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(Answer<Seen>, Head
         Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
-    let found = |state: &State, authorizer: &Authorizer| {
+    let evaluate = |state: &State, authorizer: &Authorizer| {
         if let [Scope::Prefix(Subject::Kv, prefix)] = scopes {
             call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
         }
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
-        Ok(Found { value: Some(seen(state, authorizer)), index })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index })
     };
-    let answer = call.read_any(&options, scopes, found).await?;
+    let answer = call.read_any(&options, scopes, evaluate).await?;
     let headers = reply::indexed(&answer);
     Ok((answer, headers))
 }

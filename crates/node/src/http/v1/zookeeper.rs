@@ -19,7 +19,7 @@ use crate::limits;
 use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Permission, Znode, path};
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::zookeeper::Rights;
-use crate::store::{Found, Scope};
+use crate::store::{ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -61,7 +61,7 @@ async fn nodes(call: ServerCall) -> Outcome {
     let limit = call.query.number("limit")?.map_or(most, |limit| limit.min(most as u64) as usize);
     let authorized = |state: &State, authorizer: &Authorizer| {
         readable(state, authorizer, &path)?;
-        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Znode) })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Znode) })
     };
     let answer = call.read(&call.query.read_options()?, Scope::Key(Subject::Znode, "".into()), authorized).await?;
     let (headers, account) = (reply::indexed(&answer), call.account.clone());

@@ -394,14 +394,14 @@ impl Catalog {
     /// All services by name, each with the tags of all its instances. The cost does not depend on the number of
     /// instances.
     pub fn services(&self) -> BTreeMap<String, Vec<String>> {
-        let mut found: BTreeMap<String, Vec<String>> = BTreeMap::new();
+        let mut services: BTreeMap<String, Vec<String>> = BTreeMap::new();
         for offer in self.offered.keys().map(Key::to_string) {
-            match (offer.split_once('\0'), found.last_entry()) {
+            match (offer.split_once('\0'), services.last_entry()) {
                 (Some((_, tag)), Some(mut service)) => service.get_mut().push(tag.into()),
-                _ => drop(found.insert(offer, Vec::new())),
+                _ => drop(services.insert(offer, Vec::new())),
             }
         }
-        found
+        services
     }
 
     /// How many [`Catalog::services`] returns of both.

@@ -74,9 +74,9 @@ fn plan<'a>(rows: &Table<KeyRow>, txn: &'a Txn, number: u32, planned: &mut Vec<P
 
 /// A missing key has 0 in each number, and no value to compare.
 fn holds(rows: &Table<KeyRow>, compare: &Compare) -> bool {
-    let mut found = rows.within(&compare.range).peekable();
-    match found.peek() {
-        Some(_) => found.all(|(_, row)| compare.holds_for(row)),
+    let mut matching = rows.within(&compare.range).peekable();
+    match matching.peek() {
+        Some(_) => matching.all(|(_, row)| compare.holds_for(row)),
         None => !matches!(compare.target, Target::Value(_)) && compare.holds_for(&KeyRow::default()),
     }
 }

@@ -102,7 +102,7 @@ pub enum Sort {
 }
 
 impl Sort {
-    fn compare(self, (key, row): &Found<'_>, (other_key, other): &Found<'_>) -> Ordering {
+    fn compare(self, (key, row): &RowRef<'_>, (other_key, other): &RowRef<'_>) -> Ordering {
         match self {
             Sort::Key => key.cmp(other_key),
             Sort::Version => row.version.cmp(&other.version),
@@ -113,7 +113,7 @@ impl Sort {
     }
 }
 
-type Found<'a> = (&'a Key, &'a Arc<KeyRow>);
+type RowRef<'a> = (&'a Key, &'a Arc<KeyRow>);
 
 /// The answer to a [`Query`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -166,7 +166,7 @@ impl Snapshot {
 }
 
 impl Table<KeyRow> {
-    pub(super) fn within<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = Found<'a>> {
+    pub(super) fn within<'a>(&'a self, range: &'a KeyRange) -> impl Iterator<Item = RowRef<'a>> {
         let from = range.from.as_bytes();
         let (one, many) = match range.end {
             End::Single => (self.get(from).map(|row| (&range.from, row)), None),
@@ -204,22 +204,22 @@ impl Table<KeyRow> {
         }
         let limit = query.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(usize::MAX);
         let is_sorted = query.sort == Sort::Key && !query.descending;
-        let mut found = Vec::new();
+        let mut matching = Vec::new();
         let last_keys = if budget.is_in_log { None } else { self.last_keys(query) };
         for (key, row) in self.within(last_keys.as_ref().unwrap_or(&query.range)) {
             budget.spend(key, row)?;
-            found.extend(query.selects(row).then_some((key, row)));
-            if is_sorted && found.len() > limit {
+            matching.extend(query.selects(row).then_some((key, row)));
+            if is_sorted && matching.len() > limit {
                 break;
             }
         }
         match query.descending {
             _ if is_sorted => {}
-            false => found.sort_by(|one, other| query.sort.compare(one, other)),
-            true => found.sort_by(|one, other| query.sort.compare(other, one)),
+            false => matching.sort_by(|one, other| query.sort.compare(one, other)),
+            true => matching.sort_by(|one, other| query.sort.compare(other, one)),
         }
-        let more = found.len() > limit;
-        let rows = found.into_iter().take(limit).map(|(key, row)| (key.clone(), row.clone())).collect();
+        let more = matching.len() > limit;
+        let rows = matching.into_iter().take(limit).map(|(key, row)| (key.clone(), row.clone())).collect();
         Some(Page { rows, more, count })
     }
 }

@@ -190,8 +190,8 @@ impl State {
         if self.migrations.len() == 0 {
             return Ok(());
         }
-        let found = self.migrations(protocol).find(|migration| touches(&migration.scope));
-        found.map_or(Ok(()), |migration| Err(Refusal::ReadOnlyImport { root: migration.scope.root.clone() }))
+        let running = self.migrations(protocol).find(|migration| touches(&migration.scope));
+        running.map_or(Ok(()), |migration| Err(Refusal::ReadOnlyImport { root: migration.scope.root.clone() }))
     }
 
     /// A refusal can leave changes behind, so the caller must undo them.
@@ -269,8 +269,8 @@ impl State {
 
     fn check_empty(&self, scope: &Scope) -> Result<()> {
         let mut names = self.records_under(scope.protocol, &scope.root, None).map(|(name, _)| name);
-        let found = names.find(|name| scope.covers(name.as_bytes()) && !scope.shares(name.as_bytes()));
-        found.map_or(Ok(()), |name| Err(Refusal::ImportConflict { name }))
+        let existing = names.find(|name| scope.covers(name.as_bytes()) && !scope.shares(name.as_bytes()));
+        existing.map_or(Ok(()), |name| Err(Refusal::ImportConflict { name }))
     }
 
     fn apply_migrated(&mut self, scope: &Scope, transaction: &Transaction, step: &mut Step<'_>) -> Result<()> {

@@ -186,8 +186,8 @@ impl Disk for RealDisk {
 
     async fn file_type(&self, path: &Path) -> io::Result<FileType> {
         Ok(match on_path(path, |path| fs::symlink_metadata(path)).await? {
-            found if found.is_file() => FileType::File,
-            found if found.is_dir() => FileType::Dir,
+            file_type if file_type.is_file() => FileType::File,
+            file_type if file_type.is_dir() => FileType::Dir,
             _ => FileType::Other,
         })
     }

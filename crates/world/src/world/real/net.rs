@@ -93,10 +93,10 @@ impl Network for RealNetwork {
     }
 
     fn interfaces(&self) -> io::Result<Vec<Interface>> {
-        let mut found: Vec<Interface> =
+        let mut interfaces: Vec<Interface> =
             if_addrs::get_if_addrs()?.into_iter().map(|i| Interface { addr: i.ip(), name: i.name }).collect();
-        found.sort_by(|a, b| (&a.name, a.addr).cmp(&(&b.name, b.addr)));
-        Ok(found)
+        interfaces.sort_by(|a, b| (&a.name, a.addr).cmp(&(&b.name, b.addr)));
+        Ok(interfaces)
     }
 
     fn host_name(&self) -> String {

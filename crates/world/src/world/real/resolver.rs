@@ -90,10 +90,10 @@ impl Resolver {
         let (send, receive) = oneshot::channel();
         let (resolver, name) = (self.clone(), host.to_owned());
         std::thread::Builder::new().name("resolver".into()).spawn(move || {
-            let found = resolver.run(name);
+            let result = resolver.run(name);
             drop(permit);
             // All callers may have given up.
-            let _ = send.send(found.map_err(Arc::new));
+            let _ = send.send(result.map_err(Arc::new));
         })?;
         let pending = receive.shared();
         names.pending.insert(host.into(), pending.clone());
@@ -102,7 +102,7 @@ impl Resolver {
 
     fn run(&self, host: String) -> io::Result<Vec<IpAddr>> {
         let began = Instant::now();
-        let found = (self.lookup)(&host);
+        let result = (self.lookup)(&host);
         let is_slow = began.elapsed() >= self.slow_after;
         let mut names = self.names();
         names.pending.remove(&host);
@@ -113,7 +113,7 @@ impl Resolver {
             }
             names.slow.insert(host);
         }
-        found
+        result
     }
 
     fn names(&self) -> MutexGuard<'_, Names> {
@@ -170,8 +170,8 @@ mod tests {
     }
 
     async fn is_found(world: &World, resolver: &Arc<Resolver>, host: &str, purpose: Purpose) -> bool {
-        let found = world.timeout(Duration::from_secs(60), resolver.resolve(host, purpose)).await;
-        found.is_some_and(|found| found.unwrap() == [IpAddr::from(ADDRESS)])
+        let result = world.timeout(Duration::from_secs(60), resolver.resolve(host, purpose)).await;
+        result.is_some_and(|result| result.unwrap() == [IpAddr::from(ADDRESS)])
     }
 
     #[test]

@@ -69,7 +69,7 @@ impl Directory {
     async fn renew_inode(&self, path: PathBuf, is_secret: bool, slot: usize) -> anyhow::Result<()> {
         let disk = &self.world.disk;
         // An edit may have left anything here, and that must not fail the change.
-        if !disk.file_type(&path).await.is_ok_and(|found| found == FileType::File) {
+        if !disk.file_type(&path).await.is_ok_and(|file_type| file_type == FileType::File) {
             return Ok(());
         }
         let (Ok(bytes), Ok(mode)) = (disk.read_all(&path, limits::MAX_INPUT).await, disk.mode(&path).await) else {

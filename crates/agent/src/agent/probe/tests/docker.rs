@@ -46,8 +46,8 @@ fn a_service_of_the_operating_system_is_active_or_critical() {
             (None, Status::Critical, "cannot ask systemd: entity not found"),
         ] {
             let target = Target::OsService { name: "web".into() };
-            let found = see_shortly(&machine(&world, "", systemctl), target).await;
-            assert_eq!(found, (status, format!("OS service web: {output}")));
+            let result = see_shortly(&machine(&world, "", systemctl), target).await;
+            assert_eq!(result, (status, format!("OS service web: {output}")));
         }
     })
     .unwrap();

@@ -29,18 +29,18 @@ fn probe(target: Target) -> Probe {
 }
 
 /// Runs a probe of an agent without certificates.
-async fn look(world: &World, probe: &Probe) -> Found {
+async fn look(world: &World, probe: &Probe) -> ProbeResult {
     super::look(world, probe, &Certificates::default()).await
 }
 
 async fn see(world: &World, target: Target) -> (Status, String) {
-    let found = look(world, &probe(target)).await;
-    (found.status, found.output)
+    let result = look(world, &probe(target)).await;
+    (result.status, result.output)
 }
 
 async fn see_shortly(world: &World, target: Target) -> (Status, String) {
-    let found = look(world, &Probe { timeout: SHORT, ..probe(target) }).await;
-    (found.status, found.output)
+    let result = look(world, &Probe { timeout: SHORT, ..probe(target) }).await;
+    (result.status, result.output)
 }
 
 /// Starts a server that treats every connection in the same way, and returns its address.
@@ -139,8 +139,8 @@ fn a_datagram_that_is_refused_is_critical() {
                 silent.send_to(b"x", from).await.unwrap();
             }
         };
-        let (found, ()) = tokio::join!(see(&world, udp(&address)), answer);
-        assert_eq!(found, success);
+        let (result, ()) = tokio::join!(see(&world, udp(&address)), answer);
+        assert_eq!(result, success);
         // Closing the socket would not do: a child that another test has just forked keeps it open for a moment.
         let address = format!("127.0.0.2:{}", silent.local_addr().unwrap().port());
         let refused = (Status::Critical, format!("UDP connect {address}: Connection refused"));

@@ -212,12 +212,12 @@ impl Run {
             down(&self.disk);
         }
         self.wal = open(&self.disk).await.expect("a crash never damages the log");
-        let found = State::of(&self.wal);
+        let recovered = State::of(&self.wal);
         let allowed = &self.states[self.acked.load(Ordering::Relaxed)..];
-        assert!(allowed.contains(&found), "found {found:?}\nallowed {allowed:?}");
+        assert!(allowed.contains(&recovered), "found {recovered:?}\nallowed {allowed:?}");
         let committed = self.wal.committed().map(|at| at.index);
-        assert!(committed <= self.committed.map(|at| at.index) && committed <= found.last().map(|at| at.index));
-        self.states = vec![found];
+        assert!(committed <= self.committed.map(|at| at.index) && committed <= recovered.last().map(|at| at.index));
+        self.states = vec![recovered];
         self.committed = self.wal.committed();
         (self.acked, self.asked, self.answered) = Default::default();
         self.term += 1;

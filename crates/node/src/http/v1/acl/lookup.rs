@@ -13,23 +13,23 @@ pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> R
         authorizer.demand(Resource::Acl, "", Access::Write)?;
         Ok::<_, Failure>(look(state.acl()))
     };
-    let found = call.store.glance(&call.caller, &ReadOptions::default(), authorized).await?;
-    Ok(found.value.ok_or_else(empty_read)?)
+    let response = call.store.glance(&call.caller, &ReadOptions::default(), authorized).await?;
+    Ok(response.value.ok_or_else(empty_read)?)
 }
 
 /// Looks at the newest tokens, policies and roles, without a check of rights.
 pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
-    let found = call.store.unchecked().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
-    found.value.ok_or_else(empty_read)
+    let response = call.store.unchecked().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
+    response.value.ok_or_else(empty_read)
 }
 
 /// Shows what a change has stored. The change is done, so an error must not say that nothing was done (R3).
 pub(super) async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Failure> {
-    let found = match stored(call, look).await {
-        Ok(found) => found,
+    let response = match stored(call, look).await {
+        Ok(response) => response,
         Err(why) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {why}")).into()),
     };
-    found
+    response
         .ok_or_else(|| Failure::internal("It was written, but cannot be read back: somebody may have deleted it since"))
 }
 

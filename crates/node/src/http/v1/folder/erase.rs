@@ -102,20 +102,20 @@ fn search(
         let text = format!("The current value of \"{key}\" has these bytes. Nothing was erased: replace it first");
         return Err(Failure::new(StatusCode::CONFLICT, text));
     }
-    let (mut found, mut discarded, mut old_values) = (Erasure::default(), Vec::new(), BTreeSet::new());
+    let (mut erasure, mut discarded, mut old_values) = (Erasure::default(), Vec::new(), BTreeSet::new());
     let mut versions = state.versions().under(prefix).take_while(|(key, _)| is_named(key)).peekable();
     while let Some((key, version)) = versions.next() {
         let is_old = versions.peek().is_some_and(|(next, _)| *next == key);
         if let Some(value) = version.value().filter(|value| is_old && has(&value.bytes)) {
             old_values.insert((key.clone(), &value.bytes));
-            found.versions.push((key, version.revision));
+            erasure.versions.push((key, version.revision));
         }
     }
-    let (history, mut erased) = (state.kv().history(), found.versions.len());
-    let counted = BTreeSet::from_iter(found.versions.iter().map(|(key, _)| key));
+    let (history, mut erased) = (state.kv().history(), erasure.versions.len());
+    let counted = BTreeSet::from_iter(erasure.versions.iter().map(|(key, _)| key));
     for change in history.after(history.floor()).filter(|change| is_named(&change.key)) {
         if let Some(row) = change.before.as_ref().filter(|row| has(&row.value)) {
-            found.history = change.revision;
+            erasure.history = change.revision;
             old_values.insert((change.key.clone(), &row.value));
             erased += usize::from(!counted.contains(&change.key));
         }
@@ -139,10 +139,10 @@ fn search(
         let leaks = Vec::from_iter(leaks.map(|edit| (edit.key.clone(), draft.id)));
         discarded.extend((!leaks.is_empty()).then(|| draft.name.clone()));
         erased += leaks.len();
-        found.drafts.extend(leaks);
+        erasure.drafts.extend(leaks);
     }
     // A copy can keep a value for longer than its source, so a key that is named counts also without a find.
     let named = (!recurse).then(|| Key::from(prefix));
     let keys = Vec::from_iter(BTreeSet::from_iter(old_values.into_iter().map(|(key, _)| key).chain(named)));
-    Ok((found, Copies { keys, bases }, api::Erased { erased: erased as u64, discarded }))
+    Ok((erasure, Copies { keys, bases }, api::Erased { erased: erased as u64, discarded }))
 }

@@ -18,7 +18,7 @@ use crate::limits;
 use crate::state::etag::Editable;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
 use crate::state::{Key, KvRow, State, Subject};
-use crate::store::{Answer, Consistency, Found, ReadOptions, Scope};
+use crate::store::{Answer, Consistency, ReadOptions, ReadResult, Scope};
 
 /// What a read of a folder waits for, beside its keys.
 #[derive(Clone, Copy)]
@@ -46,19 +46,20 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer
         Also::Reports => Scope::Key(Subject::Report, prefix.clone()),
         Also::Rollouts => Scope::Prefix(Subject::Report, prefix.clone()),
     };
-    let found = |state: &State, authorizer: &Authorizer| {
+    let evaluate = |state: &State, authorizer: &Authorizer| {
         call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
         // With the revocations, because a change of rights changes what the client sees.
         let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
         let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
-        Ok(Found { value: Some(seen(state, authorizer)), index })
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index })
     };
-    let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &found));
-    let drafts = async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &found)).await };
+    let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &evaluate));
+    let drafts =
+        async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &evaluate)).await };
     Ok(with_headers(tokio::select! {
         biased;
         answer = keys => answer?,
-        answer = Box::pin(call.read(&options, other.clone(), &found)), if options.index > 0 => answer?,
+        answer = Box::pin(call.read(&options, other.clone(), &evaluate)), if options.index > 0 => answer?,
         answer = drafts, if options.index > 0 && matches!(also, Also::Rollouts) => answer?,
     }))
 }
@@ -132,10 +133,10 @@ pub async fn rules(call: ServerCall) -> Outcome {
 }
 
 async fn wait_for_rules(call: &ServerCall) -> Result<(Answer<Seen>, HeaderMap), Failure> {
-    let found = |state: &State, authorizer: &Authorizer| {
-        Ok(Found { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
+    let evaluate = |state: &State, authorizer: &Authorizer| {
+        Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
     };
-    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), found).await?;
+    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), evaluate).await?;
     Ok(with_headers(answer))
 }
 

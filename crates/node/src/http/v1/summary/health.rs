@@ -62,18 +62,18 @@ pub(super) fn offers<'a>(
     wanted: impl FnMut(&&Arc<ServiceRow>) -> bool,
 ) -> BTreeMap<&'a str, Offer<'a>> {
     let mut visible = Visible::new(authorizer);
-    let mut found: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
+    let mut offered: BTreeMap<&str, Offer<'_>> = BTreeMap::new();
     // The instances of a node follow each other, so its checks are visited once.
     let (mut node, mut of_node) = ("", Condition::PASSING);
     for row in catalog.all_services().filter(|row| visible.instance(row)).filter(wanted) {
         if node != row.node_name {
             (node, of_node) = (&row.node_name, condition_of(catalog, &row.node_name, ""));
         }
-        let offer = found.entry(&row.service.name).or_default();
+        let offer = offered.entry(&row.service.name).or_default();
         count(&mut offer.instances, of_node.max(condition_of(catalog, node, &row.service.id)));
         offer.tags.extend(row.service.tags.iter().map(String::as_str));
     }
-    found
+    offered
 }
 
 /// The worst status of an instance's own checks, or of a node's if the id is empty.
@@ -136,8 +136,8 @@ mod tests {
             state.apply(1, &Entry::new(state.log_time(), command), &mut Vec::new());
         }
         let before = visits::total();
-        let found = offers(state.catalog(), &Authorizer::open(), |_| true);
-        assert_eq!(found["web"].instances, Health { passing: 0, warning: 100, critical: 0, maintenance: 0 });
+        let offered = offers(state.catalog(), &Authorizer::open(), |_| true);
+        assert_eq!(offered["web"].instances, Health { passing: 0, warning: 100, critical: 0, maintenance: 0 });
         assert!(visits::total() - before < 1_000, "{} visits", visits::total() - before);
     }
 }

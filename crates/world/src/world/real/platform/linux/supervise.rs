@@ -71,15 +71,15 @@ fn group_and_session(process: Pid) -> Option<(i32, i32)> {
 
 /// A daemon has left on purpose, so the processes of another session do not count.
 pub fn descendants() -> Vec<Descendant> {
-    let (own, mut found) = (group_and_session(getpid()).map(|(_, session)| session), Vec::new());
+    let (own, mut descendants) = (group_and_session(getpid()).map(|(_, session)| session), Vec::new());
     let mut left = Vec::from_iter(own_children().into_iter().map(|child| (child, true)));
     while let Some((pid, is_child)) = left.pop() {
         if let Some((group, _)) = group_and_session(pid).filter(|(_, session)| Some(*session) == own) {
             left.extend(children(pid).into_iter().map(|child| (child, false)));
-            found.push(Descendant { pid, group, is_child });
+            descendants.push(Descendant { pid, group, is_child });
         }
     }
-    found
+    descendants
 }
 
 pub struct Waiter {

@@ -104,15 +104,15 @@ impl AsyncRead for Running {
 /// that is gone does no harm.
 fn kill_tree(leader: Pid) {
     let _ = kill_process_group(leader, Signal::STOP);
-    let mut found = vec![leader];
+    let mut tree = vec![leader];
     let mut next = 0;
-    while let Some(&process) = found.get(next) {
+    while let Some(&process) = tree.get(next) {
         let _ = kill_process(process, Signal::STOP);
-        found.extend(os::children(process));
+        tree.extend(os::children(process));
         next += 1;
     }
     let _ = kill_process_group(leader, Signal::KILL);
-    for process in found {
+    for process in tree {
         let _ = kill_process(process, Signal::KILL);
     }
 }

@@ -27,8 +27,8 @@ pub fn find_instances(
     let own =
         (!query.token.is_empty()).then(|| access.authorizer(state, &query.token, caller.filtered())).transpose()?;
     let authorizer = own.as_ref().unwrap_or(authorizer);
-    let found = prepared_query::find(state.catalog(), &query.service, asking, &mut StdRng::seed_from_u64(seed));
-    Ok(found.into_iter().filter(|row| authorizer.instance(row)).take(limit).cloned().collect())
+    let instances = prepared_query::find(state.catalog(), &query.service, asking, &mut StdRng::seed_from_u64(seed));
+    Ok(instances.into_iter().filter(|row| authorizer.instance(row)).take(limit).cloned().collect())
 }
 
 /// A [`ServiceEntry`](crate::api::catalog::ServiceEntry) that converts one check at a time.
