@@ -21,7 +21,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "secret",
             "identity",
             "meter",
-            "seats",
+            "connection_limiter",
             "codec",
             "text",
             "coordinate",

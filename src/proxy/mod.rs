@@ -24,7 +24,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use futures_util::{FutureExt, TryFutureExt};
-use quorate_base::seats::affordable;
+use quorate_base::connection_limiter::affordable;
 use tokio::sync::{Semaphore, oneshot};
 
 use self::discovery::Discoveries;

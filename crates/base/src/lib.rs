@@ -7,6 +7,7 @@
 
 pub mod backoff;
 pub mod codec;
+pub mod connection_limiter;
 pub mod coordinate;
 pub mod error;
 pub mod identity;
@@ -15,7 +16,6 @@ pub mod lru;
 pub mod meter;
 pub mod opaque;
 pub mod probe;
-pub mod seats;
 pub mod secret;
 pub mod sync;
 pub mod text;

@@ -19,6 +19,6 @@ pub mod turns;
 pub mod validation;
 
 use quorate_api::api;
-use quorate_base::{backoff, codec, coordinate, error, identity, lru, meter, opaque, seats, secret, sync};
+use quorate_base::{backoff, codec, connection_limiter, coordinate, error, identity, lru, meter, opaque, secret, sync};
 use quorate_state::{acl, archive, state};
 use quorate_world::{tls, world};

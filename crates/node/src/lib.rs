@@ -16,7 +16,7 @@ mod serve;
 pub mod zookeeper;
 
 use quorate_agent::{agent, backup, context, forward, login, replication, telemetry, tokens, wan};
-use quorate_base::{backoff, coordinate, lru, meter, opaque, seats, secret, sync};
+use quorate_base::{backoff, connection_limiter, coordinate, lru, meter, opaque, secret, sync};
 use quorate_cluster::{budget, busy, leader};
 use quorate_state::{convert, prepared_query};
 

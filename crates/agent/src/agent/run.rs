@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use quorate_base::seats::affordable;
+use quorate_base::connection_limiter::affordable;
 use tokio::sync::Semaphore;
 
 use super::local::{Due, Item, Local, What};

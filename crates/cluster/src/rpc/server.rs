@@ -19,7 +19,7 @@ use super::frame::{Frame, What};
 use super::guard::{Entrance, Unjudged};
 use super::handshake::{Hello, Lane, answer, hear};
 use super::queue::{Push, Queued, queue};
-use super::share::{Seat, Shares};
+use super::share::{PeerPermit, Shares};
 use super::stream::{Receiver, Sender, pair};
 use super::tasks::{StopOnDrop, Tasks};
 use super::{Guard, Identity, Peer, are_relatives, hold, is_fork_of, supersedes};
@@ -176,7 +176,7 @@ impl Node {
             self.world.timeout(limits::RPC_HANDSHAKE, self.handshake(stream, address, &mut is_enrollment)).await;
         hold(&self.handshaking).remove(&number);
         let lost = match result {
-            Some(Ok(Some((lane, seat, stream)))) => self.serve(lane, seat, stream).await,
+            Some(Ok(Some((lane, permit, stream)))) => self.serve(lane, permit, stream).await,
             // The refusal is in the log.
             Some(Ok(None)) => return,
             Some(Err(lost)) => self.handshake_failed(address, lost),
@@ -200,13 +200,13 @@ impl Node {
         format!("{} to port {}", peer.ip().to_canonical(), self.port)
     }
 
-    /// Does the handshake. Returns the lane, the seat of the peer and the stream, or `None` if the peer was refused.
+    /// Does the handshake. Returns the lane, the permit of the peer and the stream, or `None` if the peer was refused.
     async fn handshake(
         &self,
         stream: BoxStream,
         address: SocketAddr,
         is_enrollment: &mut bool,
-    ) -> Result<Option<(Lane, Arc<Seat>, BoxStream)>, Lost> {
+    ) -> Result<Option<(Lane, Arc<PeerPermit>, BoxStream)>, Lost> {
         let entrance = self.identity.guard.accept(&self.world, stream).await?;
         let Entrance { mut stream, welcome, server, enrolls, unjudged } = entrance;
         if enrolls {
@@ -242,21 +242,21 @@ impl Node {
         if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| is_fork_of(theirs, ours)) {
             self.service.superseded(&peer);
         }
-        let seat = hello.judge(&self.identity).and_then(|()| Seat::take(&self.shares, peer));
-        match &seat {
+        let permit = hello.judge(&self.identity).and_then(|()| PeerPermit::take(&self.shares, peer));
+        match &permit {
             // Members look for a replaced node at its old address for days.
             Err(refusal @ Refusal::WrongNode { .. }) => tracing::debug!(%address, %refusal, "refused a connection"),
-            seat => {
-                let outcome = seat.as_ref().map_err(|refusal| format!("this node has responded that {refusal}"));
+            permit => {
+                let outcome = permit.as_ref().map_err(|refusal| format!("this node has responded that {refusal}"));
                 self.world.problems().observe(ProblemKind::PeerRefused, self.subject(address), &outcome);
             }
         }
-        let verdict = seat.as_ref().map(|_| ()).map_err(Refusal::clone);
+        let verdict = permit.as_ref().map(|_| ()).map_err(Refusal::clone);
         // An unknown lane is an error of the peer, not a reason to refuse, because the peer knows the version.
         let lane = hello.lane();
         answer(&mut stream, &hello, &self.identity, &verdict).await?;
-        let Ok(seat) = seat else { return Ok(None) };
-        Ok(Some((lane?, seat, stream)))
+        let Ok(permit) = permit else { return Ok(None) };
+        Ok(Some((lane?, permit, stream)))
     }
 
     /// Notes a server of a cluster from which this one may have been copied, or which expects one of its own servers here. It comes
@@ -296,13 +296,13 @@ impl Node {
     }
 
     /// Serves a connection here, until its first request asks for another world.
-    async fn serve(self: &Arc<Self>, lane: Lane, seat: Arc<Seat>, stream: BoxStream) -> Lost {
+    async fn serve(self: &Arc<Self>, lane: Lane, permit: Arc<PeerPermit>, stream: BoxStream) -> Lost {
         let (node, (choose, chosen)) = (self.clone(), oneshot::channel());
         let mut serving = match lane {
-            Lane::Calls => async move { node.serve_calls(&seat, stream, choose).await }.boxed(),
+            Lane::Calls => async move { node.serve_calls(&permit, stream, choose).await }.boxed(),
             Lane::Stream(kind) => {
                 let _ = choose.send(self.service.stream_world(kind));
-                async move { node.serve_stream(&seat, kind, stream).await }.boxed()
+                async move { node.serve_stream(&permit, kind, stream).await }.boxed()
             }
         };
         tokio::select! {
@@ -312,23 +312,23 @@ impl Node {
         }
     }
 
-    async fn serve_calls(self: &Arc<Self>, seat: &Arc<Seat>, stream: BoxStream, choose: Choose) -> Lost {
-        let [incoming, outgoing] = seat.rooms();
+    async fn serve_calls(self: &Arc<Self>, permit: &Arc<PeerPermit>, stream: BoxStream, choose: Choose) -> Lost {
+        let [incoming, outgoing] = permit.rooms();
         let (mut reader, mut writer) = split(&self.world, stream, incoming);
         let (push, mut pop) = queue(outgoing);
         let running = StopOnDrop(Tasks::new());
         let lost = tokio::select! {
             biased;
-            lost = self.read_calls(seat, &mut reader, &push, (&running.0, choose)) => lost,
+            lost = self.read_calls(permit, &mut reader, &push, (&running.0, choose)) => lost,
             written = write_queue(&self.world, &mut writer, &mut pop) => written.err().unwrap_or(Lost::Left),
         };
-        self.service.disconnected(&seat.peer);
+        self.service.disconnected(&permit.peer);
         lost
     }
 
     async fn read_calls<R: AsyncRead + Unpin>(
         self: &Arc<Self>,
-        seat: &Seat,
+        permit: &PeerPermit,
         reader: &mut FrameReader<R>,
         answers: &Push,
         (running, choose): (&Arc<Tasks>, Choose),
@@ -336,7 +336,7 @@ impl Node {
         let mut choose = Some(choose);
         loop {
             let Queued { frame, room } = match reader.next().await {
-                Ok(_) if !self.welcome(seat.peer.cluster) => return Lost::Stranger,
+                Ok(_) if !self.welcome(permit.peer.cluster) => return Lost::Stranger,
                 Ok(queued) => queued,
                 Err(lost) => return lost,
             };
@@ -345,11 +345,11 @@ impl Node {
                 What::Cancel => running.abort(number),
                 What::Ping if frame.body.is_empty() => answers.try_push(Frame::empty(What::Ping, frame.id)),
                 What::Request if running.contains(number) => return Lost::Protocol("a call's number is in use"),
-                What::Request => match seat.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
+                What::Request => match permit.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
                     Some(admitted) => {
                         let world = self.service.call_world(frame.kind);
                         let _ = choose.take().map(|choose| choose.send(world.clone()));
-                        let call = self.clone().run(seat.peer.clone(), frame, answers.clone(), admitted);
+                        let call = self.clone().run(permit.peer.clone(), frame, answers.clone(), admitted);
                         running.spawn(world.as_ref().unwrap_or(&self.world), number, call);
                     }
                     None => {
@@ -383,9 +383,9 @@ impl Node {
         let _ = answers.push(frame).await;
     }
 
-    async fn serve_stream(self: &Arc<Self>, seat: &Arc<Seat>, kind: u8, stream: BoxStream) -> Lost {
-        let (peer, cluster) = (seat.peer.clone(), seat.peer.cluster);
-        let (sender, receiver, wire) = pair(&self.world, stream, peer.address, seat.rooms());
+    async fn serve_stream(self: &Arc<Self>, permit: &Arc<PeerPermit>, kind: u8, stream: BoxStream) -> Lost {
+        let (peer, cluster) = (permit.peer.clone(), permit.peer.cluster);
+        let (sender, receiver, wire) = pair(&self.world, stream, peer.address, permit.rooms());
         let handlers = StopOnDrop(Tasks::new());
         let service = self.service.clone();
         let (done, finished) = oneshot::channel::<()>();

@@ -19,13 +19,13 @@ use super::queue::Room;
 use super::{Peer, Service, hold};
 use crate::budget::admission::{is_nearly_full, late_connections};
 use crate::budget::{Budgets, Memory};
+use crate::connection_limiter::affordable;
 use crate::limits;
-use crate::seats::affordable;
 
 /// The limits for all peers of a node.
 pub(super) struct Shares {
     service: Arc<dyn Service>,
-    seats: Mutex<BTreeMap<Place, usize>>,
+    counts: Mutex<BTreeMap<Place, usize>>,
     members: Work,
     strangers: Work,
     /// Bytes of received frames from strangers that no handler has taken yet.
@@ -58,7 +58,7 @@ impl Shares {
     pub(super) fn new(service: Arc<dyn Service>, open_files: usize, memory: Memory) -> Arc<Self> {
         Arc::new(Shares {
             service,
-            seats: Mutex::default(),
+            counts: Mutex::default(),
             members: Work::new(limits::RPC_CALLS, limits::RPC_CALL_BYTES),
             strangers: Work::new(limits::RPC_STRANGER_CALLS, limits::RPC_STRANGER_BYTES),
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
@@ -117,30 +117,30 @@ impl Place {
 }
 
 /// The share of one connection, until it ends.
-pub(super) struct Seat {
+pub(super) struct PeerPermit {
     pub(super) peer: Peer,
     shares: Arc<Shares>,
     places: Vec<Place>,
     member: AtomicBool,
 }
 
-impl Seat {
-    pub(super) fn take(shares: &Arc<Shares>, peer: Peer) -> Result<Arc<Seat>, Refusal> {
+impl PeerPermit {
+    pub(super) fn take(shares: &Arc<Shares>, peer: Peer) -> Result<Arc<PeerPermit>, Refusal> {
         let member = shares.service.is_member(&peer);
         let places = Place::of(&peer, member);
-        let mut seats = hold(&shares.seats);
-        if places.iter().any(|place| seats.get(place).is_some_and(|taken| *taken >= shares.most(*place)))
-            || (!member && !shares.has_memory_for_stranger(seats.get(&Place::Strangers).copied().unwrap_or(0)))
+        let mut counts = hold(&shares.counts);
+        if places.iter().any(|place| counts.get(place).is_some_and(|taken| *taken >= shares.most(*place)))
+            || (!member && !shares.has_memory_for_stranger(counts.get(&Place::Strangers).copied().unwrap_or(0)))
         {
             return Err(Refusal::TooManyConnections);
         }
-        places.iter().for_each(|place| *seats.entry(*place).or_default() += 1);
+        places.iter().for_each(|place| *counts.entry(*place).or_default() += 1);
         debug_assert!(
-            places.iter().all(|place| seats[place] <= shares.most(*place).max(1)),
+            places.iter().all(|place| counts[place] <= shares.most(*place).max(1)),
             "a peer has too many connections"
         );
-        drop(seats);
-        Ok(Arc::new(Seat { peer, shares: shares.clone(), places, member: AtomicBool::new(member) }))
+        drop(counts);
+        Ok(Arc::new(PeerPermit { peer, shares: shares.clone(), places, member: AtomicBool::new(member) }))
     }
 
     /// Whether the peer is a member, or was one earlier on this connection.
@@ -157,8 +157,8 @@ impl Seat {
     /// The room for frames from the peer, and for frames to it.
     pub(super) fn rooms(self: &Arc<Self>) -> [Room; 2] {
         let room = |all: &Arc<Semaphore>| {
-            let (seat, all) = (self.clone(), all.clone());
-            Room::shared(move || (!seat.is_member()).then(|| all.clone()))
+            let (permit, all) = (self.clone(), all.clone());
+            Room::shared(move || (!permit.is_member()).then(|| all.clone()))
         };
         [room(&self.shares.incoming), room(&self.shares.outgoing)]
     }
@@ -172,14 +172,14 @@ impl Seat {
     }
 }
 
-impl Drop for Seat {
+impl Drop for PeerPermit {
     fn drop(&mut self) {
-        let mut seats = hold(&self.shares.seats);
+        let mut counts = hold(&self.shares.counts);
         for place in &self.places {
-            debug_assert!(seats.get(place).is_some_and(|taken| *taken > 0), "an open connection is not counted");
-            match seats.get_mut(place) {
+            debug_assert!(counts.get(place).is_some_and(|taken| *taken > 0), "an open connection is not counted");
+            match counts.get_mut(place) {
                 Some(taken) if *taken > 1 => *taken -= 1,
-                _ => drop(seats.remove(place)),
+                _ => drop(counts.remove(place)),
             }
         }
     }
@@ -214,7 +214,10 @@ mod tests {
         let from = |ip: u32| SocketAddr::from((ip.to_be_bytes(), 1000));
         let shares = Shares::new(Arc::new(Known(from(1).ip())), usize::MAX, Memory::new(0));
         let take = |node: u128, ip: u32| {
-            Seat::take(&shares, Peer { node: Uuid::from_u128(node), cluster: None, address: from(ip), server: true })
+            PeerPermit::take(
+                &shares,
+                Peer { node: Uuid::from_u128(node), cluster: None, address: from(ip), server: true },
+            )
         };
         let one_address: Vec<_> = (0..).map_while(|node| take(node, 2).ok()).collect();
         assert_eq!(one_address.len(), limits::RPC_CONNECTIONS_PER_ADDRESS);

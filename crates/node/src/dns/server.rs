@@ -375,14 +375,14 @@ async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: Requester) {
 }
 
 async fn connection(edge: Arc<Edge>, accepted: Accepted) {
-    let Accepted { stream, client, mut stopping, seat, late, connection, .. } = accepted;
+    let Accepted { stream, client, mut stopping, permit, late, connection, .. } = accepted;
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => {}
         () = crate::budget::eviction::evicted(&connection) => {}
         // An error on a connection concerns only its client.
         _ = converse(edge, stream, client) => {}
     }
-    drop((seat, late));
+    drop((permit, late));
 }
 
 /// Answers the questions on a connection, until there is none for a while.

@@ -10,13 +10,13 @@ use tokio::sync::watch;
 use super::obstacles::{Importers, RuleGaps, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
 use crate::budget::Resource;
+use crate::connection_limiter::ConnectionLimiter;
 use crate::context::{Backend, Context};
 use crate::fork::former;
 use crate::gossip::{Life, Member, Members};
 use crate::identity::OLDEST_RUNNING_RELEASE;
 use crate::limits;
 use crate::rpc::enrollment::hosts::Hosts;
-use crate::seats::Seats;
 use crate::state::catalog::Status;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::ForkView;
@@ -35,7 +35,7 @@ pub(super) struct Monitor {
     pub members: Option<watch::Receiver<Members>>,
     pub wan: Option<WeakWan>,
     /// The connections of each port, by its name in `ports`.
-    pub ports: Vec<(&'static str, Arc<Seats>)>,
+    pub ports: Vec<(&'static str, Arc<ConnectionLimiter>)>,
     pub etcd: Option<ExposedPort>,
     pub data_dir: Option<PathBuf>,
     /// Those of a host with a join token. It has a roll once a move to join tokens is finished.
@@ -258,9 +258,9 @@ impl Monitor {
             let capacity = budgets.memory().capacity(resource) as u64;
             check(resource.name(), budgets.usage(resource).used as u64, capacity, unit, "limits.memory");
         }
-        for (port, seats) in &self.ports {
+        for (port, limiter) in &self.ports {
             let setting = "the limit of open files (ulimit -Hn, or LimitNOFILE in systemd)";
-            check(&format!("ports.{port}"), seats.used() as u64, seats.capacity() as u64, "connections", setting);
+            check(&format!("ports.{port}"), limiter.used() as u64, limiter.capacity() as u64, "connections", setting);
         }
         near
     }

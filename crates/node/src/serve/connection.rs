@@ -129,7 +129,7 @@ impl<R: Answers> Acceptor<R> {
         // With TLS, an answer would need a handshake.
         let refusal = tls.is_none().then_some(refusal as fn(Limit) -> Bytes);
         port.accept(listener, refusal, move |accepted| {
-            let Accepted { stream, client, stopping, seat, probes_only, late, connection, .. } = accepted;
+            let Accepted { stream, client, stopping, permit, probes_only, late, connection, .. } = accepted;
             let (world, router, tls) = (world.clone(), router.clone(), tls.clone());
             let stream: BoxStream = Box::new(Tracked::new(stream, connection.clone()));
             let client = Client { address: client, connection, host_check };
@@ -151,7 +151,7 @@ impl<R: Answers> Acceptor<R> {
                     true => Box::pin(http2::serve(world, router, stopping, client, stream, late)).await,
                     false => serve_connection(world, router, stopping, client, stream, late.is_some()).await,
                 }
-                drop(seat);
+                drop(permit);
             }
         });
     }

@@ -36,8 +36,8 @@ use crate::budget::admission::is_still_late;
 use crate::budget::backlog::{Unsent, stalled_for};
 use crate::budget::eviction::evicted;
 use crate::budget::pace::{must_pause, paced};
+use crate::connection_limiter::ConnectionPermit;
 use crate::limits;
-use crate::seats::Seat;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{BoxStream, World};
 
@@ -82,7 +82,7 @@ pub(super) async fn serve<R: Answers>(
     stopping: watch::Receiver<bool>,
     client: Client,
     stream: BoxStream,
-    late: Option<Seat>,
+    late: Option<ConnectionPermit>,
 ) {
     let (queue, cork) = (Arc::<Queue>::default(), Cork::new(stream));
     let accepted = Accepted(Arc::downgrade(&queue));
@@ -125,7 +125,7 @@ async fn run_connection<R: Answers>(
     client: Client,
     stream: Cork,
     accepted: Accepted,
-    late: Option<Seat>,
+    late: Option<ConnectionPermit>,
 ) {
     // Each open request holds a reference.
     let was_used = Arc::new(AtomicBool::new(false));
@@ -157,7 +157,7 @@ async fn run_connection<R: Answers>(
     let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
     let idle = async {
         // A late connection stays only for a request that is open, such as the stream that keeps a lease alive.
-        if let Some(_seat) = late {
+        if let Some(_permit) = late {
             while is_still_late(&client.connection) {
                 world.sleep(limits::LATE_CONNECTION_TIME).await;
                 if Arc::strong_count(&was_used) == 1 && is_still_late(&client.connection) {

@@ -13,10 +13,10 @@ use tokio::sync::watch;
 use super::rejections::{Limit, Rejections};
 use crate::budget::admission::{is_nearly_full, late_connections, mark_late};
 use crate::budget::{Budgets, Connection, client_connections};
+use crate::connection_limiter::{Admission, ConnectionLimiter, ConnectionPermit, affordable};
 use crate::context::Context;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::seats::{Admission, Seat, Seats, affordable};
 use crate::sync::{Mutex, MutexExt};
 use crate::telemetry::metrics::Metric;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
@@ -25,7 +25,7 @@ use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 pub(crate) struct Ports {
     pub context: Arc<Context>,
     /// The connections of each open port, by its name in `ports`.
-    pub connections: Vec<(&'static str, Arc<Seats>)>,
+    pub connections: Vec<(&'static str, Arc<ConnectionLimiter>)>,
     /// The eighths of the open files that no port has taken.
     files: usize,
     opened: Option<watch::Receiver<()>>,
@@ -67,7 +67,7 @@ impl Ports {
         let most = affordable(world.disk.open_files(), capacity.connections, files);
         let name = capacity.port;
         let port = Port::new(world, budgets, protocol, capacity, most, self.opened.clone());
-        self.connections.push((name, port.seats.clone()));
+        self.connections.push((name, port.limiter.clone()));
         self.rejections.locked().push(port.rejections.clone());
         port
     }
@@ -88,11 +88,11 @@ pub(crate) struct Port {
     pub(super) world: World,
     pub(super) protocol: &'static str,
     budgets: Arc<Budgets>,
-    seats: Arc<Seats>,
+    limiter: Arc<ConnectionLimiter>,
     /// For the connections that come while the node is nearly out of memory.
-    late: Arc<Seats>,
-    /// For the probes that find no room in `seats`.
-    reserve: Arc<Seats>,
+    late: Arc<ConnectionLimiter>,
+    /// For the probes that get no permit from `limiter`.
+    reserve: Arc<ConnectionLimiter>,
     rejections: Arc<Rejections>,
     opened: Option<watch::Receiver<()>>,
     stop: watch::Sender<bool>,
@@ -107,13 +107,13 @@ pub(crate) struct Accepted {
     pub probes_only: bool,
     /// Set if the node is nearly out of memory. The connection then gets no wait, and stays only while it
     /// has a request or a session. That is enough to renew, to delete and to diagnose.
-    pub late: Option<Seat>,
+    pub late: Option<ConnectionPermit>,
     /// What its requests are charged to.
     pub connection: Connection,
     /// See [`Port::stopping`].
     pub stopping: watch::Receiver<bool>,
     /// The connection counts until this is dropped.
-    pub seat: Seat,
+    pub permit: ConnectionPermit,
 }
 
 impl Port {
@@ -125,18 +125,21 @@ impl Port {
         affordable: usize,
         opened: Option<watch::Receiver<()>>,
     ) -> Port {
-        let seats = Seats::new(affordable, capacity.per_client);
+        let limiter = ConnectionLimiter::new(affordable, capacity.per_client);
         let rejections = Arc::new(Rejections::new(capacity, affordable));
-        let reserve = Seats::new(0, 0);
+        let reserve = ConnectionLimiter::new(0, 0);
         let late = late_connections(budgets.memory());
-        let (late, stop) = (Seats::new(late, late / 2), watch::Sender::new(false));
-        Port { world: world.clone(), protocol, budgets, seats, late, reserve, rejections, opened, stop }
+        let (late, stop) = (ConnectionLimiter::new(late, late / 2), watch::Sender::new(false));
+        Port { world: world.clone(), protocol, budgets, limiter, late, reserve, rejections, opened, stop }
     }
 
     /// Accepts a few short connections above the limits, on which the protocol must answer only probes. Otherwise a
     /// supervisor would restart a server because it is busy.
     pub fn with_probes(self) -> Port {
-        Port { reserve: Seats::new(limits::PROBE_CONNECTIONS, limits::PROBE_CONNECTIONS_PER_CLIENT), ..self }
+        Port {
+            reserve: ConnectionLimiter::new(limits::PROBE_CONNECTIONS, limits::PROBE_CONNECTIONS_PER_CLIENT),
+            ..self
+        }
     }
 
     /// Turns true, or loses its sender, when the port stops. [`Port::shutdown`] waits until it is dropped.
@@ -154,7 +157,7 @@ impl Port {
     ) where
         F: Future<Output = ()> + Send + 'static,
     {
-        let (world, protocol, seats) = (self.world.clone(), self.protocol, self.seats.clone());
+        let (world, protocol, limiter) = (self.world.clone(), self.protocol, self.limiter.clone());
         let (opened, mut stopping) = (self.opened.clone(), self.stopping());
         let rejections = self.rejections.clone();
         let (budgets, late, reserve) = (self.budgets.clone(), self.late.clone(), self.reserve.clone());
@@ -177,37 +180,37 @@ impl Port {
                         continue;
                     }
                 };
-                let accept = |stream, seat, probes_only, late: Option<Seat>| {
+                let accept = |stream, permit, probes_only, late: Option<ConnectionPermit>| {
                     let (connection, stopping) = (budgets.connection(), stopping.clone());
                     if late.is_some() {
                         mark_late(&connection);
                     }
-                    serve(Accepted { stream, client, client_port, probes_only, late, connection, stopping, seat })
+                    serve(Accepted { stream, client, client_port, probes_only, late, connection, stopping, permit })
                 };
-                let (limit, seat) = match seats.admit(client) {
-                    Admission::Granted(seat) => match is_nearly_full(&budgets).then(|| late.admit(client)) {
+                let (limit, permit) = match limiter.admit(client) {
+                    Admission::Granted(permit) => match is_nearly_full(&budgets).then(|| late.admit(client)) {
                         None => {
-                            world.spawn(accept(stream, seat, false, None));
+                            world.spawn(accept(stream, permit, false, None));
                             continue;
                         }
                         Some(Admission::Granted(late)) => {
                             probe!("a node that is nearly full accepts a connection for a short time");
-                            world.spawn(accept(stream, seat, false, Some(late)));
+                            world.spawn(accept(stream, permit, false, Some(late)));
                             continue;
                         }
-                        Some(_) => (Limit::Memory, Some(seat)),
+                        Some(_) => (Limit::Memory, Some(permit)),
                     },
-                    Admission::ClientFull(seat) => (Limit::Client, Some(seat)),
+                    Admission::ClientFull(permit) => (Limit::Client, Some(permit)),
                     // A full port may have no file descriptors left for a refusal.
                     Admission::Full => (Limit::Port, None),
                 };
                 rejections.record(limit, client, &world);
-                if let Admission::Granted(seat) = reserve.admit(client) {
-                    let probing = Box::pin(accept(stream, seat, true, None));
+                if let Admission::Granted(permit) = reserve.admit(client) {
+                    let probing = Box::pin(accept(stream, permit, true, None));
                     let timer = world.clone();
                     world.spawn(async move { _ = timer.timeout(limits::PROBE_CONNECTION_TIME, probing).await });
-                } else if let Some((refusal, seat)) = refusal.zip(seat) {
-                    world.spawn(refuse(world.clone(), stream, refusal(limit), seat));
+                } else if let Some((refusal, permit)) = refusal.zip(permit) {
+                    world.spawn(refuse(world.clone(), stream, refusal(limit), permit));
                 }
             }
         });
@@ -221,7 +224,7 @@ impl Port {
 }
 
 /// Answers without waiting for a request.
-async fn refuse(world: World, mut stream: BoxStream, refusal: Bytes, _seat: Seat) {
+async fn refuse(world: World, mut stream: BoxStream, refusal: Bytes, _permit: ConnectionPermit) {
     let refusing = async {
         stream.write_all(&refusal).await?;
         stream.shutdown().await

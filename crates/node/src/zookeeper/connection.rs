@@ -35,7 +35,7 @@ use crate::world::{BoxStream, Instant};
 const PASSWORD: usize = 16;
 
 pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accepted: Accepted) {
-    let Accepted { stream, client, client_port, probes_only, late, connection: budget, mut stopping, seat: _seat } =
+    let Accepted { stream, client, client_port, probes_only, late, connection: budget, mut stopping, permit: _permit } =
         accepted;
     let (_open, address) = (service.counters.open_connection(), client.to_canonical());
     let stream: BoxStream = Box::new(Tracked::new(stream, budget.clone()));
@@ -48,9 +48,9 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
         probes_only,
         stopping.clone(),
     );
-    // A late connection has a session that has returned, so it stays. It frees its seat once the node has room again.
+    // A late connection has a session that has returned, so it stays. It frees its permit once the node has room again.
     let late = async {
-        if let Some(_seat) = late {
+        if let Some(_permit) = late {
             while is_still_late(&budget) {
                 service.world.sleep(limits::LATE_CONNECTION_TIME).await;
             }

@@ -15,7 +15,7 @@ pub fn affordable(open_files: usize, wanted: usize, eighths: usize) -> usize {
     wanted.min((open_files - kept) / 8 * eighths)
 }
 
-pub struct Seats {
+pub struct ConnectionLimiter {
     most: usize,
     per_client: usize,
     counts: Mutex<Counts>,
@@ -30,16 +30,16 @@ struct Counts {
 
 /// What to do with a new connection.
 pub enum Admission {
-    Granted(Seat),
-    /// Only tell the client that it has too many connections. This message also needs a place.
-    ClientFull(Seat),
-    /// There is no room for any client.
+    Granted(ConnectionPermit),
+    /// Only tell the client that it has too many connections. This message also needs a permit.
+    ClientFull(ConnectionPermit),
+    /// No permit is left for any client.
     Full,
 }
 
-impl Seats {
+impl ConnectionLimiter {
     pub fn new(most: usize, per_client: usize) -> Arc<Self> {
-        Arc::new(Seats { most, per_client, counts: Mutex::default() })
+        Arc::new(ConnectionLimiter { most, per_client, counts: Mutex::default() })
     }
 
     pub fn capacity(&self) -> usize {
@@ -50,7 +50,7 @@ impl Seats {
         self.counts.locked().total
     }
 
-    /// Looks for a place for a connection.
+    /// Takes a permit for a connection, if one is free.
     pub fn admit(self: &Arc<Self>, client: IpAddr) -> Admission {
         // A client can use IPv4 on an IPv6 socket.
         let client = client.to_canonical();
@@ -62,23 +62,23 @@ impl Seats {
         let own = counts.clients.get(&client).copied().unwrap_or_default();
         // With few open files, `per_client` can be more than the port has.
         if own >= self.per_client || own / limits::CONNECTION_SHARE > self.most - counts.total {
-            return Admission::ClientFull(Seat { seats: self.clone(), client: None });
+            return Admission::ClientFull(ConnectionPermit { limiter: self.clone(), client: None });
         }
         counts.clients.insert(client, own + 1);
-        Admission::Granted(Seat { seats: self.clone(), client: Some(client) })
+        Admission::Granted(ConnectionPermit { limiter: self.clone(), client: Some(client) })
     }
 }
 
-/// A place for a connection. Dropping it frees the place.
-pub struct Seat {
-    seats: Arc<Seats>,
+/// Permits one connection, until it is dropped.
+pub struct ConnectionPermit {
+    limiter: Arc<ConnectionLimiter>,
     /// `None` if the connection is being refused.
     client: Option<IpAddr>,
 }
 
-impl Drop for Seat {
+impl Drop for ConnectionPermit {
     fn drop(&mut self) {
-        let mut counts = self.seats.counts.locked();
+        let mut counts = self.limiter.counts.locked();
         counts.total -= 1;
         let Some(client) = self.client else { return };
         if let Some(own) = counts.clients.get_mut(&client) {
@@ -96,30 +96,31 @@ mod tests {
 
     #[test]
     fn seats_are_given_back_until_nothing_is_left_to_count() {
-        let seats = Seats::new(10, 1);
+        let limiter = ConnectionLimiter::new(10, 1);
         let (a, b): (IpAddr, IpAddr) = ([10, 0, 0, 1].into(), [10, 0, 0, 2].into());
-        let taken = [seats.admit(a), seats.admit(b), seats.admit(a)];
+        let taken = [limiter.admit(a), limiter.admit(b), limiter.admit(a)];
         assert!(matches!(taken, [Admission::Granted(_), Admission::Granted(_), Admission::ClientFull(_)]));
-        assert_eq!(seats.counts.lock().unwrap().total, 3);
+        assert_eq!(limiter.counts.lock().unwrap().total, 3);
         drop(taken);
-        let counts = seats.counts.lock().unwrap();
+        let counts = limiter.counts.lock().unwrap();
         assert!(counts.total == 0 && counts.clients.is_empty());
     }
 
     #[test]
     fn one_address_never_gets_all_seats() {
-        let seats = Seats::new(80, 1000);
-        let admit = |last| Some(seats.admit([10, 0, 0, last].into())).filter(|it| matches!(it, Admission::Granted(_)));
+        let limiter = ConnectionLimiter::new(80, 1000);
+        let admit =
+            |last| Some(limiter.admit([10, 0, 0, last].into())).filter(|it| matches!(it, Admission::Granted(_)));
         let taken = Vec::from_iter(std::iter::from_fn(|| admit(1)));
         assert_eq!((taken.len(), admit(2).is_some()), (70, true));
     }
 
     #[test]
     fn connections_over_all_clients_are_bounded() {
-        let seats = Seats::new(1000, 1);
-        let taken: Vec<Admission> = (0..1000_u32).map(|n| seats.admit(IpAddr::from(n.to_be_bytes()))).collect();
-        assert!(taken.iter().all(|seat| matches!(seat, Admission::Granted(_))));
-        assert!(matches!(seats.admit([255, 0, 0, 1].into()), Admission::Full));
-        assert!(matches!(seats.admit([0, 0, 0, 1].into()), Admission::Full));
+        let limiter = ConnectionLimiter::new(1000, 1);
+        let taken: Vec<Admission> = (0..1000_u32).map(|n| limiter.admit(IpAddr::from(n.to_be_bytes()))).collect();
+        assert!(taken.iter().all(|permit| matches!(permit, Admission::Granted(_))));
+        assert!(matches!(limiter.admit([255, 0, 0, 1].into()), Admission::Full));
+        assert!(matches!(limiter.admit([0, 0, 0, 1].into()), Admission::Full));
     }
 }
