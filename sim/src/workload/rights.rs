@@ -84,15 +84,15 @@ impl Workload for Rights {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let (mut keeper, retry) = (calm.client(), calm.retry(PATIENCE));
-        while retry.again(keeper.put("/v1/kv/rights/other", Value::Null).await).await? {}
+        let (mut admin, retry) = (calm.client(), calm.retry(PATIENCE));
+        while retry.again(admin.put("/v1/kv/rights/other", Value::Null).await).await? {}
         for node in calm.nodes.iter().cycle().take(RACES) {
-            races::transactions(calm, &mut keeper, *node).await?;
+            races::transactions(calm, &mut admin, *node).await?;
         }
         for node in &calm.nodes {
-            is_refused_soon(&mut keeper, calm.client_of(*node)).await?;
+            is_refused_soon(&mut admin, calm.client_of(*node)).await?;
         }
-        races::lagging_server(calm, &mut keeper).await
+        races::lagging_server(calm, &mut admin).await
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
@@ -102,12 +102,12 @@ impl Workload for Rights {
 
 /// A stream shows only keys of its token, and none that was written after the right has ended. A stream that begins
 /// afterwards shows nothing, also of the past. `None` if a step fails.
-async fn follow(keeper: &mut Client, grant: &Grant) -> Option<()> {
-    let (world, shared) = (keeper.world.clone(), keeper.shared.clone());
+async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
+    let (world, shared) = (admin.world.clone(), admin.shared.clone());
     let (allowed, late) = (format!("{}allowed", grant.prefix), format!("{}late", grant.prefix));
     let mut options = WatchOptions { prefix: ROOT.into(), ..WatchOptions::default() };
     for is_revoked in [false, true] {
-        let node = *keeper.rng.pick(&keeper.nodes);
+        let node = *admin.rng.pick(&admin.nodes);
         let is_undone =
             || shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(&grant.secret).is_none());
         let (http, opened) = (node.to_string().parse::<Address>().ok()?, trace::now());
@@ -122,10 +122,10 @@ async fn follow(keeper: &mut Client, grant: &Grant) -> Option<()> {
         };
         if !is_revoked {
             for key in [&*allowed, "rights/other"] {
-                keeper.put(&format!("/v1/kv/{key}"), json!(grant.name)).await.ok()?;
+                admin.put(&format!("/v1/kv/{key}"), json!(grant.name)).await.ok()?;
             }
-            grant.revoke(keeper).await.ok()?;
-            keeper.put(&format!("/v1/kv/{late}"), Value::Null).await.ok()?;
+            grant.revoke(admin).await.ok()?;
+            admin.put(&format!("/v1/kv/{late}"), Value::Null).await.ok()?;
         }
         let until = world.clock.now() + SILENCE;
         while let Some(Ok(Some(record))) = world.timeout(until.since(world.clock.now()), stream.next()).await {
@@ -143,8 +143,8 @@ async fn follow(keeper: &mut Client, grant: &Grant) -> Option<()> {
 }
 
 /// A client that waits is refused soon after its right is gone, and so is one that asks again.
-async fn is_refused_soon(keeper: &mut Client, mut client: Client) -> Result<(), String> {
-    let (grant, node) = (Grant::create(keeper).await?, client.http.server());
+async fn is_refused_soon(admin: &mut Client, mut client: Client) -> Result<(), String> {
+    let (grant, node) = (Grant::create(admin).await?, client.http.server());
     client.http.token = grant.secret.clone();
     let path = format!("/v1/kv/{}first", grant.prefix);
     let found = client.send(Method::GET, &path, "", PATIENCE).await;
@@ -154,8 +154,8 @@ async fn is_refused_soon(keeper: &mut Client, mut client: Client) -> Result<(), 
     let path = format!("{path}?index={index}&wait=30s");
     let waits = async { (client.send(Method::GET, &path, "", PATIENCE).await, trace::now()) };
     let revokes = async {
-        keeper.pause(200, 200).await;
-        grant.revoke(keeper).await.map(|_| trace::now())
+        admin.pause(200, 200).await;
+        grant.revoke(admin).await.map(|_| trace::now())
     };
     let ((first, told), revoked) = join(waits, revokes).await;
     let (revoked, second) = (revoked?, client.send(Method::GET, &path, "", PATIENCE).await);

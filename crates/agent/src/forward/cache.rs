@@ -54,7 +54,7 @@ struct Entry {
     forwarder: WeakOpaque<super::Inner>,
     /// See [`Forwarder::generation`].
     generation: u64,
-    keeper: Task<()>,
+    refresher: Task<()>,
 }
 
 impl Entry {
@@ -65,7 +65,7 @@ impl Entry {
 
 impl Drop for Entry {
     fn drop(&mut self) {
-        self.keeper.abort();
+        self.refresher.abort();
     }
 }
 
@@ -231,14 +231,14 @@ impl Inner {
             return entry.known.clone();
         }
         let (send, known) = watch::channel(Known::Nothing);
-        let keeper = forwarder.world().spawn(keep(
+        let refresher = forwarder.world().spawn(keep(
             Arc::downgrade(self),
             forwarder.clone(),
             (question.clone(), generation),
             head.clone(),
             send,
         ));
-        let entry = Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, keeper };
+        let entry = Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, refresher };
         entries.insert(question, entry, 0);
         known
     }

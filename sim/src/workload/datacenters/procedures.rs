@@ -160,35 +160,35 @@ impl Operator<'_> {
     }
 
     async fn rebuild(&self, lost: &str, from_backup: bool) -> Result<(), String> {
-        let (calm, keeper) = (self.calm, if lost == HOME { SECOND } else { HOME });
+        let (calm, survivor) = (self.calm, if lost == HOME { SECOND } else { HOME });
         let mut secret = None;
         if calm.shared.setup.access {
             let (_, created) = create_token(&mut self.client(HOME)).await?;
-            self.await_token(keeper, secret.insert(created), true).await?;
+            self.await_token(survivor, secret.insert(created), true).await?;
         }
-        let copied = self.copied(keeper, lost).await?;
+        let copied = self.copied(survivor, lost).await?;
         let (backup, _) = save(&mut self.client(lost), "").await?;
-        let (own_backup, _) = save(&mut self.client(keeper), "").await?;
+        let (own_backup, _) = save(&mut self.client(survivor), "").await?;
 
         event!("procedure", "{lost} is rebuilt");
         self.stop(lost).await?;
         for server in self.wipe(lost) {
             let path = format!("/v1/agent/force-leave/{server}.{lost}?wan=1");
             // A server that has joined late may be unknown there.
-            let _ = self.client(keeper).put(&path, Value::Null).await;
+            let _ = self.client(survivor).put(&path, Value::Null).await;
         }
         self.start(lost, &[]).await?;
         self.connect().await?;
         calm.world.sleep(ATTEMPTS).await;
         if calm.client().rng.chance(500) {
-            restore_into(&mut self.client(keeper), own_backup).await?;
+            restore_into(&mut self.client(survivor), own_backup).await?;
             calm.world.sleep(ATTEMPTS).await;
         }
-        if self.copied(keeper, lost).await? != copied {
+        if self.copied(survivor, lost).await? != copied {
             return Err(format!("D3: the empty {lost} has replaced the last copy of its keys"));
         }
         if let Some(secret) = &secret {
-            self.await_token(keeper, secret, true).await?;
+            self.await_token(survivor, secret, true).await?;
         }
 
         if from_backup {
@@ -243,9 +243,9 @@ impl Operator<'_> {
     }
 
     /// The version of a copy. 0 if it has no keys.
-    async fn copied(&self, keeper: &str, source: &str) -> Result<u64, String> {
-        self.call(keeper, Method::PUT, "/v1/kv/wan/ready", Value::Null).await?;
-        Ok(version(&mut self.client(keeper), source).await?.map_or(0, |(version, _)| version))
+    async fn copied(&self, survivor: &str, source: &str) -> Result<u64, String> {
+        self.call(survivor, Method::PUT, "/v1/kv/wan/ready", Value::Null).await?;
+        Ok(version(&mut self.client(survivor), source).await?.map_or(0, |(version, _)| version))
     }
 
     async fn await_token(&self, datacenter: &str, secret: &str, wanted: bool) -> Result<(), String> {

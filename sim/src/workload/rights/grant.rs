@@ -20,34 +20,34 @@ pub(super) struct Grant {
 
 impl Grant {
     /// The token links its policy or a role with it. It is created directly or by a login.
-    pub async fn create(keeper: &mut Client) -> Result<Grant, String> {
-        let name = &format!("rights-{:x}", keeper.rng.u64());
+    pub async fn create(admin: &mut Client) -> Result<Grant, String> {
+        let name = &format!("rights-{:x}", admin.rng.u64());
         let prefix = format!("{ROOT}{name}/");
-        keeper.put(&format!("/v1/kv/{prefix}first"), Value::Null).await?;
+        admin.put(&format!("/v1/kv/{prefix}first"), Value::Null).await?;
         let rules = format!(r#"key_prefix "{prefix}" {{ policy = "write" }}"#);
         let mut grant = Grant { name: name.clone(), prefix, secret: String::new(), revocations: Vec::new() };
 
-        let policy = keeper.put("/v1/acl/policy", json!({"Name": name, "Rules": rules})).await?;
+        let policy = admin.put("/v1/acl/policy", json!({"Name": name, "Rules": rules})).await?;
         let updates = [
             json!({"Name": name, "Rules": ""}),
             json!({"Name": name, "Rules": rules.replace("write", "deny")}),
             json!({"Name": name, "Rules": rules, "Datacenters": ["dc9"]}),
         ];
         grant.depend_on("policy", &policy["ID"], &updates);
-        let (kind, links) = *keeper.rng.pick(&[("policy", "Policies"), ("role", "Roles")]);
+        let (kind, links) = *admin.rng.pick(&[("policy", "Policies"), ("role", "Roles")]);
         if kind == "role" {
-            let role = keeper.put("/v1/acl/role", json!({"Name": name, "Policies": [{"Name": name}]})).await?;
+            let role = admin.put("/v1/acl/role", json!({"Name": name, "Policies": [{"Name": name}]})).await?;
             grant.depend_on("role", &role["ID"], &[json!({"Name": name})]);
         }
-        let token = if keeper.rng.chance(400) {
+        let token = if admin.rng.chance(400) {
             let config = json!({"JWTValidationPubKeys": [PUBLIC_KEY]});
-            keeper.put("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config})).await?;
-            keeper.put("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": kind, "BindName": name})).await?;
+            admin.put("/v1/acl/auth-method", json!({"Name": name, "Type": "jwt", "Config": config})).await?;
+            admin.put("/v1/acl/binding-rule", json!({"AuthMethod": name, "BindType": kind, "BindName": name})).await?;
             grant.depend_on("auth-method", &json!(name), &[]);
             grant.revocations.push((Method::POST, LOGOUT.into(), Value::Null));
-            keeper.call(Method::POST, "/v1/acl/login", json!({"AuthMethod": name, "BearerToken": JWT})).await?
+            admin.call(Method::POST, "/v1/acl/login", json!({"AuthMethod": name, "BearerToken": JWT})).await?
         } else {
-            keeper.put("/v1/acl/token", json!({links: [{"Name": name}]})).await?
+            admin.put("/v1/acl/token", json!({links: [{"Name": name}]})).await?
         };
         grant.depend_on("token", &token["AccessorID"], &[json!({"Local": token["Local"]})]);
         Ok(Grant { secret: text(&token["SecretID"]).into(), ..grant })
@@ -60,22 +60,22 @@ impl Grant {
         self.revocations.push((Method::DELETE, path, Value::Null));
     }
 
-    pub async fn revoke(&self, keeper: &mut Client) -> Result<Value, String> {
-        let (method, path, body) = keeper.rng.pick(&self.revocations).clone();
-        let token = if path == LOGOUT { &self.secret } else { &keeper.http.token }.clone();
-        let own = std::mem::replace(&mut keeper.http.token, token);
-        let response = keeper.call(method, &path, body).await;
-        keeper.http.token = own;
+    pub async fn revoke(&self, admin: &mut Client) -> Result<Value, String> {
+        let (method, path, body) = admin.rng.pick(&self.revocations).clone();
+        let token = if path == LOGOUT { &self.secret } else { &admin.http.token }.clone();
+        let own = std::mem::replace(&mut admin.http.token, token);
+        let response = admin.call(method, &path, body).await;
+        admin.http.token = own;
         response
     }
 
     /// Keeps the state small. What a fault leaves behind does no harm.
-    pub async fn remove(&self, keeper: &mut Client) {
+    pub async fn remove(&self, admin: &mut Client) {
         for (method, path, _) in &self.revocations {
             if *method == Method::DELETE {
-                let _ = keeper.call(Method::DELETE, path, Value::Null).await;
+                let _ = admin.call(Method::DELETE, path, Value::Null).await;
             }
         }
-        let _ = keeper.call(Method::DELETE, &format!("/v1/kv/{}?recurse", self.prefix), Value::Null).await;
+        let _ = admin.call(Method::DELETE, &format!("/v1/kv/{}?recurse", self.prefix), Value::Null).await;
     }
 }

@@ -13,8 +13,8 @@ use crate::workload::{Calm, Client, Switch};
 
 /// A permission ends while clients use it for transactions at this node. The node may apply a transaction and the
 /// revocation in one step. It must not refuse a transaction that it has applied.
-pub(super) async fn transactions(calm: &Calm, keeper: &mut Client, node: SocketAddr) -> Result<(), String> {
-    let grant = &Grant::create(keeper).await?;
+pub(super) async fn transactions(calm: &Calm, admin: &mut Client, node: SocketAddr) -> Result<(), String> {
+    let grant = &Grant::create(admin).await?;
     let writes = (0..3).map(|writer| async move {
         let (mut client, mut refused) = (calm.client_of(node), Vec::new());
         client.http.token = grant.secret.clone();
@@ -25,9 +25,9 @@ pub(super) async fn transactions(calm: &Calm, keeper: &mut Client, node: SocketA
         }
         refused
     });
-    let (refused, revoked) = join(join_all(writes), grant.revoke(keeper)).await;
+    let (refused, revoked) = join(join_all(writes), grant.revoke(admin)).await;
     revoked?;
-    let keys: Vec<String> = keeper.get(&format!("/v1/kv/{}?keys", grant.prefix)).await?;
+    let keys: Vec<String> = admin.get(&format!("/v1/kv/{}?keys", grant.prefix)).await?;
     match refused.iter().flatten().find(|key| keys.contains(key)) {
         Some(key) => Err(format!("A1: {node} has refused the write of {key}, and it was done")),
         None => Ok(()),
@@ -36,8 +36,8 @@ pub(super) async fn transactions(calm: &Calm, keeper: &mut Client, node: SocketA
 
 /// A follower stands still while a right ends. A write that comes later reaches it together with that entry, and must be
 /// refused (A1).
-pub(super) async fn lagging_server(calm: &Calm, keeper: &mut Client) -> Result<(), String> {
-    let RaftConfiguration { servers, .. } = keeper.get("/v1/operator/raft/configuration").await?;
+pub(super) async fn lagging_server(calm: &Calm, admin: &mut Client) -> Result<(), String> {
+    let RaftConfiguration { servers, .. } = admin.get("/v1/operator/raft/configuration").await?;
     let find = |leads| {
         let server = servers.iter().find(|server| server.leader == leads)?;
         calm.shared.node(&json!(server.node))
@@ -46,15 +46,15 @@ pub(super) async fn lagging_server(calm: &Calm, keeper: &mut Client) -> Result<(
     if servers.iter().filter(|server| server.voter).count() < 3 {
         return Ok(());
     }
-    let (mut keeper, mut client) = (calm.client_of(leader), calm.client_of(follower));
-    let grant = Grant::create(&mut keeper).await?;
+    let (mut admin, mut client) = (calm.client_of(leader), calm.client_of(follower));
+    let grant = Grant::create(&mut admin).await?;
     let path = format!("/v1/kv/{}first", grant.prefix);
     client.http.token = grant.secret.clone();
     client.put(&path, Value::Null).await?;
     calm.shared.machines.switch(follower.ip(), Switch::Pause);
-    let revoked = grant.revoke(&mut keeper).await;
+    let revoked = grant.revoke(&mut admin).await;
     let resumes = async {
-        keeper.pause(50, 50).await;
+        admin.pause(50, 50).await;
         calm.shared.machines.switch(follower.ip(), Switch::Resume);
     };
     let (reply, ()) = join(client.send(Method::PUT, &path, "", PATIENCE), resumes).await;

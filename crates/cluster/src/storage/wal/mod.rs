@@ -103,7 +103,7 @@ use self::latency::Latency;
 use self::ledger::Ledger;
 use self::record::Record;
 use self::recover::OnFullDisk;
-use self::segment::{Keeper, MIN_CAPACITY, Order};
+use self::segment::{MIN_CAPACITY, Order, SegmentManager};
 use self::shared::Shared;
 use self::tail::Tail;
 use self::writer::Writer;
@@ -191,8 +191,8 @@ pub struct Wal {
 struct Handle {
     world: World,
     dir: PathBuf,
-    /// Weak, because the keeper ends with the writer.
-    keeper: mpsc::WeakUnboundedSender<Order>,
+    /// Weak, because the segment manager ends with the writer.
+    manager: mpsc::WeakUnboundedSender<Order>,
     shared: Arc<Shared>,
     segment_bytes: usize,
     max_entry: usize,
@@ -238,16 +238,16 @@ impl Wal {
             world.disk.sync_dir(parent).await.map_err(doing)?;
         }
         let recovered = recover::recover(world, dir, on_full).await?;
-        let mut keeper = Keeper::new(world.clone(), dir.into(), capacity, recovered.spares);
+        let mut manager = SegmentManager::new(world.clone(), dir.into(), capacity, recovered.spares);
         probe!(
             recovered.log.is_some() && recovered.unneeded.len() > 1,
             "a start finds a segment that was about to be removed"
         );
         for sequence in recovered.unneeded {
-            keeper.retire(sequence).await;
+            manager.retire(sequence).await;
         }
         let ((orders, ordered), clock) = (mpsc::unbounded_channel(), world.clock.clone());
-        let to_keeper = orders.downgrade();
+        let to_manager = orders.downgrade();
         let (shared, writer) = match recovered.log {
             Some(log) => {
                 let shared = Arc::new(Shared::new(log.tail, log.extents));
@@ -256,7 +256,7 @@ impl Wal {
                 (shared, writer)
             }
             None => {
-                let segment = keeper.prepare(1, capacity).await?;
+                let segment = manager.prepare(1, capacity).await?;
                 let mut ledger = Ledger::default();
                 ledger.begin(1);
                 let shared = Arc::new(Shared::new(Tail::default(), Extents::default()));
@@ -265,14 +265,14 @@ impl Wal {
                 (shared, writer)
             }
         };
-        let keeper = world.spawn(keeper.run(ordered, shared.clone()));
+        let manager = world.spawn(manager.run(ordered, shared.clone()));
         let batch_bytes = world.entropy.portion(limits::BATCH_BYTES);
         let latency = Arc::new(Latency::new(world.clock.clone()));
         let measured = latency.clone();
         let writer = world.spawn(async move {
             writer.run(batch_bytes, &measured).await;
-            // The keeper ends when nobody can send it orders. After that, the directory is free.
-            let _ = keeper.await;
+            // The segment manager ends when nobody can send it orders. After that, the directory is free.
+            let _ = manager.await;
         });
         let max_entry = writer::max_record(capacity).max(limits::MAX_LOG_RECORD);
         let segment_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
@@ -280,7 +280,7 @@ impl Wal {
         let handle = Handle {
             world: world.clone(),
             dir: dir.into(),
-            keeper: to_keeper,
+            manager: to_manager,
             shared,
             segment_bytes,
             max_entry,
@@ -366,8 +366,8 @@ impl Wal {
             extents.release(Vec::new())
         };
         // The files of evicted entries do not wait for the writer, which may be waiting for their room.
-        if let Some(keeper) = self.handle.keeper.upgrade() {
-            unneeded.into_iter().for_each(|sequence| _ = keeper.send(Order::Retire(sequence)));
+        if let Some(manager) = self.handle.manager.upgrade() {
+            unneeded.into_iter().for_each(|sequence| _ = manager.send(Order::Retire(sequence)));
         }
         self.shared().change([Record::Purge { upto: Some(upto), oldest: 0 }], done);
     }

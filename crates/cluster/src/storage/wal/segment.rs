@@ -84,7 +84,7 @@ impl Segment {
     }
 }
 
-/// The writer's orders to the keeper.
+/// The writer's orders to the segment manager.
 pub(super) enum Order {
     /// Prepare this segment, with at least this capacity.
     Prepare(u64, u64, oneshot::Sender<Segment>),
@@ -93,16 +93,16 @@ pub(super) enum Order {
 }
 
 /// Prepares and removes segments while the writer works.
-pub(super) struct Keeper {
+pub(super) struct SegmentManager {
     world: World,
     dir: PathBuf,
     capacity: u64,
     spares: Vec<u64>,
 }
 
-impl Keeper {
+impl SegmentManager {
     pub(super) fn new(world: World, dir: PathBuf, capacity: u64, spares: Vec<u64>) -> Self {
-        Keeper { world, dir, capacity, spares }
+        SegmentManager { world, dir, capacity, spares }
     }
 
     /// Executes orders until the writer is gone. If it cannot prepare a segment, it says so and tries again. Meanwhile

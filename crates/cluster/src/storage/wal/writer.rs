@@ -272,7 +272,7 @@ impl Writer {
     }
 
     fn order(&self, order: Order) {
-        // If the keeper is gone, the world has stopped, and `roll` will notice that.
+        // If the segment manager is gone, the world has stopped, and `roll` will notice that.
         let _ = self.orders.send(order);
     }
 }

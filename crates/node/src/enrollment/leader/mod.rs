@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use futures_util::future::OptionFuture;
 
 use self::notices::{Announcer, Notices};
-use self::roll::RollKeeper;
+use self::roll::RollUpdater;
 use self::rotation::RotationDriver;
 use super::datacenters::OtherDatacenters;
 use crate::error::Result;
@@ -61,7 +61,7 @@ pub(super) async fn run(
     let notices = Notices::default();
     tokio::join!(
         OptionFuture::from(absent_host_ttl.map(|ttl| Box::pin(expiry::run(store.clone(), ttl)))),
-        while_leading(store, RollKeeper::new(store, gossip)),
+        while_leading(store, RollUpdater::new(store, gossip)),
         while_leading(store, Announcer::new(store, gossip, &notices)),
         while_leading(store, RotationDriver::new(store, gossip, &notices, datacenters)),
     );

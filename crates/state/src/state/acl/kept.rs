@@ -10,7 +10,7 @@ use super::{Acl, Extension, Grants, MANAGEMENT, Owner, Policy, PolicyRow, READ_O
 use crate::state::session::key_of;
 
 /// Copies rows from the state before a restore into the state after it.
-struct Keeper<'a> {
+struct RowCarrier<'a> {
     before: &'a Acl,
     after: &'a mut Acl,
     revision: u64,
@@ -20,7 +20,7 @@ impl Acl {
     /// Does nothing if the token was deleted before the restore. It expires when it would have without the restore.
     pub(in crate::state) fn keep_token(&mut self, before: &Acl, accessor: Uuid, revision: u64) {
         let Some(row) = before.token(accessor) else { return };
-        let grants = Keeper { before, after: self, revision }.grants(&row.token.grants);
+        let grants = RowCarrier { before, after: self, revision }.grants(&row.token.grants);
         if let Some((same_secret, _)) = self.borne(&row.token.secret.0) {
             self.drop_token(same_secret);
         }
@@ -35,7 +35,7 @@ impl Acl {
     }
 }
 
-impl Keeper<'_> {
+impl RowCarrier<'_> {
     /// Drops the links to deleted rows, which the restore may have brought back.
     fn grants(&mut self, grants: &Grants) -> Grants {
         let policies = grants.policies.iter().filter_map(|id| self.policy(*id)).collect();

@@ -33,7 +33,7 @@ pub(in crate::enrollment) fn rebuild_key_of_ca(ca_key: &Secret) -> HostKey {
     HostKey::derive(ca_key.0.as_bytes())
 }
 
-pub(super) struct RollKeeper<'a> {
+pub(super) struct RollUpdater<'a> {
     store: &'a Store,
     gossip: &'a Gossip,
     /// The members and the version of the roll among which no stranger was left. The search is repeated if either changes.
@@ -41,7 +41,7 @@ pub(super) struct RollKeeper<'a> {
 }
 
 #[async_trait]
-impl Duty for RollKeeper<'_> {
+impl Duty for RollUpdater<'_> {
     const NAME: &'static str = "revocation and admission of hosts";
     const PERIOD: Duration = limits::ROLL_POLL;
 
@@ -67,9 +67,9 @@ impl Duty for RollKeeper<'_> {
     }
 }
 
-impl<'a> RollKeeper<'a> {
+impl<'a> RollUpdater<'a> {
     pub fn new(store: &'a Store, gossip: &'a Gossip) -> Self {
-        RollKeeper { store, gossip, searched: Default::default() }
+        RollUpdater { store, gossip, searched: Default::default() }
     }
 
     fn observe_servers(&self, state: &State, servers: &[Server]) -> Observed {
