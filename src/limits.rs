@@ -48,7 +48,7 @@ pub const MAX_BENCH_CLIENTS: usize = 16_384;
 /// Keys of one `bench`, so that its records fit in memory.
 pub const MAX_BENCH_KEYS: u64 = 10_000_000;
 /// How long `bench` waits for one response before it counts an error and connects again.
-pub const BENCH_PATIENCE: Duration = Duration::from_secs(15);
+pub const BENCH_TIMEOUT: Duration = Duration::from_secs(15);
 /// Pause of a `bench` client after a failed connection. Otherwise a dead server would keep the client's processor busy.
 pub const BENCH_RECONNECT: Duration = Duration::from_millis(20);
 /// How long `bench -check` tries to read a key. A restarted cluster must elect a leader first.

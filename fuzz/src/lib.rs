@@ -28,7 +28,7 @@ pub use quorate_testkit::memory::Bound;
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// How long to wait for an answer. Blocking queries would wait longer, so their connections are closed.
-const PATIENCE: Duration = Duration::from_millis(30);
+const TIMEOUT: Duration = Duration::from_millis(30);
 /// The HTTP port of the node.
 pub const HTTP: u16 = 8500;
 /// The DNS port of the node.
@@ -105,7 +105,7 @@ impl Node {
                 stream.read_to_end(&mut answer).await
             };
             // The node closes the connection after half a request. This is not an error of the node.
-            let _ = world.timeout(PATIENCE, asking).await;
+            let _ = world.timeout(TIMEOUT, asking).await;
             answer
         })
     }

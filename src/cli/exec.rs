@@ -151,8 +151,8 @@ impl Watch<'_> {
         let (mut last, mut index) = (clock.now(), 0);
         loop {
             let running = self.hosts.values().filter(|host| host.code.is_none()).count();
-            let patience = if running > 0 { 2 * self.wait } else { self.wait };
-            let left = patience.saturating_sub(clock.now().since(last));
+            let timeout = if running > 0 { 2 * self.wait } else { self.wait };
+            let left = timeout.saturating_sub(clock.now().since(last));
             if left.is_zero() {
                 let all = self.hosts.len();
                 let completed = all - running;

@@ -12,7 +12,7 @@ use domain::rdata::{A, Ptr, Srv};
 
 use crate::support::{Agent, Cluster, free_port, quorate, stderr, stdout, wait_until};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 fn question(name: &str, kind: Rtype) -> Vec<u8> {
     let mut message = MessageBuilder::new_bytes().question();
@@ -24,7 +24,7 @@ fn question(name: &str, kind: Rtype) -> Vec<u8> {
 /// Asks in a datagram. Repeats it, because a datagram can be lost.
 fn ask(port: u16, name: &str, kind: Rtype) -> Message<Bytes> {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
-    socket.set_read_timeout(Some(PATIENCE)).unwrap();
+    socket.set_read_timeout(Some(TIMEOUT)).unwrap();
     let mut buffer = vec![0; 65_535];
     socket.send_to(&question(name, kind), ("127.0.0.1", port)).unwrap();
     let len = socket.recv(&mut buffer).unwrap();
@@ -72,7 +72,7 @@ fn what_is_registered_is_found_whatever_else_is_sent() {
     }
     assert_eq!(addresses(&ask(port, "web.service.consul", Rtype::A)).len(), 3);
     let mut stream = TcpStream::connect(("127.0.0.1", port)).unwrap();
-    stream.set_read_timeout(Some(PATIENCE)).unwrap();
+    stream.set_read_timeout(Some(TIMEOUT)).unwrap();
     for _ in 0..3 {
         let all = ask_over(&mut stream, "web.service.consul", Rtype::SRV);
         let services = all.answer().unwrap().limit_to::<Srv<ParsedName<_>>>();
@@ -101,7 +101,7 @@ fn other_name_servers_are_asked_for_names_that_are_not_ours() {
 #[test]
 fn a_silent_recursor_cannot_take_the_room_of_all_questions() {
     let (recursor, port) = (UdpSocket::bind("127.0.0.1:0").unwrap(), free_port());
-    recursor.set_read_timeout(Some(PATIENCE)).unwrap();
+    recursor.set_read_timeout(Some(TIMEOUT)).unwrap();
     let flags = [format!("-dns-port={port}"), format!("-recursor={}", recursor.local_addr().unwrap())];
     let agent = Agent::start(&["-dev", &flags[0], &flags[1], r#"-hcl=dns_config { recursor_timeout = "1m" }"#]);
     agent.put("/v1/agent/service/register", r#"{"Name": "db", "Address": "db.example.com"}"#);

@@ -143,7 +143,7 @@ pub const WATCH_RETRY: Duration = Duration::from_secs(5);
 /// Longest pause of `quorate watch` after a refused query. As in Consul.
 pub const WATCH_RETRY_CAP: Duration = Duration::from_secs(180);
 /// Timeout of the request to a watch's HTTP handler. As in Consul.
-pub const HANDLER_PATIENCE: Duration = Duration::from_secs(10);
+pub const HANDLER_TIMEOUT: Duration = Duration::from_secs(10);
 /// User-facing: Default timeout of the handler program of an agent's watch. The watch delivers no updates while the
 /// program runs.
 pub const WATCH_PROGRAM: Duration = Duration::from_secs(10 * 60);
@@ -386,7 +386,7 @@ pub const EXEC_HEARTBEAT_MIN: Duration = Duration::from_millis(100);
 /// caller still waits.
 pub const EXEC_HEARTBEAT_MAX: Duration = Duration::from_secs(10);
 /// How long an agent tries to send the output of a remote command. The session of the waiting client lasts as long.
-pub const EXEC_PATIENCE: Duration = LOCK_TTL;
+pub const EXEC_TIMEOUT: Duration = LOCK_TTL;
 
 // --- Datacenters -----------------------------------------------------------------------------------------------------
 

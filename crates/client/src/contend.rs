@@ -5,7 +5,7 @@ use uuid::Uuid;
 use super::cause::Cause;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions};
-use super::patience::{left, persist};
+use super::retry::{left, persist};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::Instant;

@@ -57,7 +57,7 @@ impl Election {
         Election { ttl, ..self }
     }
 
-    /// Waits until this client is the leader, and writes the value. `patience` limits the wait.
+    /// Waits until this client is the leader, and writes the value. `retry` limits the wait.
     ///
     /// # Errors
     /// As [`Lock::acquire`].

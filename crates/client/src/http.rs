@@ -255,7 +255,7 @@ impl Http {
             Some(open) if !open.sender.is_closed() => (open, false),
             _ => (self.connect().await?, true),
         };
-        let patience = request.patience;
+        let timeout = request.patience;
         let exchange = async {
             match self.exchange(&mut used, request).await {
                 Err(Failure::Unsent(_)) if !fresh => {
@@ -265,8 +265,8 @@ impl Http {
                 outcome => outcome,
             }
         };
-        let outcome = self.world.timeout(patience, exchange).await;
-        let outcome = outcome.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {patience:?}"))));
+        let outcome = self.world.timeout(timeout, exchange).await;
+        let outcome = outcome.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {timeout:?}"))));
         match outcome {
             Ok(reply) => {
                 *connection = Some(used);
@@ -301,9 +301,9 @@ impl Http {
             let body = self.body(body).await?;
             Ok(Opened::Reply(Reply { status: head.status, headers: head.headers, body }))
         };
-        let patience = request.patience;
-        let opened = self.world.timeout(patience, opening).await;
-        let opened = opened.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {patience:?}"))));
+        let timeout = request.patience;
+        let opened = self.world.timeout(timeout, opening).await;
+        let opened = opened.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {timeout:?}"))));
         opened.map_err(|failure| self.explain(failure, &request.method))
     }
 

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::http::Http;
-use super::patience::persist;
+use super::retry::persist;
 use super::session::SessionOptions;
 use crate::api::duration::GoDuration;
 use crate::api::session::Behavior;
@@ -212,8 +212,8 @@ impl Renewer {
             if sent >= until {
                 return Loss::RanOut(self.trouble().unwrap_or_else(|| WAS_PAUSED.into()));
             }
-            let patience = part.min(until.since(sent));
-            let answer = world.timeout(patience, self.http.session_renew(&self.session)).await;
+            let timeout = part.min(until.since(sent));
+            let answer = world.timeout(timeout, self.http.session_renew(&self.session)).await;
             let now = world.clock.now();
             match answer {
                 Some(Ok(None)) => return Loss::Ended,
@@ -230,7 +230,7 @@ impl Renewer {
                     next = now + limits::LOCK_RETRY.min(part / 2);
                 }
                 None => {
-                    self.report_trouble(until, format!("{} did not answer within {patience:?}", self.http.address()));
+                    self.report_trouble(until, format!("{} did not answer within {timeout:?}", self.http.address()));
                     next = now;
                 }
             }

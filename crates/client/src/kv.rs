@@ -259,18 +259,18 @@ impl Http {
             Consistency::Consistent => path.with("consistent", None),
             Consistency::Stale => path.with("stale", None),
         };
-        let mut patience = limits::CLIENT_PATIENCE;
+        let mut timeout = limits::CLIENT_PATIENCE;
         if options.index > 0 {
             path = path.with("index", Some(&options.index.to_string()));
             let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
             // The server can extend a wait a little.
-            patience += wait + wait / limits::WAIT_JITTER_FRACTION;
+            timeout += wait + wait / limits::WAIT_JITTER_FRACTION;
             path = path.with("wait", Some(&format!("{}ms", wait.as_millis())));
         }
         if let Some(datacenter) = &options.datacenter {
             path = path.with("dc", Some(datacenter));
         }
-        let request = Request { patience, ..Request::new(Method::GET, path.into()) };
+        let request = Request { patience: timeout, ..Request::new(Method::GET, path.into()) };
         let reply = self.send(request).await?;
         let data = match reply.status {
             StatusCode::OK => serde_json::from_slice(&reply.body)

@@ -16,8 +16,8 @@ use super::contend::Contest;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
 use super::kv::{Answer, Consistency, Delete, Pair, PutOptions, ReadOptions, Under, When};
-use super::patience::persist;
 use super::queue::{Turn, wait_in_queue};
+use super::retry::persist;
 use crate::api::session::Behavior;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -66,7 +66,7 @@ impl Lock {
         Lock { session: KeeperOptions { name: name.into(), ttl, ..self.session }, ..self }
     }
 
-    /// Waits for the lock. `patience` limits the wait, and zero asks only once. Returns `None` if another client still
+    /// Waits for the lock. `retry` limits the wait, and zero asks only once. Returns `None` if another client still
     /// holds the lock. If the future is dropped, the session ends with its TTL.
     ///
     /// # Errors

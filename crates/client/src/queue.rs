@@ -9,7 +9,7 @@ use uuid::Uuid;
 use super::contend::Contest;
 use super::http::{Http, Request};
 use super::kv::key_after;
-use super::patience::left;
+use super::retry::left;
 use crate::api::lock::{Granted, Lock};
 use crate::error::{Error, Result};
 use crate::limits::{LOCK_RETRY, LOCK_TURN};

@@ -19,7 +19,7 @@ use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
 use super::kv::{Delete, Pair, PutOptions, Under, When};
 use super::lock::{LOCK_FLAGS, SEMAPHORE_FLAGS, beyond, next_index, outlasts_refusal};
-use super::patience::persist;
+use super::retry::persist;
 use crate::api::session::Behavior;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -82,7 +82,7 @@ impl Semaphore {
         Semaphore { session: KeeperOptions { name: name.into(), ttl, ..self.session }, ..self }
     }
 
-    /// Waits for a place. `patience` limits the wait, and zero asks only once. Returns `None` if there is still no
+    /// Waits for a place. `retry` limits the wait, and zero asks only once. Returns `None` if there is still no
     /// place. If the future is dropped, the session ends with its TTL.
     ///
     /// # Errors

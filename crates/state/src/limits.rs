@@ -76,7 +76,7 @@ pub const MAX_RESTORE: u64 = 4096 * MIB as u64;
 pub const RESTORE_PATIENCE: Duration = Duration::from_secs(60);
 /// Replaces [`RESTORE_PATIENCE`] in the last phase of a restore, which stops all leases. That phase needs only one more
 /// log entry, so its timeout is shorter.
-pub const SEAL_PATIENCE: Duration = Duration::from_secs(5);
+pub const SEAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Restoring another cluster's backup raises the revision by this much. New fencing tokens are then larger than any
 /// that the other cluster can have issued since the backup, at one fencing token per revision.
 pub const FOREIGN_JUMP: u64 = 1 << 40;

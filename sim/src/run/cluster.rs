@@ -92,7 +92,7 @@ enum Status {
 #[derive(Debug, Clone, Copy)]
 struct Damaged {
     /// How long its server may run before it must have refused it.
-    patience: Duration,
+    timeout: Duration,
     /// Since when it runs.
     since: Option<Duration>,
 }
@@ -318,7 +318,7 @@ impl Cluster {
             if node.take_ready() {
                 damaged.since = Some(now);
             }
-            if damaged.since.is_some_and(|since| since + damaged.patience <= now) {
+            if damaged.since.is_some_and(|since| since + damaged.timeout <= now) {
                 self.damaged[place] = None;
                 self.shared.errands.damage_is_over(false);
             }
@@ -526,9 +526,9 @@ impl Cluster {
     }
 
     /// The data of a server are not what they should be: it must refuse them, or have lost nothing.
-    fn doubt(&mut self, place: usize, patience: Duration) {
+    fn doubt(&mut self, place: usize, timeout: Duration) {
         self.nodes[place].take_ready();
-        self.damaged[place] = Some(Damaged { patience, since: None });
+        self.damaged[place] = Some(Damaged { timeout, since: None });
     }
 
     fn happens(&mut self, fault: &Fault) {

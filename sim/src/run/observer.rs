@@ -29,7 +29,7 @@ use crate::world::hold;
 /// Between two looks.
 const INTERVAL: Duration = Duration::from_millis(300);
 /// How long a server may take to answer a look.
-const PATIENCE: Duration = Duration::from_millis(2_000);
+const TIMEOUT: Duration = Duration::from_millis(2_000);
 /// How long calm may take to bring all servers together: twice a client's longest wait for an answer.
 const TOGETHER: Duration = Duration::from_secs(60);
 
@@ -285,7 +285,7 @@ fn together(views: &[Option<NodeView>]) -> bool {
 /// The blocking queries that a server says it holds.
 async fn blocked(world: &World, server: &Node) -> Option<u64> {
     let mut line = Http::new(world, server.http_addr());
-    let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), PATIENCE).await;
+    let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return None };
     let Shown { stats } = serde_json::from_slice(&body).ok()?;
     stats.get("state")?.get("blocked_queries")?.parse().ok()
@@ -301,7 +301,7 @@ struct Shown {
 /// What a server says about itself. An answer that was under way while the server was started again is of nobody.
 async fn look(line: &mut Http, server: &Node) -> Option<NodeView> {
     let incarnation = server.machine.boots();
-    let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), PATIENCE).await;
+    let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return None };
     if server.machine.boots() != incarnation {
         return None;

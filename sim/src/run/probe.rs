@@ -18,7 +18,7 @@ use crate::workload::{About, Calm, Client, Workload};
 use crate::world::hold;
 
 /// How long an answer may take: longer than two datagrams do.
-const PATIENCE: Duration = Duration::from_millis(100);
+const TIMEOUT: Duration = Duration::from_millis(100);
 /// Questions in calm.
 const QUESTIONS: u32 = 500;
 
@@ -125,7 +125,7 @@ async fn ask(world: &World, socket: &dyn Socket, at: SocketAddr, number: u64) ->
     let mut answers = 0;
     let mut buffer = [0; 64];
     let _ = socket.send_to(&number.to_le_bytes(), at).await;
-    let until = world.clock.now() + PATIENCE;
+    let until = world.clock.now() + TIMEOUT;
     while let Some(Ok((len, from))) = world.timeout(until.since(world.clock.now()), socket.recv_from(&mut buffer)).await
     {
         answers += usize::from(from == at && buffer[..len] == number.to_le_bytes());

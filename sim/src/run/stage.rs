@@ -25,7 +25,7 @@ use crate::world::wires::Wires;
 use crate::world::{Machine, hold};
 
 /// How long calm may last before the run is ended: the observer should have ended it long before.
-const PATIENCE: Duration = Duration::from_secs(900);
+const TIMEOUT: Duration = Duration::from_secs(900);
 
 /// How soon after all clients have hung up the network repeats what it lost.
 const GOODBYES: Duration = Duration::from_secs(3);
@@ -165,7 +165,7 @@ impl Stage {
             self.cluster.repeat_goodbyes();
         }
         self.violation = self.cluster.violation.take();
-        if now > self.scene.span + PATIENCE {
+        if now > self.scene.span + TIMEOUT {
             self.violation = Some("the observer does not come to an end".into());
         }
         let contradicted = !hold(&self.shared.contradictions).is_empty();

@@ -35,7 +35,7 @@ use crate::record::evidence::Evidence;
 use crate::rng::Rng;
 use crate::world::hold;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// How soon a row shows a change. The leader collects coordinates for some seconds.
 const SOON: Duration = Duration::from_secs(8);
 
@@ -102,7 +102,7 @@ impl Workload for Backups {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let (mut client, retry) = (calm.client(), calm.retry(PATIENCE * 2));
+        let (mut client, retry) = (calm.client(), calm.retry(TIMEOUT * 2));
         while retry.again(client.put("/v1/kv/backups/ready", Value::Null).await).await? {}
         schedule::audit(calm, self.retain).await?;
         let is_there = |table: &&Table| calm.shared.setup.access || !table.path.starts_with("/v1/acl");
@@ -151,7 +151,7 @@ impl Workload for Backups {
 
 /// A backup, and the state in it.
 pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, State), String> {
-    let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", PATIENCE).await;
+    let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", TIMEOUT).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply}")) };
     let archive = archive::read(&mut &body[..]).map_err(|why| format!("a backup cannot be read: {why}"));
     let archive = archive.inspect_err(|why| client.shared.contradict("R4", why.clone()))?;
@@ -160,7 +160,7 @@ pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, Stat
 
 /// Restores a backup after all other clients have ended.
 pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(), String> {
-    match client.send(Method::PUT, "/v1/snapshot?overwrite", backup, PATIENCE).await {
+    match client.send(Method::PUT, "/v1/snapshot?overwrite", backup, TIMEOUT).await {
         Reply::Answer { status: 200, .. } => Ok(()),
         reply => Err(format!("a restore at {} is answered {reply}", client.http.server())),
     }
@@ -177,12 +177,12 @@ async fn restore(
     for path in tables.iter().map(|table| table.path) {
         let mut line = Http::new(&calm.world, *client.rng.pick(&calm.nodes));
         // Not every route can block. A table that stays empty need not wake anybody.
-        let index = match line.send(Method::GET, path, None, "", PATIENCE).await {
+        let index = match line.send(Method::GET, path, None, "", TIMEOUT).await {
             Reply::Answer { status: 200, index: index @ 1.., body, .. } if body.trim_ascii() != b"[]" => index,
             _ => continue,
         };
         let wait = async move {
-            match line.send(Method::GET, &format!("{path}&index={index}&wait=5m"), None, "", PATIENCE * 2).await {
+            match line.send(Method::GET, &format!("{path}&index={index}&wait=5m"), None, "", TIMEOUT * 2).await {
                 Reply::Answer { status: 200 | 404, index: newer, .. } if newer > index => Ok(()),
                 reply => Err(format!("R8: {path} with the index {index} is answered {reply} after a restore")),
             }
@@ -191,7 +191,7 @@ async fn restore(
     }
     client.pause(50, 500).await;
     let attempt = calm.shared.begin_restore(client.player, Some(state));
-    let reply = client.send(Method::PUT, "/v1/snapshot?undo-revocations", backup, PATIENCE).await;
+    let reply = client.send(Method::PUT, "/v1/snapshot?undo-revocations", backup, TIMEOUT).await;
     let Reply::Answer { status: 200, index, .. } = reply else {
         return Err(format!("a restore is answered {reply}"));
     };

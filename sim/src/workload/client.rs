@@ -21,7 +21,7 @@ use crate::world::Machine;
 use crate::world::traps;
 
 /// How long [`Client::call`] waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 /// Between two attempts of [`Calm::retry`].
 const AGAIN: Duration = Duration::from_millis(250);
 
@@ -92,15 +92,15 @@ impl Client {
         self.world.sleep(pause).await;
     }
 
-    /// Sends a request and waits for its answer, at most for `patience`.
+    /// Sends a request and waits for its answer, at most for `timeout`.
     pub fn send<'a>(
         &'a mut self,
         method: Method,
         path: &'a str,
         body: impl Into<Bytes>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Sending<'a> {
-        self.http.send(method, path, None, body, patience)
+        self.http.send(method, path, None, body, timeout)
     }
 
     /// Sends JSON, or no body for null. Returns the answer, which is null unless it is JSON.
@@ -109,7 +109,7 @@ impl Client {
     /// What came in place of status 200.
     pub async fn call(&mut self, method: Method, path: &str, body: Value) -> Result<Value, String> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
-        match self.send(method.clone(), path, body.clone(), PATIENCE).await {
+        match self.send(method.clone(), path, body.clone(), TIMEOUT).await {
             Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
             reply => {
                 let request = format!("{method} {path} {}", excerpt(&body));

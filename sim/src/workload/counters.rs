@@ -31,7 +31,7 @@ use crate::trace;
 use crate::world::hold;
 
 /// How long a client waits for an answer.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 /// TTL of the sessions: shorter than the longest pause.
 const TTL: Duration = Duration::from_secs(1);
 /// The longest that a client stands still.
@@ -144,7 +144,7 @@ impl Counter<'_> {
         let path = format!("/v1/lock/{lock}?session={session}&wait=1500ms");
         let sent = trace::now();
         let Reply::Answer { status: 200, fence: Some(fence), .. } =
-            self.client.send(Method::PUT, &path, "", PATIENCE).await
+            self.client.send(Method::PUT, &path, "", TIMEOUT).await
         else {
             // It may be granted yet: no other request is made for this session.
             self.session = None;
@@ -165,7 +165,7 @@ impl Counter<'_> {
         self.write(&format!("{lock}/fenced"), &condition, fenced + 1).await?;
         self.write(&format!("{lock}/loose"), "", loose + 1).await?;
         let path = format!("/v1/lock/{lock}?session={session}&fence={fence}");
-        self.client.send(Method::DELETE, &path, "", PATIENCE).await;
+        self.client.send(Method::DELETE, &path, "", TIMEOUT).await;
         Some(())
     }
 
@@ -175,7 +175,7 @@ impl Counter<'_> {
             Some((session, renewed)) if now.since(renewed) < TTL / 4 => return Some(session),
             Some((session, _)) => {
                 let path = format!("/v1/session/renew/{session}");
-                if let Reply::Answer { status: 200, .. } = self.client.send(Method::PUT, &path, "", PATIENCE).await {
+                if let Reply::Answer { status: 200, .. } = self.client.send(Method::PUT, &path, "", TIMEOUT).await {
                     self.session = Some((session.clone(), now));
                     return Some(session);
                 }
@@ -184,7 +184,7 @@ impl Counter<'_> {
             None => {}
         }
         let body = format!(r#"{{"TTL": "{}ms", "LockDelay": "0s", "NodeChecks": []}}"#, TTL.as_millis());
-        let reply = self.client.send(Method::PUT, "/v1/session/create?exact", body, PATIENCE).await;
+        let reply = self.client.send(Method::PUT, "/v1/session/create?exact", body, TIMEOUT).await;
         let Reply::Answer { status: 200, body, .. } = reply else { return None };
         let created: Created = serde_json::from_slice(&body).ok()?;
         self.session = Some((created.id.to_string(), now));
@@ -202,7 +202,7 @@ impl Counter<'_> {
     /// What both counters say.
     async fn counters(&mut self, lock: &str) -> Option<(u64, u64)> {
         let entries: Vec<KvEntry> =
-            match self.client.send(Method::GET, &format!("/v1/kv/{lock}/?recurse"), "", PATIENCE).await {
+            match self.client.send(Method::GET, &format!("/v1/kv/{lock}/?recurse"), "", TIMEOUT).await {
                 Reply::Answer { status: 404, .. } => Vec::new(),
                 Reply::Answer { status: 200, body, .. } => serde_json::from_slice(&body).ok()?,
                 _ => return None,
@@ -217,7 +217,7 @@ impl Counter<'_> {
     async fn write(&mut self, key: &str, condition: &str, count: u64) -> Option<()> {
         let generation = hold(&self.client.shared.restores).generation();
         let reply =
-            self.client.send(Method::PUT, &format!("/v1/kv/{key}{condition}"), count.to_string(), PATIENCE).await;
+            self.client.send(Method::PUT, &format!("/v1/kv/{key}{condition}"), count.to_string(), TIMEOUT).await;
         let Reply::Answer { status, .. } = reply else { return None };
         // While a restore is under way nobody knows on which side of it a write is.
         let Some(generation) = generation else { return Some(()) };

@@ -34,7 +34,7 @@ const AGREE: Duration = Duration::from_secs(30);
 /// How soon all know that a node has died. It takes 7 s, and longer if the others happen to ask everybody else first.
 const HEARD: Duration = Duration::from_secs(15);
 /// How long a look at the catalog may take.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 /// Between two looks.
 const AGAIN: Duration = Duration::from_millis(250);
 /// The port of the first node; each has its own, because some share a host.
@@ -199,7 +199,7 @@ impl Crowd {
         loop {
             let mut found = [0; 2];
             for (found, status) in found.iter_mut().zip(["passing", "critical"]) {
-                let reply = client.send(Method::GET, &format!("/v1/health/state/{status}"), "", PATIENCE).await;
+                let reply = client.send(Method::GET, &format!("/v1/health/state/{status}"), "", TIMEOUT).await;
                 let Reply::Answer { status: 200, body, .. } = &reply else { continue };
                 let checks: Vec<Check> = serde_json::from_slice(body).unwrap_or_default();
                 *found = checks.iter().filter(|check| check.check_id == "serfHealth").count();

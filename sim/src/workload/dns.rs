@@ -13,7 +13,7 @@ use crate::node::DNS;
 use crate::rng::Rng;
 
 /// How long a resolver waits for an answer before it asks again.
-const PATIENCE: Duration = Duration::from_millis(800);
+const TIMEOUT: Duration = Duration::from_millis(800);
 /// How often it asks.
 const TRIES: u32 = 3;
 /// The largest datagram that it takes.
@@ -33,7 +33,7 @@ pub async fn ports_of(world: &World, http: SocketAddr, name: &str, rng: &mut Rng
     let question = question(id, name);
     if rng.chance(150) {
         return world
-            .timeout(PATIENCE * TRIES, converse(world, server, &question))
+            .timeout(TIMEOUT * TRIES, converse(world, server, &question))
             .await?
             .ok()
             .and_then(|it| read(id, &it));
@@ -50,7 +50,7 @@ pub async fn ports_of(world: &World, http: SocketAddr, name: &str, rng: &mut Rng
                 }
             }
         };
-        if let Some(len) = world.timeout(PATIENCE, answer).await {
+        if let Some(len) = world.timeout(TIMEOUT, answer).await {
             return read(id, &buffer[..len?]);
         }
     }

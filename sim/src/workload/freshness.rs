@@ -33,7 +33,7 @@ const PATH: &str = "/v1/health/service/freshness";
 /// So many clients wait for changes.
 const WAITERS: u32 = 2;
 /// How long a request may take besides its wait.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 /// How soon a blocking query ends after a change, without faults and after the last one.
 const SOON: Duration = Duration::from_secs(3);
 const RECOVERED: Duration = Duration::from_secs(30);
@@ -236,8 +236,8 @@ impl Freshness {
         };
         client.http.cache_control = control;
         path.extend(blocks.map(|(index, wait)| format!("&index={index}&wait={}ms", wait.as_millis())));
-        let patience = blocks.map_or(PATIENCE, |(_, wait)| wait * 2 + PATIENCE);
-        let reply = client.send(Method::GET, &path, "", patience).await;
+        let timeout = blocks.map_or(TIMEOUT, |(_, wait)| wait * 2 + TIMEOUT);
+        let reply = client.send(Method::GET, &path, "", timeout).await;
         let Reply::Answer { status: 200, index, contact, age, body, .. } = reply else { return None };
         let by = format!("{path} at {node}, with the contact {contact:?} and the age {:?}", age.unwrap_or_default());
         if age.is_some_and(|age| !age.is_zero()) {
@@ -292,7 +292,7 @@ impl Freshness {
 async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String> {
     let (mut client, retry) = (calm.client_of(node), calm.retry(RECOVERED));
     loop {
-        match client.send(Method::GET, &format!("{PATH}?consistent"), "", PATIENCE).await {
+        match client.send(Method::GET, &format!("{PATH}?consistent"), "", TIMEOUT).await {
             Reply::Answer { status: 200, index, .. } => return Ok((client, index)),
             reply => retry.again(Err::<(), _>(format!("{node} answers {PATH} with {reply}"))).await?,
         };

@@ -103,16 +103,16 @@ impl Http {
         self.open = None;
     }
 
-    /// Sends a request and waits for its answer, at most for `patience`. A request that is given up is hung up on.
+    /// Sends a request and waits for its answer, at most for `timeout`. A request that is given up is hung up on.
     pub fn send<'a>(
         &'a mut self,
         method: Method,
         path: &'a str,
         id: Option<&'a str>,
         body: impl Into<Bytes>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Sending<'a> {
-        self.send_boxed(method, path, id, body.into(), patience)
+        self.send_boxed(method, path, id, body.into(), timeout)
     }
 
     /// Not generic, and boxed: otherwise each workload would have its own copies of hyper's client.
@@ -122,19 +122,12 @@ impl Http {
         path: &'a str,
         id: Option<&'a str>,
         body: Bytes,
-        patience: Duration,
+        timeout: Duration,
     ) -> Sending<'a> {
-        Box::pin(self.request(method, path, id, body, patience))
+        Box::pin(self.request(method, path, id, body, timeout))
     }
 
-    async fn request(
-        &mut self,
-        method: Method,
-        path: &str,
-        id: Option<&str>,
-        body: Bytes,
-        patience: Duration,
-    ) -> Reply {
+    async fn request(&mut self, method: Method, path: &str, id: Option<&str>, body: Bytes, timeout: Duration) -> Reply {
         let world = self.world.clone();
         let mut request = Request::builder().method(method).uri(path).header("Host", "simulated");
         if let Some(id) = id {
@@ -149,7 +142,7 @@ impl Http {
         }
         let request = request.body(Full::new(body)).expect("the parts are well-formed");
         let mut sent = false;
-        let answered = world.timeout(patience, self.exchange(request, &mut sent)).await.flatten();
+        let answered = world.timeout(timeout, self.exchange(request, &mut sent)).await.flatten();
         match answered {
             Some(answer) => answer,
             None => {

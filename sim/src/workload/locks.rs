@@ -43,7 +43,7 @@ use crate::trace;
 use crate::world::hold;
 
 /// How long one request of a holder may take: beyond its lease an answer is of no use.
-const PATIENCE: Duration = Duration::from_secs(2);
+const TIMEOUT: Duration = Duration::from_secs(2);
 /// The same for those that make and end sessions.
 const LONG: Duration = Duration::from_secs(15);
 /// So long before its deadline, a client checks that it still has its session.
@@ -256,7 +256,7 @@ impl<'a> Holder<'a> {
         } else if self.client.rng.chance(250) {
             // The next fence must be larger all the same (L16).
             let deletion = self.http.kv_delete(&self.under.lock, &Delete::Key, Some(&self.under), None);
-            self.world.timeout(PATIENCE, deletion).await;
+            self.world.timeout(TIMEOUT, deletion).await;
         } else {
             // Without a guard, the lock is still safe until the deadline.
             drop(guard);
@@ -298,7 +298,7 @@ impl<'a> Holder<'a> {
     /// Reads who holds the lock.
     async fn check_holder(&mut self) {
         let Under { lock, fence } = &self.under.clone();
-        let Some(Ok(read)) = self.world.timeout(PATIENCE, self.http.kv_get(lock, &ReadOptions::default())).await else {
+        let Some(Ok(read)) = self.world.timeout(TIMEOUT, self.http.kv_get(lock, &ReadOptions::default())).await else {
             return;
         };
         let holder = read.data.and_then(|pair| pair.session);
@@ -314,7 +314,7 @@ impl<'a> Holder<'a> {
         if !self.of.has_meddler {
             return false;
         }
-        match self.client.send(Method::GET, &format!("/v1/lock/{}", self.under.lock), "", PATIENCE).await {
+        match self.client.send(Method::GET, &format!("/v1/lock/{}", self.under.lock), "", TIMEOUT).await {
             Reply::Answer { status: 200, body, .. } => {
                 let is_revoked =
                     serde_json::from_slice::<Value>(&body).is_ok_and(|it| it["RevokedSession"] == self.session);
@@ -327,7 +327,7 @@ impl<'a> Holder<'a> {
 
     /// A renewal was refused. If the session still exists, its node must be gone (G1.7).
     async fn check_refusal(&self) {
-        let Some(Ok(Some(session))) = self.world.timeout(PATIENCE, self.http.session_info(&self.session)).await else {
+        let Some(Ok(Some(session))) = self.world.timeout(TIMEOUT, self.http.session_info(&self.session)).await else {
             return;
         };
         let shared = &self.client.shared;
@@ -346,8 +346,8 @@ impl<'a> Holder<'a> {
         let Under { lock, fence } = &self.under;
         let (key, fenced) =
             (format!("guarded/{lock}"), PutOptions { under: Some(self.under.clone()), ..PutOptions::default() });
-        self.world.timeout(PATIENCE, self.http.kv_put(&key, fence.to_string().into(), &fenced)).await;
-        if let Some(Ok(read)) = self.world.timeout(PATIENCE, self.http.kv_get(&key, &ReadOptions::default())).await
+        self.world.timeout(TIMEOUT, self.http.kv_put(&key, fence.to_string().into(), &fenced)).await;
+        if let Some(Ok(read)) = self.world.timeout(TIMEOUT, self.http.kv_get(&key, &ReadOptions::default())).await
             && let Some(pair) = read.data
             && let Ok(fence) = String::from_utf8_lossy(&pair.value).parse()
         {
@@ -364,7 +364,7 @@ async fn renew_late(client: &mut Client) -> Option<()> {
     let options =
         SessionOptions { ttl: Some("1s".into()), node_checks: Some(Vec::new()), exact, ..SessionOptions::default() };
     let (http, mut sent) = (client.library(), world.clock.now());
-    let (id, mut lease) = world.timeout(PATIENCE, http.session_create(&options)).await?.ok()?;
+    let (id, mut lease) = world.timeout(TIMEOUT, http.session_create(&options)).await?.ok()?;
     let id = id.to_string();
     for is_renewed in [false, true] {
         // A client written for Consul relies on two TTLs, less what its clock and the leader's may differ by.
@@ -374,7 +374,7 @@ async fn renew_late(client: &mut Client) -> Option<()> {
             client.shared.contradict("G1", sentence);
         }
         world.sleep(deadline.since(world.clock.now()).saturating_sub(MARGIN)).await;
-        let is_gone = world.timeout(PATIENCE, http.session_info(&id)).await?.ok()?.is_none();
+        let is_gone = world.timeout(TIMEOUT, http.session_info(&id)).await?.ok()?.is_none();
         let left = deadline.since(world.clock.now());
         if is_gone && !left.is_zero() && !client.shared.restored_since(began) {
             let sentence = format!("the session {id} of {player} is gone, with {left:.3?} of its lease left");
@@ -383,7 +383,7 @@ async fn renew_late(client: &mut Client) -> Option<()> {
         if !is_renewed {
             world.sleep(client.rng.within(2 * MARGIN)).await;
             sent = world.clock.now();
-            (_, lease) = world.timeout(PATIENCE, http.session_renew(&id)).await?.ok()??;
+            (_, lease) = world.timeout(TIMEOUT, http.session_renew(&id)).await?.ok()??;
         }
     }
     Some(())

@@ -30,7 +30,7 @@ use crate::trace;
 use crate::world::hold;
 
 /// How long one look may take.
-const PATIENCE: Duration = Duration::from_secs(4);
+const TIMEOUT: Duration = Duration::from_secs(4);
 /// How soon in calm everybody agrees. Nodes that took each other for dead call each other now and then.
 const AGREE: Duration = Duration::from_secs(30);
 /// How soon everybody knows that a node has left.
@@ -247,7 +247,7 @@ impl Judge {
     /// Returns null for an answer without JSON.
     async fn put(&mut self, node: usize, path: &str, body: String) -> Result<Value, String> {
         self.client.http.turn_to(self.nodes[node].1);
-        match self.client.send(Method::PUT, path, body, PATIENCE).await {
+        match self.client.send(Method::PUT, path, body, TIMEOUT).await {
             Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
             reply => Err(format!("{path} of {} is answered {reply} in calm", self.nodes[node].0)),
         }
@@ -279,7 +279,7 @@ impl Judge {
     async fn transfer_leadership(&mut self) -> Result<(), String> {
         self.client.http.turn_to(self.nodes[self.other()].1);
         // The same holds if the transfer fails.
-        self.client.send(Method::POST, "/v1/operator/raft/transfer-leader", String::new(), PATIENCE).await;
+        self.client.send(Method::POST, "/v1/operator/raft/transfer-leader", String::new(), TIMEOUT).await;
         self.client.world.sleep(Duration::from_secs(1)).await;
         match self.client.get::<Vec<ServiceEntry>>(&format!("/v1/health/service/{SERVICE}?passing")).await {
             Ok(found) if !found.is_empty() => {

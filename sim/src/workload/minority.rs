@@ -30,7 +30,7 @@ const WRITING: Duration = Duration::from_millis(150);
 /// With lease reads, a leader may answer default reads for this long without a majority.
 const READ_LEASE: Duration = Duration::from_millis(300);
 /// Longer than a request waits for a leader.
-const PATIENCE: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_secs(1));
+const TIMEOUT: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_secs(1));
 /// How long the cluster may take to work again.
 const RECOVERY: Duration = Duration::from_secs(30);
 /// The timeout of the session of ZooKeeper's protocol.
@@ -148,7 +148,7 @@ impl Minority {
             if method == Method::GET && !path.ends_with("?consistent") && !lease.is_zero() {
                 calm.world.sleep(lease).await;
             }
-            match calm.client_of(node).send(method.clone(), &path, "", PATIENCE).await {
+            match calm.client_of(node).send(method.clone(), &path, "", TIMEOUT).await {
                 reply @ Reply::Answer { status: ..500, .. } => {
                     Err(format!("R1: without a majority, {node} answers {method} {path} with {reply}"))
                 }
@@ -174,7 +174,7 @@ async fn create_roles(mut client: Client, until: Duration) -> Option<String> {
     client.pause(0, WRITING.as_millis() as u64).await;
     while trace::now() < until {
         let name = format!("minority-{:x}", client.rng.u64());
-        match client.send(Method::PUT, "/v1/acl/role", json!({"Name": name}).to_string(), PATIENCE).await {
+        match client.send(Method::PUT, "/v1/acl/role", json!({"Name": name}).to_string(), TIMEOUT).await {
             Reply::Answer { status: 200, .. } => {}
             Reply::Answer { status: 504, .. } | Reply::Lost | Reply::NotSent => break,
             Reply::Answer { .. } => return Some(name),

@@ -30,7 +30,7 @@ use crate::rng::Rng;
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long one call may take: longer than a server takes to say "unknown".
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// Attempts to find the cluster able to lose a machine, before the errand is dropped.
 const ATTEMPTS: u32 = 10;
 
@@ -239,7 +239,7 @@ impl Operator {
 
     /// Calls any server; the body of a 200.
     async fn call(&mut self, method: Method, path: &str) -> Option<bytes::Bytes> {
-        match self.http.send(method, path, None, String::new(), PATIENCE).await {
+        match self.http.send(method, path, None, String::new(), TIMEOUT).await {
             Reply::Answer { status: 200, body, .. } => Some(body),
             _ => {
                 self.turn();

@@ -17,7 +17,7 @@ use super::{About, Client, Workload};
 use crate::rng::Rng;
 
 /// Streams never end, so this is short.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The secret of the token without rights.
 const ANONYMOUS: &str = "anonymous";
 /// All names of the generated requests begin with it.
@@ -75,7 +75,7 @@ impl Workload for Outsiders {
             if path.contains("cached") || path.starts_with("/v1/agent/connect/") {
                 client.shared.asks_cache(&client.machine.name, client.http.server(), &format!("{path} {outside}"));
             }
-            if let Reply::Answer { status, body, .. } = client.send(method.clone(), &path, body, PATIENCE).await {
+            if let Reply::Answer { status, body, .. } = client.send(method.clone(), &path, body, TIMEOUT).await {
                 self.answers.fetch_add(1, Ordering::Relaxed);
                 let text = String::from_utf8_lossy(&body);
                 // An answer may repeat the names of its request.

@@ -31,7 +31,7 @@ use crate::rng::Rng;
 use crate::world::hold;
 
 /// How long a patient client waits for an answer: longer than a server may take.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a thousand operations, so many list keys.
 const LISTS: u64 = 60;
 /// Of a thousand operations, so many delete all keys.
@@ -160,8 +160,8 @@ impl Workload for Registers {
             let name = clerk.client.rng.pick(&names).clone();
             let call = clerk.choose(&name, self);
             let hurried = clerk.client.rng.chance(self.abandons);
-            let patience = if hurried { clerk.client.rng.within(self.hurry) } else { PATIENCE };
-            clerk.operate(&name, call, patience).await;
+            let timeout = if hurried { clerk.client.rng.within(self.hurry) } else { TIMEOUT };
+            clerk.operate(&name, call, timeout).await;
             if clerk.client.rng.chance(self.turns) {
                 clerk.client.turn();
             }
@@ -251,12 +251,12 @@ impl Clerk {
     /// Overwrites a register.
     pub async fn put(&mut self, name: &str) -> Outcome {
         let call = Call::Put { value: self.fresh_value(), cas: None };
-        self.operate(name, call, PATIENCE).await
+        self.operate(name, call, TIMEOUT).await
     }
 
     /// Reads a register.
     pub async fn get(&mut self, name: &str) -> Outcome {
-        self.operate(name, Call::Get, PATIENCE).await
+        self.operate(name, Call::Get, TIMEOUT).await
     }
 
     fn choose(&mut self, key: &str, mix: &Registers) -> Call {
@@ -272,12 +272,12 @@ impl Clerk {
         Call::Put { value: self.fresh_value(), cas }
     }
 
-    async fn operate(&mut self, key: &str, call: Call, patience: Duration) -> Outcome {
+    async fn operate(&mut self, key: &str, call: Call, timeout: Duration) -> Outcome {
         let place = hold(&self.client.shared.history).begin(self.client.player, key, call);
         event!("call", "{key} {call:?}");
         let outcome = match call {
-            Call::Get => self.read(key, patience).await,
-            _ => self.write(key, call, patience).await,
+            Call::Get => self.read(key, timeout).await,
+            _ => self.write(key, call, timeout).await,
         };
         event!("outcome", "{key} {outcome:?}");
         hold(&self.client.shared.history).end(place, outcome);
@@ -292,7 +292,7 @@ impl Clerk {
     /// Lists keys. What it looks at is the index alone, which must never go back, whatever was deleted meanwhile (R4).
     async fn list(&mut self) {
         let place = hold(&self.client.shared.history).begin(self.client.player, LIST, Call::Get);
-        let reply = self.client.http.send(Method::GET, "/v1/kv/k?keys", None, String::new(), PATIENCE).await;
+        let reply = self.client.http.send(Method::GET, "/v1/kv/k?keys", None, String::new(), TIMEOUT).await;
         let outcome = match reply {
             Reply::Answer { status: 200 | 404, index, .. } => Outcome::Read { found: None, index },
             _ => Outcome::Failed,
@@ -311,7 +311,7 @@ impl Clerk {
             let mut history = hold(&self.client.shared.history);
             keys.map(|key| history.begin(self.client.player, key, Call::Delete { cas: None })).collect()
         };
-        let reply = self.client.http.send(Method::DELETE, "/v1/kv/k?recurse", None, String::new(), PATIENCE).await;
+        let reply = self.client.http.send(Method::DELETE, "/v1/kv/k?recurse", None, String::new(), TIMEOUT).await;
         let outcome = Kind::Key.written(&reply);
         event!("outcome", "all keys deleted: {outcome:?}");
         places.into_iter().for_each(|place| hold(&self.client.shared.history).end(place, outcome));
@@ -325,7 +325,7 @@ impl Clerk {
         let Some((key, then)) = self.past.take() else { return };
         let Outcome::Read { found, index } = then else { return };
         let path = format!("/v1/kv/{key}?at={index}");
-        let reply = self.client.http.send(Method::GET, &path, None, String::new(), PATIENCE).await;
+        let reply = self.client.http.send(Method::GET, &path, None, String::new(), TIMEOUT).await;
         // The history may have forgotten this index, and a restore clears it.
         if let Ok(Outcome::Read { found: now, .. }) = Kind::Key.read(&reply)
             && now != found
@@ -336,7 +336,7 @@ impl Clerk {
         }
     }
 
-    async fn read(&mut self, key: &str, patience: Duration) -> Outcome {
+    async fn read(&mut self, key: &str, timeout: Duration) -> Outcome {
         let kind = Kind::of(key);
         if self.client.rng.chance(PASTS) {
             self.read_the_past().await;
@@ -345,13 +345,13 @@ impl Clerk {
         let (_, seen) = self.seen.get(key).copied().unwrap_or_default();
         if kind == Kind::Pair && self.client.rng.chance(self.transactions) {
             ask = Kind::get_in_transaction(key);
-        } else if patience == PATIENCE && seen > 0 && self.client.rng.chance(self.waits) {
+        } else if timeout == TIMEOUT && seen > 0 && self.client.rng.chance(self.waits) {
             ask.path += &format!("&index={seen}&wait={}ms", self.client.rng.between(10, 500));
         }
         if self.client.rng.chance(300) {
             ask.path += "&consistent";
         }
-        let reply = self.client.http.send(ask.method, &ask.path, None, ask.body, patience).await;
+        let reply = self.client.http.send(ask.method, &ask.path, None, ask.body, timeout).await;
         let outcome = kind.read(&reply).unwrap_or_else(|sentence| {
             self.client.shared.contradict("R1", format!("{} read {key}: {sentence}", self.client.player));
             Outcome::Failed
@@ -365,7 +365,7 @@ impl Clerk {
         outcome
     }
 
-    async fn write(&mut self, key: &str, call: Call, patience: Duration) -> Outcome {
+    async fn write(&mut self, key: &str, call: Call, timeout: Duration) -> Outcome {
         let kind = Kind::of(key);
         let late = self.client.rng.chance(500);
         let (ask, doomed) = match call {
@@ -376,7 +376,7 @@ impl Clerk {
             Call::Delete { cas } => (kind.delete(key, cas, late), false),
             Call::Get => unreachable!("reads go elsewhere"),
         };
-        let outcome = self.send(kind, &ask, patience).await;
+        let outcome = self.send(kind, &ask, timeout).await;
         if !doomed {
             return outcome;
         }
@@ -388,7 +388,7 @@ impl Clerk {
         Outcome::Failed
     }
 
-    async fn send(&mut self, kind: Kind, ask: &Ask, patience: Duration) -> Outcome {
+    async fn send(&mut self, kind: Kind, ask: &Ask, timeout: Duration) -> Outcome {
         // Only a numbered write may be repeated without risk.
         let id = self.client.rng.chance(500).then(|| self.next_id());
         // A client can stand still until the servers have forgotten it. With an early `born`, they refuse its repeat then.
@@ -396,13 +396,13 @@ impl Clerk {
         let mut maybe_applied = false;
         for attempt in 1..=ATTEMPTS {
             let sent_id = if maybe_applied { &repeat } else { &id };
-            let outcome = self.send_once(kind, ask, sent_id.as_deref(), patience).await;
+            let outcome = self.send_once(kind, ask, sent_id.as_deref(), timeout).await;
             match outcome {
                 Outcome::Failed if maybe_applied => {}
                 Outcome::Unknown => maybe_applied = true,
                 Outcome::Written { .. } if id.is_some() && self.client.rng.chance(50) => {
                     self.client.turn();
-                    let again = self.send_once(kind, ask, repeat.as_deref(), patience).await;
+                    let again = self.send_once(kind, ask, repeat.as_deref(), timeout).await;
                     if matches!(again, Outcome::Written { .. }) && again != outcome {
                         let sentence = format!("{} was answered with {outcome}, and its retry with {again}", ask.path);
                         self.client.shared.contradict("L13", sentence);
@@ -411,7 +411,7 @@ impl Clerk {
                 }
                 outcome => return outcome,
             }
-            if id.is_none() || attempt == ATTEMPTS || patience < PATIENCE {
+            if id.is_none() || attempt == ATTEMPTS || timeout < TIMEOUT {
                 break;
             }
             self.client.turn();
@@ -421,8 +421,8 @@ impl Clerk {
         if maybe_applied { Outcome::Unknown } else { Outcome::Failed }
     }
 
-    async fn send_once(&mut self, kind: Kind, ask: &Ask, id: Option<&str>, patience: Duration) -> Outcome {
-        let reply = self.client.http.send(ask.method.clone(), &ask.path, id, ask.body.clone(), patience).await;
+    async fn send_once(&mut self, kind: Kind, ask: &Ask, id: Option<&str>, timeout: Duration) -> Outcome {
+        let reply = self.client.http.send(ask.method.clone(), &ask.path, id, ask.body.clone(), timeout).await;
         kind.written(&reply)
     }
 

@@ -29,7 +29,7 @@ use crate::trace;
 use crate::world::hold;
 
 /// How long one request may take.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 /// How soon in calm a client learns that its right is gone.
 const SOON: Duration = Duration::from_secs(2);
 /// How long a stream may be silent before its reader ends it.
@@ -84,7 +84,7 @@ impl Workload for Rights {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        let (mut admin, retry) = (calm.client(), calm.retry(PATIENCE));
+        let (mut admin, retry) = (calm.client(), calm.retry(TIMEOUT));
         while retry.again(admin.put("/v1/kv/rights/other", Value::Null).await).await? {}
         for node in calm.nodes.iter().cycle().take(RACES) {
             races::transactions(calm, &mut admin, *node).await?;
@@ -112,7 +112,7 @@ async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
             || shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(&grant.secret).is_none());
         let (http, opened) = (node.to_string().parse::<Address>().ok()?, trace::now());
         let http = Http::new(world.clone(), http, Some(&grant.secret)).ok()?;
-        let mut stream = match world.timeout(PATIENCE, http.watch(&options)).await? {
+        let mut stream = match world.timeout(TIMEOUT, http.watch(&options)).await? {
             Ok(stream) => stream,
             Err(Error::Request(why)) if !is_revoked && !is_undone() => {
                 shared.contradict("A1", format!("{node} refuses a stream with a good token at {opened:?}: {why}"));
@@ -147,18 +147,18 @@ async fn is_refused_soon(admin: &mut Client, mut client: Client) -> Result<(), S
     let (grant, node) = (Grant::create(admin).await?, client.http.server());
     client.http.token = grant.secret.clone();
     let path = format!("/v1/kv/{}first", grant.prefix);
-    let found = client.send(Method::GET, &path, "", PATIENCE).await;
+    let found = client.send(Method::GET, &path, "", TIMEOUT).await;
     let Reply::Answer { status: 200, index, .. } = found else {
         return Err(format!("A1: a read at {node} in calm is answered {found}"));
     };
     let path = format!("{path}?index={index}&wait=30s");
-    let waits = async { (client.send(Method::GET, &path, "", PATIENCE).await, trace::now()) };
+    let waits = async { (client.send(Method::GET, &path, "", TIMEOUT).await, trace::now()) };
     let revokes = async {
         admin.pause(200, 200).await;
         grant.revoke(admin).await.map(|_| trace::now())
     };
     let ((first, told), revoked) = join(waits, revokes).await;
-    let (revoked, second) = (revoked?, client.send(Method::GET, &path, "", PATIENCE).await);
+    let (revoked, second) = (revoked?, client.send(Method::GET, &path, "", TIMEOUT).await);
     for (reply, late) in [(first, told.saturating_sub(revoked)), (second, trace::now() - told.max(revoked))] {
         if !matches!(reply, Reply::Answer { status: 403, .. }) || late > SOON {
             return Err(format!("A2: {late:?} after its right was gone, a query at {node} is answered {reply}"));

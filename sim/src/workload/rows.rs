@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::Client;
 use super::http::Reply;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Fields that belong to one datacenter, and that a restore renews: indexes, and the hashes that cover them.
 pub const INDEXES: &[&str] = &["CreateIndex", "ModifyIndex", "Hash", "Revision", "Compacted", "Zxid"];
@@ -18,7 +18,7 @@ pub const INDEXES: &[&str] = &["CreateIndex", "ModifyIndex", "Hash", "Revision",
 /// # Errors
 /// What came in their place.
 pub async fn read(client: &mut Client, path: &str) -> Result<Vec<Value>, String> {
-    let mut rows = match client.send(Method::GET, path, "", PATIENCE).await {
+    let mut rows = match client.send(Method::GET, path, "", TIMEOUT).await {
         Reply::Answer { status: 200, body, .. } => match serde_json::from_slice(&body).unwrap_or_default() {
             Value::Array(rows) => rows,
             row => vec![row],

@@ -31,7 +31,7 @@ use crate::trace;
 use crate::world::hold;
 
 /// How long a program waits for its agent, which may have to write several files to a slow disk.
-const PATIENCE: Duration = Duration::from_secs(12);
+const TIMEOUT: Duration = Duration::from_secs(12);
 /// How long a reader waits for an answer.
 const READ: Duration = Duration::from_secs(8);
 /// An answer that came sooner says that the cluster has heard: an agent that speaks for itself alone waits for 2 s first, by a clock
@@ -230,7 +230,7 @@ impl Program<'_> {
         loop {
             let sent = trace::now();
             let before = hold(&self.of.ledger).begin(port, &instance.service, self.agent.ip());
-            let reply = self.client.send(Method::PUT, &path, body.clone(), PATIENCE).await;
+            let reply = self.client.send(Method::PUT, &path, body.clone(), TIMEOUT).await;
             let answered = trace::now();
             let refused = match reply {
                 // The agent may have lost what it was told before, or just now.

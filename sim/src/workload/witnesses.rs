@@ -25,7 +25,7 @@ use crate::trace;
 /// The name of the workload.
 pub const NAME: &str = "witnesses";
 /// Longer than a heavy entry stalls.
-const PATIENCE: Duration = Duration::from_secs(3);
+const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// What the seed drew.
 #[derive(Debug)]
@@ -107,7 +107,7 @@ impl Witness {
         };
         let renewing = async {
             select_ok(readers.iter_mut().map(|reader| Box::pin(await_end(reader, &id, created)))).await.ok()?;
-            Some(join_all(renewers.iter_mut().map(|own| own.send(Method::PUT, &renewal, "", PATIENCE))).await)
+            Some(join_all(renewers.iter_mut().map(|own| own.send(Method::PUT, &renewal, "", TIMEOUT))).await)
         };
         // A server that stalls answers the two writes late, and the next session need not wait for that.
         let replies = match select(pin!(renewing), pin!(join(pushing, ending))).await {
@@ -128,7 +128,7 @@ impl Witness {
 /// Waits until this server's own state lacks a session that it has had.
 async fn await_end(reader: &mut Client, id: &str, created: u64) -> Result<(), ()> {
     let path = format!("/v1/session/info/{id}?stale&index={created}&wait=2s");
-    match reader.send(Method::GET, &path, "", PATIENCE).await {
+    match reader.send(Method::GET, &path, "", TIMEOUT).await {
         // A server that has not applied the creation yet has a lower index.
         Reply::Answer { status: 200, index, body, .. } if index > created && &body[..] == b"[]" => Ok(()),
         _ => Err(()),

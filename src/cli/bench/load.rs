@@ -212,7 +212,7 @@ impl Link {
             address: plan.address.clone(),
             common: plan.common.clone(),
             connection: None,
-            alarm: plan.world.sleep(limits::BENCH_PATIENCE),
+            alarm: plan.world.sleep(limits::BENCH_TIMEOUT),
         }
     }
 
@@ -242,7 +242,7 @@ impl Link {
             Err(error) => {
                 *connection = None;
                 Err(match error.kind() {
-                    io::ErrorKind::TimedOut => format!("no answer within {:?}", limits::BENCH_PATIENCE),
+                    io::ErrorKind::TimedOut => format!("no answer within {:?}", limits::BENCH_TIMEOUT),
                     io::ErrorKind::InvalidData => error.to_string(),
                     _ => "lost the connection".to_owned(),
                 })
@@ -251,7 +251,7 @@ impl Link {
     }
 }
 
-/// Limits a wait. The time-out is between one and two times [`limits::BENCH_PATIENCE`].
+/// Limits a wait. The time-out is between one and two times [`limits::BENCH_TIMEOUT`].
 async fn bounded<T>(world: &World, alarm: &mut Sleep, future: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let mut future = std::pin::pin!(future);
     let mut rung = false;
@@ -260,7 +260,7 @@ async fn bounded<T>(world: &World, alarm: &mut Sleep, future: impl Future<Output
             biased;
             output = future.as_mut() => return output,
             () = alarm.as_mut() => {
-                *alarm = world.sleep(limits::BENCH_PATIENCE);
+                *alarm = world.sleep(limits::BENCH_TIMEOUT);
                 if rung {
                     return Err(io::ErrorKind::TimedOut.into());
                 }

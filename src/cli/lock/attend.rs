@@ -135,7 +135,7 @@ impl<'a> Attendance<'a> {
     /// The supervisor must have killed the child before this moment.
     fn last_moment(&self) -> Instant {
         let end = self.until - self.job.margins.kill / 2;
-        self.stopped.as_ref().map_or(end, |(_, patience)| end.min(*patience))
+        self.stopped.as_ref().map_or(end, |(_, deadline)| end.min(*deadline))
     }
 
     fn give_up_on_supervisor(&mut self) {

@@ -30,12 +30,12 @@ impl Wanted {
 
     pub async fn acquire(
         &self,
-        patience: Option<Duration>,
+        timeout: Option<Duration>,
         called_off: impl Future<Output = ()>,
     ) -> Result<Option<Held>> {
         Ok(match self {
-            Wanted::One(lock) => lock.acquire_unless(patience, called_off).await?.map(Box::new).map(Held::One),
-            Wanted::Several(semaphore) => semaphore.acquire_unless(patience, called_off).await?.map(Held::Several),
+            Wanted::One(lock) => lock.acquire_unless(timeout, called_off).await?.map(Box::new).map(Held::One),
+            Wanted::Several(semaphore) => semaphore.acquire_unless(timeout, called_off).await?.map(Held::Several),
         })
     }
 

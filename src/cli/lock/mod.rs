@@ -93,8 +93,8 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
         bail!("-n must be at least 1");
     }
     let ttl = lock.ttl.to_std().filter(|ttl| !ttl.is_zero()).context("-ttl must be above 0s")?;
-    let patience = lock.timeout.map(|timeout| timeout.to_std().context("-timeout must not be negative"));
-    let patience = patience.transpose()?.filter(|patience| !patience.is_zero());
+    let max_wait = lock.timeout.map(|timeout| timeout.to_std().context("-timeout must not be negative"));
+    let max_wait = max_wait.transpose()?.filter(|max_wait| !max_wait.is_zero());
     let client = lock.http.client(cx).await?;
     let name = lock.name.clone().unwrap_or_else(|| format!("quorate lock {prefix}"));
     let wanted = Wanted::new(&client, prefix, lock.n, &name, ttl);
@@ -103,10 +103,10 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
     say(cx, &lock, format_args!("Waiting for the lock at {prefix}"))?;
     let mut signal = None;
     let called_off = async { signal = Some(signals.next().await) };
-    let Some(held) = wanted.acquire(patience, called_off).await? else {
-        match (signal, patience) {
+    let Some(held) = wanted.acquire(max_wait, called_off).await? else {
+        match (signal, max_wait) {
             (Some(_), _) => bail!("Stopped while waiting for the lock at {prefix}"),
-            (None, patience) => bail!("Did not get the lock at {prefix} within {:?}", patience.unwrap_or_default()),
+            (None, max_wait) => bail!("Did not get the lock at {prefix} within {:?}", max_wait.unwrap_or_default()),
         }
     };
     say(cx, &lock, format_args!("Holds {}{}", held.key(), fence(&held)))?;

@@ -41,7 +41,7 @@ pub struct Post {
     /// Additional headers.
     pub headers: HeaderMap,
     /// The longest time for the answer.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
@@ -82,7 +82,7 @@ impl Post {
         if let Some((user, _)) = uri.authority().and_then(|authority| authority.as_str().rsplit_once('@')) {
             headers.insert(AUTHORIZATION, probe::basic(user)?);
         }
-        Ok(Post { client, path, method: Method::POST, headers, patience: limits::HANDLER_PATIENCE })
+        Ok(Post { client, path, method: Method::POST, headers, timeout: limits::HANDLER_TIMEOUT })
     }
 }
 
@@ -105,8 +105,8 @@ impl Handler {
             Handler::Post(post) => {
                 let mut headers = post.headers.clone();
                 headers.insert(INDEX, HeaderValue::from(index));
-                let (method, path, patience) = (post.method.clone(), post.path.clone(), post.patience);
-                let reply = post.client.send(Request { method, path, headers, body: json, patience }).await;
+                let (method, path, timeout) = (post.method.clone(), post.path.clone(), post.timeout);
+                let reply = post.client.send(Request { method, path, headers, body: json, patience: timeout }).await;
                 let reply = reply.context("the handler failed")?;
                 if !reply.status.is_success() {
                     bail!("the handler failed: {}", reply.error(post.client.address()));

@@ -155,7 +155,7 @@ impl Leases {
     /// Only a routine renewal waits: one in the second fifth of its lease, which is when the usual libraries send it. And
     /// none waits while the lease that ends first is beyond that. So a client that renews many sessions one after the
     /// other is slowed down only until one of them has three fifths left.
-    pub(super) fn patience(&self, session: Uuid, now: Instant, parts: u32) -> Duration {
+    pub(super) fn max_wait(&self, session: Uuid, now: Instant, parts: u32) -> Duration {
         let has_left = |fifths: u32, lease: &Lease| lease.until.since(now) > lease.ttl / 5 * fifths;
         let first = self.queue.first().and_then(|(_, first)| self.leases.get(first));
         match (self.leases.get(&session), first) {
@@ -340,12 +340,12 @@ mod tests {
     #[test]
     fn only_a_routine_renewal_waits_for_a_round() {
         let mut leases = leader();
-        let patience = |leases: &Leases, number, millis| leases.patience(session(number), at(millis), 50).as_millis();
-        assert_eq!([0, 1_999, 2_000, 3_999, 4_000].map(|millis| patience(&leases, 1, millis)), [0, 0, 200, 200, 0]);
-        assert_eq!(patience(&leases, 2, 3_000), 0, "it is not loaded");
+        let max_wait = |leases: &Leases, number, millis| leases.max_wait(session(number), at(millis), 50).as_millis();
+        assert_eq!([0, 1_999, 2_000, 3_999, 4_000].map(|millis| max_wait(&leases, 1, millis)), [0, 0, 200, 200, 0]);
+        assert_eq!(max_wait(&leases, 2, 3_000), 0, "it is not loaded");
         leases.learn(session(2), Standing::Renewable(TTL * 100), at(0));
         leases.renew(session(1), ALIVE, at(300_000));
-        let later = [303_999, 304_000].map(|millis| patience(&leases, 2, millis));
+        let later = [303_999, 304_000].map(|millis| max_wait(&leases, 2, millis));
         assert_eq!(later, [20_000, 0], "its client may renew session 1 next");
     }
 

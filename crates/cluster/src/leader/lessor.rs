@@ -178,8 +178,8 @@ impl<R: Leased> Lessor<R> {
     /// the end of the session in time.
     pub(super) async fn renew(&self, raft: &Raft, session: Uuid) -> Result<RenewResponse<R>> {
         let parts = self.world.entropy.portion(limits::RIDE_PARTS) as u32;
-        let patience = self.hold().patience(session, self.world.clock.now(), parts);
-        if !raft.confirm_renewals(patience).await?.covers(R::SUBJECT, session) {
+        let max_wait = self.hold().max_wait(session, self.world.clock.now(), parts);
+        if !raft.confirm_renewals(max_wait).await?.covers(R::SUBJECT, session) {
             raft.confirmed().await?;
         }
         self.world.stall_point(FaultPoint::Renewal).await;

@@ -18,7 +18,7 @@ use super::contact::Contact;
 use super::integrity::terms::Terms;
 use super::membership::cluster::Cluster;
 use super::outdated::Outdated;
-use super::piggyback::Patience;
+use super::piggyback::CommitDeferrals;
 use super::retention::Retention;
 use super::spare::Rounds;
 use super::types::{Member, Membership};
@@ -44,7 +44,7 @@ pub(super) struct Links {
     pub(super) outdated: Outdated,
     pub(super) contact: Contact,
     pub(super) campaign: Campaign,
-    pub(super) patience: Patience,
+    pub(super) deferrals: CommitDeferrals,
     pub(super) rounds: Rounds,
     pub(super) retention: Arc<Retention>,
 }
@@ -113,7 +113,7 @@ impl From<Error> for Failed {
 impl Links {
     pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
         let [pool, writes] = [(); 2].map(|()| Pool::new(world, cluster.identity()));
-        let (members, moved, answered, campaign, patience, rounds) = Default::default();
+        let (members, moved, answered, campaign, deferrals, rounds) = Default::default();
         let (contact, retention) = (Contact::new(world, cluster.identity().node, published), Retention::new(world));
         Links {
             world: world.clone(),
@@ -127,7 +127,7 @@ impl Links {
             outdated: Outdated::default(),
             contact,
             campaign,
-            patience,
+            deferrals,
             rounds,
             retention: Arc::new(retention),
         }

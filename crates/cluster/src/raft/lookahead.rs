@@ -42,12 +42,13 @@ impl Confirmation {
 }
 
 impl Raft {
-    /// [`Raft::confirmed`] that does not wait for a heavy entry. For `patience`, it waits for a round that happens anyway.
+    /// [`Raft::confirmed`] that does not wait for a heavy entry. For `max_wait`, it waits for a round that happens
+    /// anyway.
     ///
     /// # Errors
     /// As that function.
-    pub(crate) async fn confirm_renewals(&self, patience: Duration) -> Result<Confirmation> {
-        let index = match self.ride(patience).await {
+    pub(crate) async fn confirm_renewals(&self, max_wait: Duration) -> Result<Confirmation> {
+        let index = match self.ride(max_wait).await {
             Some(index) => index,
             None => self.inner.reads.confirmed_index().await?,
         };

@@ -241,7 +241,7 @@ pub(super) struct AppendResponse {
     pub clock: u64,
     /// Whether the news of a commit may wait for the next entries. See `piggyback.rs`.
     #[serde(default)]
-    pub is_patient: bool,
+    pub defers_commit: bool,
 }
 
 impl Stored for AppendResponse {
@@ -651,7 +651,7 @@ mod tests {
 
     #[test]
     fn the_short_forms_of_the_previous_release_are_read() {
-        let answer = AppendResponse { appended: AppendOutcome::Through(None), clock: 7, is_patient: false };
+        let answer = AppendResponse { appended: AppendOutcome::Through(None), clock: 7, defers_commit: false };
         assert_eq!(decode(&of_previous_release::<2>((AppendOutcome::Through(None), 7_u64))), Ok(answer));
         let write =
             WriteRequest { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };

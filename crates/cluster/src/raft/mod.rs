@@ -402,7 +402,7 @@ impl Raft {
             Some(Leader::There(..)) => contact.as_follower(),
             None => None,
         };
-        silence.is_some_and(|silence| silence <= membership::patience(self.inner.multiplier))
+        silence.is_some_and(|silence| silence <= membership::max_silence(self.inner.multiplier))
     }
 
     /// The addresses and the ids of the other servers. A server whose log lacks them, or has old ones, knows those that

@@ -211,8 +211,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 };
                 let (sender, receiver) = connection.open_stream(StreamType::Append).await?;
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
-                let Links { world, contact, patience, .. } = &*connection.links;
-                pipeline(world, contact, patience.of(connection.target), sender, receiver, input, send).await
+                let Links { world, contact, deferrals, .. } = &*connection.links;
+                pipeline(world, contact, deferrals.of(connection.target), sender, receiver, input, send).await
             };
             let answers = driven(appending.boxed(), answers);
             Ok(answers.map(|answer| connection.believe(answer?)).boxed())
@@ -329,7 +329,7 @@ async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>
 async fn pipeline(
     world: &World,
     contact: &Contact,
-    patience: watch::Sender<bool>,
+    defers_commit: watch::Sender<bool>,
     sender: Sender,
     mut receiver: Receiver,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
@@ -337,7 +337,7 @@ async fn pipeline(
 ) -> Result<(), Fault> {
     let (open, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
     let (answered, race) = (&AtomicU64::default(), &Race::default());
-    let mut input = Requests::new(world, input, patience.subscribe(), race);
+    let mut input = Requests::new(world, input, defers_commit.subscribe(), race);
     let sending = async move {
         while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
@@ -362,7 +362,7 @@ async fn pipeline(
             let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
             let answer: AppendResponse = message::decode(&answer).map_err(fault)?;
             answered.store(answer.clock, Ordering::Relaxed);
-            patience.send_if_modified(|old| std::mem::replace(old, answer.is_patient) != answer.is_patient);
+            defers_commit.send_if_modified(|old| std::mem::replace(old, answer.defers_commit) != answer.defers_commit);
             let answer = answer.appended.check(prev, last).map_err(fault)?;
             let over = answer.is_err();
             if prev != last {

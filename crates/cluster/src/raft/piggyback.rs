@@ -4,11 +4,11 @@
 //! So a lone write takes two rounds of messages. While entries follow each other within [`limits::COMMIT_DELAY`], the
 //! second round waits for the next write instead, and at most for that time:
 //!
-//! - The leader drops the notice, because the next entries carry the commit too. It does that only for a *patient*
-//!   follower, on which no client has lately waited for an entry.
+//! - The leader drops the notice, because the next entries carry the commit too. It does that only for a follower
+//!   that *defers commits*, because no client has lately waited for an entry there.
 //! - A follower that gets a notice applies the entries at once, and sends its answer together with the next one.
 //!
-//! If a patient follower is also a [spare](super::spare), its entries wait as well, and those of several writes become one
+//! If such a follower is also a [spare](super::spare), its entries wait as well, and those of several writes become one
 //! message and one sync.
 //!
 //! No guarantee depends on this, because a network can delay these messages as well.
@@ -71,23 +71,23 @@ impl Pace {
     }
 }
 
-/// Which followers are patient, by their last answers.
+/// Which followers defer commits, by their last answers.
 #[derive(Default)]
-pub(super) struct Patience(Mutex<BTreeMap<Uuid, watch::Sender<bool>>>);
+pub(super) struct CommitDeferrals(Mutex<BTreeMap<Uuid, watch::Sender<bool>>>);
 
-impl Patience {
+impl CommitDeferrals {
     /// Begins a new stream to a follower.
     pub(super) fn of(&self, follower: Uuid) -> watch::Sender<bool> {
-        let (mut streams, patience) = (self.0.locked(), watch::Sender::new(false));
+        let (mut streams, defers_commit) = (self.0.locked(), watch::Sender::new(false));
         streams.retain(|_, other| other.sender_count() > 1);
-        streams.insert(follower, patience.clone());
-        patience
+        streams.insert(follower, defers_commit.clone());
+        defers_commit
     }
 
     /// A follower has sent the request of a client, so it gets at once what is held back for it.
     pub(super) fn end(&self, follower: Uuid) {
-        if let Some(patience) = self.0.locked().get(&follower) {
-            patience.send_if_modified(std::mem::take);
+        if let Some(defers_commit) = self.0.locked().get(&follower) {
+            defers_commit.send_if_modified(std::mem::take);
         }
     }
 }
@@ -112,14 +112,14 @@ pub(super) struct Requests<'a, S> {
     input: Fuse<S>,
     /// A request that did not fit into the last message.
     carried: Option<Request>,
-    is_patient: watch::Receiver<bool>,
+    defers_commit: watch::Receiver<bool>,
     race: &'a Race,
     pace: Pace,
 }
 
 impl<'a, S: Stream<Item = Request> + Unpin> Requests<'a, S> {
-    pub(super) fn new(world: &'a World, input: S, is_patient: watch::Receiver<bool>, race: &'a Race) -> Self {
-        Requests { world, input: input.fuse(), carried: None, is_patient, race, pace: Pace::default() }
+    pub(super) fn new(world: &'a World, input: S, defers_commit: watch::Receiver<bool>, race: &'a Race) -> Self {
+        Requests { world, input: input.fuse(), carried: None, defers_commit, race, pace: Pace::default() }
     }
 
     /// The next message, and whether entries of it have waited.
@@ -132,7 +132,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> Requests<'a, S> {
         // The oldest held entry that has no majority yet, and the time at which that is late.
         let mut awaited: Option<(Option<LogId>, Instant)> = None;
         let mut was_held = false;
-        while self.pace.is_flowing && *self.is_patient.borrow() {
+        while self.pace.is_flowing && *self.defers_commit.borrow() {
             let now = self.world.clock.now();
             if request.entries.is_empty() {
                 probe!("a commit waits for the next entries to carry it");
@@ -155,7 +155,7 @@ impl<'a, S: Stream<Item = Request> + Unpin> Requests<'a, S> {
             let later = tokio::select! {
                 biased;
                 later = self.world.timeout(wait, self.input.next()) => later,
-                _ = self.is_patient.wait_for(|is_patient| !is_patient) => break,
+                _ = self.defers_commit.wait_for(|defers_commit| !defers_commit) => break,
             };
             match later {
                 Some(Some(later)) => {
@@ -217,7 +217,7 @@ impl<'a> Answers<'a> {
         Answers { world, demand, pace: Pace::default(), unawaited: 0, enough }
     }
 
-    /// Counts an accepted message, and returns whether the follower is patient.
+    /// Counts an accepted message, and returns whether the follower defers commits.
     pub(super) fn note(&mut self, has_entries: bool) -> bool {
         if has_entries {
             self.pace.note_entries(self.world.clock.now());

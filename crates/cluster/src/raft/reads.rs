@@ -124,14 +124,14 @@ impl Raft {
     }
 
     /// The index of a round that begins after this call and happens anyway. `None` if no such round succeeds within
-    /// `patience`, or if many wait already. Then the caller must begin a round, which confirms those too.
-    pub(super) async fn ride(&self, patience: Duration) -> Option<u64> {
-        if patience < self.heartbeat() {
+    /// `max_wait`, or if many wait already. Then the caller must begin a round, which confirms those too.
+    pub(super) async fn ride(&self, max_wait: Duration) -> Option<u64> {
+        if max_wait < self.heartbeat() {
             return None;
         }
         let _rider = self.inner.reads.riders.try_acquire().ok()?;
         let option = LinearizerOption::new(Some(Duration::ZERO), false);
-        let round = self.inner.raft.get_read_log_id(option.with_wait_timeout(patience.min(2 * self.heartbeat()))).await;
+        let round = self.inner.raft.get_read_log_id(option.with_wait_timeout(max_wait.min(2 * self.heartbeat()))).await;
         probe!(round.is_ok(), "a renewal rides on a round that happens anyway");
         probe!(round.is_err(), "a renewal waits in vain for a round that happens anyway");
         round.ok().map(|(read, _)| read.index())

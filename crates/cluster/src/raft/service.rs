@@ -48,7 +48,7 @@ impl Service {
     /// Returns the leader for a request after which a client of the peer reads the peer's state.
     fn leader_for(&self, peer: &Peer) -> Result<&Raft> {
         let raft = self.raft()?.lead()?;
-        raft.inner.links.patience.end(peer.node);
+        raft.inner.links.deferrals.end(peer.node);
         Ok(raft)
     }
 
@@ -242,7 +242,7 @@ impl Raft {
             debug_assert!(!unanswered.locked().is_empty(), "an answer to a leader has no request");
             let Unanswered { news, has_entries } = unanswered.locked().pop_front().unwrap_or_default();
             let mut answer = self.answered(AppendOutcome::of(&result), news);
-            answer.is_patient = answers.note(has_entries);
+            answer.defers_commit = answers.note(has_entries);
             if !has_entries && result.is_ok() {
                 answers.await_company(results.as_mut()).await;
             }
@@ -264,7 +264,7 @@ impl Raft {
         if !matches!(appended, AppendOutcome::HigherVote(_)) {
             contact.hear(term, news);
         }
-        AppendResponse { appended, clock: contact.clock(), is_patient: false }
+        AppendResponse { appended, clock: contact.clock(), defers_commit: false }
     }
 }
 

@@ -167,7 +167,8 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config) -> Result<Option<B
     on_pressure(&context.budgets, move || weak.upgrade().into_iter().for_each(|service| service.keys.shed_caches()));
     let router = Arc::new(Router::new(service.clone()));
     for (addr, listener) in listeners {
-        let tls = acceptor.clone().map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout });
+        let tls =
+            acceptor.clone().map(|acceptor| Tls { acceptor, handshake_timeout: config.limits.https_handshake_timeout });
         let host_check = HostCheck::of(Some(addr), tls.is_some());
         Acceptor { router: router.clone(), host_check, tls }.spawn(&port, listener);
     }

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 
 use super::body::holding;
 use super::browser::HostCheck;
-use super::patience::{Patience, Watched};
+use super::idle_deadline::{IdleDeadline, Watched};
 use super::rejections::Limit;
 use super::{Accepted, Port, Response, Tracked, http2};
 use crate::budget::Connection;
@@ -90,7 +90,7 @@ pub(crate) struct Acceptor<R> {
 pub(crate) struct Tls {
     pub acceptor: tls::Acceptor,
     /// The longest time for a handshake.
-    pub patience: Duration,
+    pub handshake_timeout: Duration,
 }
 
 impl Tls {
@@ -102,7 +102,7 @@ impl Tls {
         protocol: &str,
         handshake: impl Future<Output = std::io::Result<T>>,
     ) -> Option<T> {
-        let error = match world.timeout(self.patience, handshake).await? {
+        let error = match world.timeout(self.handshake_timeout, handshake).await? {
             Ok(accepted) => return Some(accepted),
             Err(error) => error,
         };
@@ -167,22 +167,22 @@ pub(crate) async fn serve_connection<R: Answers>(
     stream: BoxStream,
     is_late: bool,
 ) {
-    let patience = Patience::new(world.clone());
+    let idle_deadline = IdleDeadline::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
-        let (patience, is_silent) = (&patience, R::is_silent(request.uri()));
-        let answering = patience.busy(is_silent || R::may_wait(request.uri()));
-        router.answer(request.map(|body| patience.body(body)), client.clone()).map(move |answer| {
+        let (idle_deadline, is_silent) = (&idle_deadline, R::is_silent(request.uri()));
+        let answering = idle_deadline.busy(is_silent || R::may_wait(request.uri()));
+        router.answer(request.map(|body| idle_deadline.body(body)), client.clone()).map(move |answer| {
             if !is_silent {
-                patience.answered();
+                idle_deadline.answered();
             }
             Ok::<_, Infallible>(holding(answer, answering))
         })
     });
-    let stream = TokioIo::new(Watched::new(stream, patience.clone()));
+    let stream = TokioIo::new(Watched::new(stream, idle_deadline.clone()));
     let connection = http1::Builder::new()
         // The router writes it, with the clock of the world.
         .auto_date_header(false)
-        // See `patience`.
+        // See `idle_deadline`.
         .header_read_timeout(None)
         .keep_alive(!is_late)
         .max_buf_size(limits::MAX_HEAD)
@@ -195,7 +195,7 @@ pub(crate) async fn serve_connection<R: Answers>(
         biased;
         () = evicted(&client.connection) => return,
         _ = paced(&client.connection, connection.as_mut()) => return,
-        () = patience.exhausted() => return,
+        () = idle_deadline.exhausted() => return,
         _ = stopping.wait_for(|stopping| *stopping) => {}
     }
     connection.as_mut().graceful_shutdown();

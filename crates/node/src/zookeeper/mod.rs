@@ -107,7 +107,7 @@ pub(crate) async fn start(ports: &mut Ports, config: &Config, workers: usize) ->
         nodes,
         port: addrs.first().map_or(0, SocketAddr::port),
         sessions_per_client: config.limits.sessions_per_client.unwrap_or(limits::ZOOKEEPER_SESSIONS_PER_CLIENT),
-        tls: acceptor.map(|acceptor| Tls { acceptor, patience: config.limits.https_handshake_timeout }),
+        tls: acceptor.map(|acceptor| Tls { acceptor, handshake_timeout: config.limits.https_handshake_timeout }),
         certificate_tokens: ArcSwap::from_pointee(settings.certificate_tokens.clone()),
         users: ArcSwap::from_pointee(settings.users.clone()),
         logins: Logins::new(world, NAME),

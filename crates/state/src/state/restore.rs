@@ -41,7 +41,7 @@ use crate::codec::{self, stored};
 use crate::error::Error;
 use crate::limits::{
     FOREIGN_JUMP, JUMP_PER_MILLISECOND, JUMP_TIMES, MAX_CHECKPOINT_KEY, MAX_RESTORE, MAX_REVISION, RESTORE_PART,
-    RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_PATIENCE,
+    RESTORE_PART_ROWS, RESTORE_PATIENCE, SEAL_TIMEOUT,
 };
 
 pub(super) use self::access::Adoption;
@@ -279,7 +279,7 @@ impl State {
                 if u64::from(*parts) != staged {
                     return Err(Refusal::BackupIncomplete { parts: *parts, staged });
                 }
-                (head.sealed, head.until) = (true, step.time + SEAL_PATIENCE);
+                (head.sealed, head.until) = (true, step.time + SEAL_TIMEOUT);
                 self.wake_timekeeper(step);
             }
             Stage::Switch if !head.sealed => {

@@ -18,7 +18,7 @@ use crate::{Checked, ensure};
 
 /// The requests of one second.
 const RATE: u32 = 250;
-/// Enough requests for the followers to become patient.
+/// Enough requests for the followers to defer commits.
 const WARM_UP: u32 = 270;
 /// The seconds of a measurement.
 const SECONDS: u32 = 1;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate::archive;
 use serde_json::Value;
 
-use super::PATIENCE;
+use super::TIMEOUT;
 use crate::node::{BACKUPS, Node};
 use crate::workload::Calm;
 
@@ -17,7 +17,7 @@ pub async fn audit(calm: &Calm, retain: usize) -> Result<(), String> {
     let written: Value = calm.client().get("/v1/kv/backups/ready").await?;
     let index = written[0]["ModifyIndex"].as_u64().ok_or("a key has no index")?;
     for server in calm.shared.hosts.iter().filter(|node| node.is_server() && node.is_member()) {
-        let (mut client, retry) = (calm.client_of(server.http_addr()), calm.retry(PATIENCE));
+        let (mut client, retry) = (calm.client_of(server.http_addr()), calm.retry(TIMEOUT));
         let mut attempt = async || {
             let diagnosis: Value = client.get("/v1/agent/problems?details").await?;
             let newest = diagnosis["Details"][0]["Backups"]["Files"][0]["Name"].as_str().unwrap_or_default();

@@ -22,7 +22,7 @@ use crate::workload::http::Reply;
 use crate::workload::{Calm, Client, display, rows};
 use crate::world::hold;
 
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a deleted token works with the down policy `deny`, on a clock that may be slow.
 const TOKEN_TTL: Duration = Duration::from_millis(3_100);
 /// A copy that is older has been cut off.
@@ -66,7 +66,7 @@ pub struct Copies {
 /// # Errors
 /// The keys are not those of one version.
 pub async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u64)>, String> {
-    let rows: Vec<Value> = match client.send(Method::GET, &format!("/v1/kv/{source}/?recurse"), "", PATIENCE).await {
+    let rows: Vec<Value> = match client.send(Method::GET, &format!("/v1/kv/{source}/?recurse"), "", TIMEOUT).await {
         Reply::Answer { status: 200, body, .. } => serde_json::from_slice(&body).map_err(|error| error.to_string())?,
         _ => return Ok(None),
     };
@@ -111,7 +111,7 @@ async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duratio
 /// Whether a token works here. `None` without an answer.
 pub async fn works(client: &mut Client, secret: &str) -> Option<bool> {
     client.http.token = secret.into();
-    let reply = client.send(Method::GET, "/v1/kv/wan/none", "", PATIENCE).await;
+    let reply = client.send(Method::GET, "/v1/kv/wan/none", "", TIMEOUT).await;
     client.http.token.clear();
     match reply {
         Reply::Answer { status: status @ (403 | 404), .. } => Some(status == 404),
@@ -185,7 +185,7 @@ impl Copies {
             let [path, body] = [path, body].map(|text| text.replace('$', source));
             if client.rng.chance(100)
                 && let Reply::Answer { status: 200, .. } =
-                    client.send(method.parse().expect("a method"), &path, body.clone(), PATIENCE).await
+                    client.send(method.parse().expect("a method"), &path, body.clone(), TIMEOUT).await
             {
                 client.shared.contradict("D3", format!("{method} {path} {body} changes the copy of {source}"));
             }

@@ -15,7 +15,7 @@ use crate::workload::{Calm, Client, Shared};
 use crate::world::hold;
 
 /// Longer than two hops take to give up.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Debug, Default)]
 pub struct Visits(Mutex<Vec<Write>>);
@@ -51,7 +51,7 @@ impl Visits {
             let (datacenter, sent) = (client.rng.pick(datacenters).clone(), trace::now());
             let key = format!("wan/{datacenter}/{}/{number}", client.player);
             let path = format!("/v1/kv/{key}?dc={datacenter}");
-            let applied = match client.send(Method::PUT, &format!("{path}&cas=0"), "", PATIENCE).await {
+            let applied = match client.send(Method::PUT, &format!("{path}&cas=0"), "", TIMEOUT).await {
                 Reply::Answer { status: 200, body, .. } if body.trim_ascii() == b"true" => Some(true),
                 Reply::Answer { status: 200, .. } => {
                     client.shared.contradict("R3", format!("{key} was written once, and its check-and-set has failed"));
@@ -65,7 +65,7 @@ impl Visits {
             hold(&self.0).extend(write.clone());
             client.turn();
             if let Some(write) = write.filter(|write| write.applied)
-                && let Reply::Answer { status: 404, .. } = client.send(Method::GET, &path, "", PATIENCE).await
+                && let Reply::Answer { status: 404, .. } = client.send(Method::GET, &path, "", TIMEOUT).await
                 && !write.is_undone(&client.shared)
             {
                 client.shared.contradict("R1", format!("{key} was written, and a later read lacks it"));
@@ -102,7 +102,7 @@ pub async fn lock(calm: &Calm, datacenter: &str) -> Result<(), String> {
     for turn in 0..2 {
         for (place, (client, session)) in holders.iter_mut().enumerate().skip(turn) {
             let path = format!("/v1/lock/wan/lock?dc={datacenter}&session={session}&wait=100ms");
-            match (client.send(Method::PUT, &path, "", PATIENCE).await, place == turn) {
+            match (client.send(Method::PUT, &path, "", TIMEOUT).await, place == turn) {
                 (Reply::Answer { status: 200, fence: Some(fence), .. }, true) => fences.push(fence),
                 (Reply::Answer { status: 423, .. }, false) => {}
                 (reply, _) => {

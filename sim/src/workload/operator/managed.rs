@@ -13,7 +13,7 @@ use quorate::config::JoinToken;
 use quorate_base::probe;
 use serde_json::{Value, json};
 
-use super::{PATIENCE, PAUSE};
+use super::{PAUSE, TIMEOUT};
 use crate::nemesis::{Fault, Kind, Revoked};
 use crate::node::{DATA, MANAGEMENT, Node};
 use crate::record::secrets::Secret;
@@ -120,7 +120,7 @@ impl Admin {
         let path = format!("/v1/operator/host/{}", node.machine.name);
         self.turn();
         loop {
-            match self.0.send(Method::DELETE, &path, "", PATIENCE).await {
+            match self.0.send(Method::DELETE, &path, "", TIMEOUT).await {
                 Reply::Answer { status: 200, .. } => break,
                 // An earlier attempt was stored, and the leader finishes it.
                 Reply::Answer { status: 404, .. } if in_raft(&mut self.0, node).await == Ok(false) => break,

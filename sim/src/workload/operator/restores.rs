@@ -15,7 +15,7 @@ use quorate::state::Subject;
 use quorate::state::restore::KEEPS_ACCESS_SINCE;
 use uuid::Uuid;
 
-use super::{Operator, PATIENCE};
+use super::{Operator, TIMEOUT};
 use crate::event;
 use crate::record::history::{Call, OperationId, Outcome};
 use crate::record::register::Kind;
@@ -56,7 +56,7 @@ impl Operator {
     pub(super) async fn back_up(&mut self) -> Option<Backup> {
         let begin = |name: &String| hold(&self.shared.history).begin(self.player, name, Call::Get);
         let reads: Vec<OperationId> = self.shared.registers.iter().map(begin).collect();
-        let reply = self.http.send(Method::GET, "/v1/snapshot", None, Bytes::new(), PATIENCE).await;
+        let reply = self.http.send(Method::GET, "/v1/snapshot", None, Bytes::new(), TIMEOUT).await;
         let Reply::Answer { status: 200, body: bytes, .. } = reply else {
             reads.into_iter().for_each(|read| hold(&self.shared.history).end(read, Outcome::Failed));
             self.turn();
@@ -99,7 +99,7 @@ impl Operator {
         hold(&self.shared.restores).attempt(number).keeps_access =
             !undoes && backup.archive.state.cluster_version() >= KEEPS_ACCESS_SINCE;
         event!("restore", "of revision {}: {path}", backup.archive.state.revision());
-        let reply = self.http.send(Method::PUT, path, None, bytes, PATIENCE).await;
+        let reply = self.http.send(Method::PUT, path, None, bytes, TIMEOUT).await;
         let revision = match reply {
             Reply::Answer { status: 200, index, .. } => Some(index),
             Reply::NotSent | Reply::Answer { status: 400 | 413 | 500 | 503, .. } => None,
@@ -121,7 +121,7 @@ impl Operator {
     async fn shorten_lock_delay(&mut self) {
         loop {
             let body = Bytes::from(r#"{"LockDelay": "1ms"}"#);
-            let reply = self.http.send(Method::PUT, "/v1/operator/cluster", None, body, PATIENCE).await;
+            let reply = self.http.send(Method::PUT, "/v1/operator/cluster", None, body, TIMEOUT).await;
             if let Reply::Answer { status: 200, .. } = reply {
                 return;
             }
@@ -149,7 +149,7 @@ impl Operator {
 
     /// The epoch, and the sessions that are alive.
     async fn sessions(&mut self) -> Option<(u64, BTreeSet<Uuid>)> {
-        let reply = self.http.send(Method::GET, "/v1/session/list", None, Bytes::new(), PATIENCE).await;
+        let reply = self.http.send(Method::GET, "/v1/session/list", None, Bytes::new(), TIMEOUT).await;
         let Reply::Answer { status: 200, epoch, body, .. } = reply else {
             self.turn();
             return None;

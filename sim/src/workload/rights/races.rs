@@ -7,7 +7,7 @@ use hyper::Method;
 use quorate::api::operator::RaftConfiguration;
 use serde_json::{Value, json};
 
-use super::{Grant, PATIENCE};
+use super::{Grant, TIMEOUT};
 use crate::workload::http::Reply;
 use crate::workload::{Calm, Client, Switch};
 
@@ -20,7 +20,7 @@ pub(super) async fn transactions(calm: &Calm, admin: &mut Client, node: SocketAd
         client.http.token = grant.secret.clone();
         for key in (0..3).map(|number| format!("{}{writer}-{number}", grant.prefix)) {
             let body = json!([{"KV": {"Verb": "set", "Key": key}}, {"KV": {"Verb": "get", "Key": key}}]);
-            let reply = client.send(Method::PUT, "/v1/txn", body.to_string(), PATIENCE).await;
+            let reply = client.send(Method::PUT, "/v1/txn", body.to_string(), TIMEOUT).await;
             refused.extend(matches!(reply, Reply::Answer { status: 403 | 409, .. }).then_some(key));
         }
         refused
@@ -57,7 +57,7 @@ pub(super) async fn lagging_server(calm: &Calm, admin: &mut Client) -> Result<()
         admin.pause(50, 50).await;
         calm.shared.machines.switch(follower.ip(), Switch::Resume);
     };
-    let (reply, ()) = join(client.send(Method::PUT, &path, "", PATIENCE), resumes).await;
+    let (reply, ()) = join(client.send(Method::PUT, &path, "", TIMEOUT), resumes).await;
     revoked?;
     match reply {
         Reply::Answer { status: 403, .. } => Ok(()),

@@ -18,11 +18,11 @@ pub async fn connect(
     address: &str,
     tls: Option<&tls::Client>,
     protocol: Option<&str>,
-    patience: Duration,
+    timeout: Duration,
 ) -> io::Result<BoxStream> {
     let (host, port) = split(address)?;
     let addresses = resolve(world, host, port).await?;
-    let share = patience / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
+    let share = timeout / u32::try_from(addresses.len()).unwrap_or(u32::MAX).max(1);
     let mut outcome = Err(nowhere());
     for address in addresses {
         outcome = within(world, share, world.net.connect(address)).await;

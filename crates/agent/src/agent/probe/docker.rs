@@ -41,17 +41,17 @@ async fn run(
     world: &World,
     container: &str,
     words: &[String],
-    patience: Duration,
+    timeout: Duration,
     said: &mut Tail,
 ) -> io::Result<Option<i64>> {
     let container = utf8_percent_encode(container, NON_ALPHANUMERIC);
     let wanted = json!({ "AttachStdout": true, "AttachStderr": true, "Cmd": words });
-    let call = async |method, path: String, body| call(world, method, &path, body, patience, json_of).await;
+    let call = async |method, path: String, body| call(world, method, &path, body, timeout, json_of).await;
     let made = call(Method::POST, format!("/containers/{container}/exec"), wanted).await?;
     let id = made["Id"].as_str().ok_or_else(|| io::Error::other("the daemon gave the command no id"))?;
     let id = utf8_percent_encode(id, NON_ALPHANUMERIC);
     let start = json!({ "Detach": false, "Tty": false });
-    self::call(world, Method::POST, &format!("/exec/{id}/start"), start, patience, async |body| {
+    self::call(world, Method::POST, &format!("/exec/{id}/start"), start, timeout, async |body| {
         printed(body, said).await
     })
     .await?;
@@ -65,10 +65,10 @@ async fn call<T>(
     method: Method,
     path: &str,
     body: Value,
-    patience: Duration,
+    timeout: Duration,
     read: impl AsyncFnOnce(Incoming) -> io::Result<T>,
 ) -> io::Result<T> {
-    let stream = connect(world, patience).await?;
+    let stream = connect(world, timeout).await?;
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
     let request = Request::builder().method(method).uri(path).header(HOST, "docker");
@@ -87,13 +87,13 @@ async fn call<T>(
     tokio::select! { done = exchange => done, never = drive => match never {} }
 }
 
-async fn connect(world: &World, patience: Duration) -> io::Result<BoxStream> {
+async fn connect(world: &World, timeout: Duration) -> io::Result<BoxStream> {
     let host = world.spawn.variable("DOCKER_HOST").filter(|host| !host.is_empty());
     let host = host.unwrap_or_else(|| format!("unix://{SOCKET}"));
     let opened = match host.split_once("://") {
         Some(("unix", path)) => world.net.connect_path(Path::new(path)).await,
         Some(("tcp" | "http", address)) => {
-            dial::connect(world, address.trim_end_matches('/'), None, None, patience).await
+            dial::connect(world, address.trim_end_matches('/'), None, None, timeout).await
         }
         _ => return Err(io::Error::other(format!("DOCKER_HOST is {host:?}: only unix:// and tcp:// are known"))),
     };

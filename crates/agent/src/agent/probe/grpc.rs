@@ -36,9 +36,9 @@ pub async fn look(
     address: &str,
     service: &str,
     tls: Option<&tls::Client>,
-    patience: Duration,
+    timeout: Duration,
 ) -> io::Result<()> {
-    let stream = dial::connect(world, address, tls, Some("h2"), patience).await?;
+    let stream = dial::connect(world, address, tls, Some("h2"), timeout).await?;
     let mut client = client::Builder::new();
     let client = client.max_header_list_size(u32::try_from(limits::MAX_HEAD).unwrap_or(u32::MAX));
     let (sender, connection) = client.handshake::<_, Bytes>(stream).await.map_err(io::Error::other)?;

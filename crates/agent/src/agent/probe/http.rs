@@ -163,7 +163,7 @@ async fn ask(
     world: &World,
     question: &Question<'_>,
     reach: Reach,
-    patience: Duration,
+    timeout: Duration,
     status: &mut Option<Head>,
     output: Sink<'_>,
 ) -> io::Result<()> {
@@ -178,9 +178,9 @@ async fn ask(
         let address = format!("{}:{port}", message.uri.host().unwrap_or_default());
         let proxy = Proxy::for_url(world, &message.uri)?;
         let stream = match (&proxy, tls) {
-            (None, _) => dial::connect(world, &address, tls, None, patience).await?,
-            (Some(proxy), None) => proxy.connect(world, patience).await?,
-            (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, patience).await?,
+            (None, _) => dial::connect(world, &address, tls, None, timeout).await?,
+            (Some(proxy), None) => proxy.connect(world, timeout).await?,
+            (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, timeout).await?,
         };
         let request = message.request(proxy.filter(|_| tls.is_none()))?;
         let stream = Respelled::new(stream, question.headers.iter().map(|(name, _)| name.as_str()));

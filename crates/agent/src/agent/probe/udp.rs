@@ -19,6 +19,6 @@ pub async fn look(world: &World, address: &str, timeout: Duration) -> io::Result
         Ok((world.net.bind(SocketAddr::new(any, 0)).await?, peer))
     };
     let (socket, peer) = within(world, timeout, opened).await?;
-    let patience = timeout.min(limits::PROBE_REFUSAL);
-    world.timeout(patience, socket.ask(&[], peer)).await.unwrap_or(Ok(()))
+    let wait = timeout.min(limits::PROBE_REFUSAL);
+    world.timeout(wait, socket.ask(&[], peer)).await.unwrap_or(Ok(()))
 }

@@ -21,7 +21,7 @@ use crate::world::{Given, World};
 pub struct Handler {
     whom: Whom,
     /// The longest time for one run.
-    patience: Duration,
+    timeout: Duration,
 }
 
 #[derive(Debug, Clone, PartialEq)]
@@ -41,7 +41,7 @@ impl Handler {
     /// If there is no handler, or more than one.
     pub fn of(definition: &WatchDefinition) -> anyhow::Result<Handler> {
         let WatchDefinition { handler_type, args, handler: line, http, timeout, .. } = definition;
-        let patience = |time: GoDuration, default| match time.to_std() {
+        let timeout_or = |time: GoDuration, default| match time.to_std() {
             Some(time) if !time.is_zero() => time,
             _ => default,
         };
@@ -57,8 +57,8 @@ impl Handler {
             if Method::from_bytes(http.method.as_bytes()).is_err() && !http.method.is_empty() {
                 bail!("http_handler_config.method={:?} is none", http.method);
             }
-            let patience = patience(http.timeout, limits::HANDLER_PATIENCE);
-            return Ok(Handler { whom: Whom::Url(http.clone()), patience });
+            let timeout = timeout_or(http.timeout, limits::HANDLER_TIMEOUT);
+            return Ok(Handler { whom: Whom::Url(http.clone()), timeout });
         }
         if !handler_type.is_empty() && handler_type != "script" {
             bail!("handler_type={handler_type}: use script or http");
@@ -69,7 +69,7 @@ impl Handler {
             (words, "") => Whom::Program(words.to_vec()),
             _ => bail!("use args or handler, not both"),
         };
-        Ok(Handler { whom, patience: patience(*timeout, limits::WATCH_PROGRAM) })
+        Ok(Handler { whom, timeout: timeout_or(*timeout, limits::WATCH_PROGRAM) })
     }
 
     /// Runs the handler for one result, and waits for its end.
@@ -83,7 +83,7 @@ impl Handler {
             Whom::Line(line) => self.run(world, &users_shell_command(world, line), index, json).await,
             Whom::Url(to) => {
                 let body = String::from_utf8_lossy(&json).into_owned();
-                let (target, timeout) = (request(to, &index, body), self.patience);
+                let (target, timeout) = (request(to, &index, body), self.timeout);
                 let probe = Probe { target, interval: Duration::ZERO, timeout, output: limits::HANDLER_OUTPUT };
                 let result = probe::look(world, &probe, &Default::default()).await;
                 if result.status == Status::Passing { Ok(()) } else { Err(without_path(&result.output, &to.path)) }
@@ -93,11 +93,11 @@ impl Handler {
 
     async fn run(&self, world: &World, words: &[String], index: String, input: Bytes) -> Result<(), String> {
         let given = Given { variables: vec![("CONSUL_INDEX".into(), index)], input, ..Given::default() };
-        match probe::run(world, words, &given, self.patience, limits::HANDLER_OUTPUT).await {
+        match probe::run(world, words, &given, self.timeout, limits::HANDLER_OUTPUT).await {
             Ok((Some(0), _)) => Ok(()),
             Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),
             Ok((None, said)) => Err(format!("ended by a signal: {said}")),
-            Err(Unended::Late) => Err(format!("ended after {}", GoDuration::from(self.patience))),
+            Err(Unended::Late) => Err(format!("ended after {}", GoDuration::from(self.timeout))),
             Err(Unended::Failed(why)) => Err(why),
         }
     }

@@ -80,7 +80,7 @@ impl Raft {
             (false, true) => Support::Majority,
             (false, false) => Support::NoMajority,
         };
-        let has_majority = u128::from(news.silence) <= membership::patience(self.inner.multiplier).as_millis();
+        let has_majority = u128::from(news.silence) <= membership::max_silence(self.inner.multiplier).as_millis();
         let finding = || {
             let [first, second] = [&own, leader].map(|vote| vote.leader_id);
             format!(

@@ -19,7 +19,7 @@ use quorate_base::probe;
 use tokio::sync::{Semaphore, watch};
 use uuid::Uuid;
 
-use super::patience;
+use super::max_silence;
 use crate::error::{Error, Result};
 use crate::gossip::Members;
 use crate::limits;
@@ -304,7 +304,7 @@ impl Raft {
         // A leader that is alone cannot add anybody. So this server waits until it hears no leader at all.
         let silence = if self.is_leader() { contact.as_leader() } else { contact.heard() };
         let silence = silence.map_or(running, |silence| silence.min(running));
-        self.initialized() && silence >= limits::LOST.max(patience(self.inner.multiplier) * 2)
+        self.initialized() && silence >= limits::LOST.max(max_silence(self.inner.multiplier) * 2)
     }
 
     /// Asks a member of a cluster to add this server.

@@ -436,6 +436,6 @@ pub(super) async fn addresses(raft: Raft) {
 }
 
 /// After this silence, a leader or a follower counts as gone: the leader's lease, and the heartbeats that may renew it.
-pub(super) fn patience(multiplier: u32) -> Duration {
+pub(super) fn max_silence(multiplier: u32) -> Duration {
     (limits::ELECTION + limits::HEARTBEAT) * 2 * multiplier
 }

@@ -11,7 +11,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, Precondition};
 use uuid::Uuid;
 
-use super::{Server, patience, refusal};
+use super::{Server, max_silence, refusal};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
@@ -112,8 +112,8 @@ impl Raft {
 
     /// The servers that have answered this leader recently, and this server. Empty if it does not lead.
     pub fn alive(&self) -> BTreeSet<Uuid> {
-        let (own, patience) = (self.inner.joining.id, patience(self.inner.multiplier));
-        let of_late = |silence: Option<Duration>| silence.is_some_and(|silence| silence <= patience);
+        let (own, max_silence) = (self.inner.joining.id, max_silence(self.inner.multiplier));
+        let of_late = |silence: Option<Duration>| silence.is_some_and(|silence| silence <= max_silence);
         let alive = self.silence().into_iter().filter(|(id, silence)| *id == own || of_late(*silence));
         alive.map(|(id, _)| id).collect()
     }

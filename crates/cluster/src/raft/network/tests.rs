@@ -39,7 +39,7 @@ impl Service for Follower {
                     Ok(None) | Err(_) => break,
                 },
                 Some(index) = answers.recv() => {
-                    let answer = AppendResponse { appended: AppendOutcome::of(&Ok(Some(log_id((1, index))))), clock: 0, is_patient: false };
+                    let answer = AppendResponse { appended: AppendOutcome::of(&Ok(Some(log_id((1, index))))), clock: 0, defers_commit: false };
                     outgoing.send(message::encode(&answer).unwrap()).await.unwrap();
                 }
             }

@@ -18,7 +18,7 @@ const FOLLOWER: Uuid = Uuid::from_u128(2);
 struct Leader<'a> {
     clock: Arc<SteppedClock>,
     input: mpsc::UnboundedSender<Request>,
-    patience: &'a Patience,
+    deferrals: &'a CommitDeferrals,
 }
 
 impl Leader<'_> {
@@ -34,15 +34,15 @@ fn sent(next: impl Future<Output = Option<(Request, bool)>>) -> Option<[u64; 3]>
     Some([request.prev_log_id, request.last_log_id(), request.leader_commit].map(|id| id.unwrap().index))
 }
 
-/// Writes flow, and the patient follower has lost the race for entry 2.
+/// Writes flow, and the follower that defers commits has lost the race for entry 2.
 fn with_spare(test: impl FnOnce(Leader, &mut Requests<BoxStream<Request>>)) {
     let ((world, clock), (input, mut offered)) = (stepped_world(), mpsc::unbounded_channel());
-    let (patience, race) = (Patience::default(), Race::default());
-    let is_patient = patience.of(FOLLOWER);
-    is_patient.send_replace(true);
+    let (deferrals, race) = (CommitDeferrals::default(), Race::default());
+    let defers_commit = deferrals.of(FOLLOWER);
+    defers_commit.send_replace(true);
     let offered = futures_util::stream::poll_fn(move |cx| offered.poll_recv(cx)).boxed();
-    let mut requests = Requests::new(&world, offered, is_patient.subscribe(), &race);
-    let leader = Leader { clock, input, patience: &patience };
+    let mut requests = Requests::new(&world, offered, defers_commit.subscribe(), &race);
+    let leader = Leader { clock, input, deferrals: &deferrals };
     for last in [1, 2] {
         leader.offer(last - 1, last, last);
         assert_eq!(sent(requests.next()), Some([last - 1, last, last]));
@@ -89,9 +89,9 @@ fn a_spare_gets_its_entries_at_once_when_its_client_waits() {
     with_spare(|leader, requests| {
         let mut next = pin!(requests.next());
         leader.offer(2, 3, 3);
-        leader.patience.end(Uuid::from_u128(3));
+        leader.deferrals.end(Uuid::from_u128(3));
         assert_eq!(sent(next.as_mut()), None);
-        leader.patience.end(FOLLOWER);
+        leader.deferrals.end(FOLLOWER);
         assert_eq!(sent(next), Some([2, 3, 3]));
     });
 }

@@ -97,7 +97,7 @@ struct Listening {
 
 async fn listen(world: &World, config: &Settings) -> Result<Vec<Listening>> {
     let (secure, sockets) = (config.secure.as_ref(), &config.sockets);
-    let tls = secure.map(|secure| Tls { acceptor: secure.acceptor.clone(), patience: config.handshake });
+    let tls = secure.map(|secure| Tls { acceptor: secure.acceptor.clone(), handshake_timeout: config.handshake });
     let kinds = [
         ("HTTP", &config.listen[..], &sockets.http, None),
         ("HTTPS", secure.map_or(&[][..], |secure| &secure.listen), &sockets.https, tls),

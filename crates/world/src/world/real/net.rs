@@ -182,14 +182,14 @@ mod tests {
     use crate::world::real::block_on;
 
     /// Long enough for a busy machine. Only a failing test waits that long.
-    const PATIENCE: Duration = Duration::from_secs(60);
+    const TIMEOUT: Duration = Duration::from_secs(60);
 
     async fn bind(world: &World, addr: &str) -> Arc<dyn Socket> {
         world.net.bind(addr.parse().unwrap()).await.unwrap()
     }
 
     async fn next(world: &World, socket: &Arc<dyn Socket>, buffer: &mut [u8]) -> (Vec<u8>, SocketAddr) {
-        let (len, from) = world.timeout(PATIENCE, socket.recv_from(buffer)).await.expect("it comes").unwrap();
+        let (len, from) = world.timeout(TIMEOUT, socket.recv_from(buffer)).await.expect("it comes").unwrap();
         (buffer[..len].to_vec(), from)
     }
 

@@ -22,7 +22,7 @@ async fn until(world: &World, what: &str, mut reached: impl FnMut() -> bool) {
             world.sleep(Duration::from_millis(5)).await;
         }
     };
-    world.timeout(PATIENCE, wait).await.expect(what);
+    world.timeout(TIMEOUT, wait).await.expect(what);
 }
 
 #[test]

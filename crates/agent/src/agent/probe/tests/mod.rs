@@ -20,12 +20,12 @@ use crate::world::real::block_on;
 use issued::Issued;
 
 /// Long enough for a busy machine. A test waits this long only when it fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit of probes that get no answer.
 const SHORT: Duration = Duration::from_millis(300);
 
 fn probe(target: Target) -> Probe {
-    Probe { target, interval: Duration::from_secs(1), timeout: PATIENCE, output: 4096 }
+    Probe { target, interval: Duration::from_secs(1), timeout: TIMEOUT, output: 4096 }
 }
 
 /// Runs a probe of an agent without certificates.

@@ -40,7 +40,7 @@ const BUFFERED: u8 = 2;
 const TICK: Duration = Duration::from_millis(limits::HEAD_TIMEOUT.as_millis() as u64 / 4);
 
 /// The deadline of one connection. The connection runs in one task. The atomics are only needed for `Send`.
-pub struct Patience {
+pub struct IdleDeadline {
     world: World,
     phase: AtomicU8,
     /// The nanoseconds of an [`Instant`].
@@ -50,12 +50,12 @@ pub struct Patience {
     open_bodies: AtomicU64,
 }
 
-impl Patience {
+impl IdleDeadline {
     /// For a new connection. Its first head has the same time as all others.
     pub fn new(world: World) -> Arc<Self> {
         let deadline = world.clock.now() + limits::HEAD_TIMEOUT;
         let (phase, deadline, answer) = (HEAD.into(), deadline.0.into(), SETTLED.into());
-        Arc::new(Patience { world, phase, deadline, answer, open_bodies: 0.into() })
+        Arc::new(IdleDeadline { world, phase, deadline, answer, open_bodies: 0.into() })
     }
 
     /// Call this when a whole head has arrived and its handler begins.
@@ -71,10 +71,10 @@ impl Patience {
         if body.is_end_stream() {
             return Body::empty();
         }
-        let patience = self.clone();
-        patience.open_bodies.fetch_add(1, Relaxed);
+        let idle_deadline = self.clone();
+        idle_deadline.open_bodies.fetch_add(1, Relaxed);
         Body::new(body.with_trailers(async move {
-            patience.open_bodies.fetch_sub(1, Relaxed);
+            idle_deadline.open_bodies.fetch_sub(1, Relaxed);
             None
         }))
     }
@@ -121,7 +121,7 @@ impl Patience {
 }
 
 /// Lives as long as the body of an answer.
-pub struct Answering(Arc<Patience>);
+pub struct Answering(Arc<IdleDeadline>);
 
 impl Drop for Answering {
     fn drop(&mut self) {
@@ -129,11 +129,11 @@ impl Drop for Answering {
     }
 }
 
-/// A stream that tells its [`Patience`] when bytes move. It supports vectored writes, so that the head and the body of
-/// an answer leave in one system call.
+/// A stream that tells its [`IdleDeadline`] when bytes move. It supports vectored writes, so that the head and the body
+/// of an answer leave in one system call.
 pub struct Watched {
     stream: BoxStream,
-    patience: Arc<Patience>,
+    idle_deadline: Arc<IdleDeadline>,
     line: RequestLine,
     has_read: bool,
     /// Whether the client has closed its side, and hyper does not know yet.
@@ -142,8 +142,8 @@ pub struct Watched {
 
 impl Watched {
     /// Wraps a stream.
-    pub fn new(stream: BoxStream, patience: Arc<Patience>) -> Self {
-        Watched { stream, patience, line: RequestLine::default(), has_read: false, is_closed: false }
+    pub fn new(stream: BoxStream, idle_deadline: Arc<IdleDeadline>) -> Self {
+        Watched { stream, idle_deadline, line: RequestLine::default(), has_read: false, is_closed: false }
     }
 }
 
@@ -156,15 +156,15 @@ impl AsyncRead for Watched {
         if !this.is_closed {
             ready!(Pin::new(&mut this.stream).poll_read(cx, buffer))?;
         }
-        let patience = &this.patience;
+        let idle_deadline = &this.idle_deadline;
         if buffer.filled().len() > before {
-            let begins = !std::mem::replace(&mut this.has_read, true) || patience.phase.load(Relaxed) == RESTING;
-            this.line.escape(buffer, before, begins && patience.open_bodies.load(Relaxed) == 0);
-            patience.has_read();
-        } else if patience.answer.load(Relaxed) != SETTLED {
+            let begins = !std::mem::replace(&mut this.has_read, true) || idle_deadline.phase.load(Relaxed) == RESTING;
+            this.line.escape(buffer, before, begins && idle_deadline.open_bodies.load(Relaxed) == 0);
+            idle_deadline.has_read();
+        } else if idle_deadline.answer.load(Relaxed) != SETTLED {
             // The request may also be incomplete, so this does not last for ever.
             if !std::mem::replace(&mut this.is_closed, true) {
-                patience.deadline.store((patience.world.clock.now() + limits::HEAD_TIMEOUT).0, Relaxed);
+                idle_deadline.deadline.store((idle_deadline.world.clock.now() + limits::HEAD_TIMEOUT).0, Relaxed);
             }
             return Poll::Pending;
         }
@@ -175,7 +175,7 @@ impl AsyncRead for Watched {
 impl AsyncWrite for Watched {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
-        self.patience.note_write(written)
+        self.idle_deadline.note_write(written)
     }
 
     fn poll_write_vectored(
@@ -184,7 +184,7 @@ impl AsyncWrite for Watched {
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut self.stream).poll_write_vectored(cx, slices);
-        self.patience.note_write(written)
+        self.idle_deadline.note_write(written)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -193,7 +193,7 @@ impl AsyncWrite for Watched {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-        if self.patience.answer.compare_exchange(BUFFERED, SETTLED, Relaxed, Relaxed).is_ok() && self.is_closed {
+        if self.idle_deadline.answer.compare_exchange(BUFFERED, SETTLED, Relaxed, Relaxed).is_ok() && self.is_closed {
             cx.waker().wake_by_ref();
         }
         Poll::Ready(Ok(()))
