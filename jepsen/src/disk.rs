@@ -204,7 +204,7 @@ impl Filesystem for Files {
         }
     }
 
-    /// Changes the size. Rights and times always stay the same.
+    /// Changes the size. Permissions and times always stay the same.
     fn setattr(&self, _: &Request, inode: INodeNo, changes: SetAttr, _: Option<FileHandle>, _: bool, reply: ReplyAttr) {
         let resized = changes.size.map_or(Ok(()), |size| self.file(inode)?.resize(size));
         match resized.and_then(|()| self.attributes(inode)) {

@@ -69,7 +69,7 @@ fn a_server_without_the_acl_block_stays_closed_and_is_reported_until_an_operator
     wait_for("the end of the conflict", Value::Null, || first.get("/v1/operator/cluster")["SettingConflicts"].take());
     wait_for("the metric", Some(0.0), || conflict_count(&first));
 
-    // Queries that wait when it is turned on again end, with the rights of their own tokens.
+    // Queries that wait when it is turned on again end, with the permissions of their own tokens.
     let path = "/v1/catalog/service/web?stale";
     let path = format!("{path}&wait=10m&index={}", first.must("GET", path, "").index());
     let blocked = || stat(first.http, "state", "blocked_queries").parse::<u64>().unwrap();

@@ -7,7 +7,7 @@ mod client;
 mod command;
 mod faults;
 mod holder;
+mod permissions;
 mod recipes;
-mod rights;
 mod semaphore;
 mod weaker;

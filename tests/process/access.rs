@@ -1,4 +1,4 @@
-//! Access control of a real agent: every route with every kind of right.
+//! Access control of a real agent: every route with every kind of permission.
 //!
 //! `rights.txt` in this directory has the resulting table. The test fails if a route is missing there.
 //! `UPDATE_GOLDENFILES=1` writes the table again. Read it before you commit it.
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::support::{Agent, HANG, Response, request, wait_until};
 
 const ROOT: &str = "10000000-0000-4000-8000-000000000001";
-/// The names and values of all data contain this word. A client without rights must never see it.
+/// The names and values of all data contain this word. A client without permissions must never see it.
 const MARK: &str = "quokka";
 const RESOURCES: [&str; 10] =
     ["acl", "agent", "event", "key", "keyring", "node", "operator", "query", "service", "session"];
@@ -86,7 +86,7 @@ fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, Str
         None => path.to_string(),
     };
     let (body, query) = match &*path {
-        // Repeating a registration without a change needs no right, so each token changes something.
+        // Repeating a registration without a change needs no permission, so each token changes something.
         "/v1/catalog/register" => return (path, format!(r#"{{"Node": "other", "Address": "10.0.0.{column}"}}"#)),
         "/v1/catalog/deregister" => (r#"{"Node": "other"}"#, ""),
         "/v1/agent/service/register" => (r#"{"Name": "other"}"#, ""),
@@ -113,7 +113,7 @@ fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, Str
             },
         ),
         path if path.starts_with("/v1/folder/erase/") => ("leak", ""),
-        // This stream has no end. An invalid level is refused at once, but only after the rights were checked.
+        // This stream has no end. An invalid level is refused at once, but only after the permissions were checked.
         "/v1/agent/monitor" => ("", "?loglevel=x"),
         "/v1/agent/maintenance" => ("", "?enable=false"),
         path if path.starts_with("/v1/agent/service/maintenance") => ("", "?enable=false"),
@@ -126,15 +126,15 @@ fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, Str
     (path.clone() + query, body.into())
 }
 
-/// `yes`, `-` for a missing right, or `~` if something was left out. Every other error comes after the check of the
-/// rights.
+/// `yes`, `-` for a missing permission, or `~` if something was left out. Every other error comes after the check of
+/// the permissions.
 fn cell(answer: &Response) -> String {
     let left_out = answer.header("X-Consul-Results-Filtered-By-ACLs").is_some();
     match answer.status {
         200 if left_out => "~".into(),
         200 => "yes".into(),
         403 => "-".into(),
-        // A transaction reports the missing right for each of its operations.
+        // A transaction reports the missing permission for each of its operations.
         409 if answer.text().contains("Permission denied") => "-".into(),
         _ => "yes".into(),
     }
@@ -166,7 +166,7 @@ fn stream_line(agent: &Agent) -> String {
     line.trim_end().into()
 }
 
-/// Sends a request that can stop the agent, with the rights for one kind of resource.
+/// Sends a request that can stop the agent, with the permissions for one kind of resource.
 fn ask_new_agent(resource: &str, method: &str, path: &str) -> Response {
     let dir = tempfile::tempdir().unwrap();
     let agent = start(dir.path());

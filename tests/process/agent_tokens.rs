@@ -506,7 +506,7 @@ fn each_down_policy_decides_while_the_server_is_silent() {
         client
     });
 
-    // `async-cache` answers from expired rights first, even while the server is well.
+    // `async-cache` answers from expired permissions first, even while the server is well.
     let revoked = create_token(&dc, &["service_prefix::write"]);
     allowed(&clients[1], &revoked, pass, Value::Null);
     let path = format!("/v1/acl/token/{}?token={ROOT}", accessor_of(&dc, &revoked));

@@ -16,7 +16,7 @@ use crate::support::{Agent, program, quorate, raw_request, serve_web, stderr, st
 const ID: &str = "10000000-0000-4000-8000-000000000001";
 const KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 
-/// An agent with access control, at which everybody has all rights.
+/// An agent with access control, at which everybody has all permissions.
 pub(super) fn start() -> Agent {
     let acl = format!("-hcl=acl {{ enabled = true tokens {{ initial_management = {ID:?} default = {ID:?} }} }}");
     let agent = Agent::start(&["-dev", "-node=n1", &acl]);

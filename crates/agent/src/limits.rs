@@ -227,7 +227,7 @@ pub(crate) const REGISTRATIONS_PIECE: usize = 256 * KIB;
 /// The outputs of all checks that an agent stores for its next start. Further checks begin without an output.
 pub(crate) const STORED_OUTPUT_BYTES: usize = 4 * MIB;
 /// The rules of the tokens that other nodes have resolved take at most `limits.memory` divided by this number.
-pub(crate) const RIGHTS_MEMORY_DIVISOR: u64 = 16;
+pub(crate) const PERMISSIONS_MEMORY_DIVISOR: u64 = 16;
 /// User-facing: Services and checks of one agent together. Further registrations are refused.
 pub const AGENT_ITEMS: usize = 100_000;
 /// User-facing: Checks in one request that registers a service with an agent. They are stored and synced in one step.
@@ -430,7 +430,7 @@ pub(crate) const REPLICA_RETRY: Duration = Duration::from_millis(500);
 /// [`REPLICA_RETRY`] doubles up to this value while attempts fetch much data and apply none of it.
 pub(crate) const MAX_REPLICA_RETRY: Duration = Duration::from_secs(5 * 60);
 /// Bytes by which replicated tokens or config entries may exceed the storage quota.
-pub(crate) const REPLICA_RIGHTS_MARGIN: u64 = 64 * MIB as u64;
+pub(crate) const REPLICA_ACL_MARGIN: u64 = 64 * MIB as u64;
 /// How often a server adjusts its replication tasks to the stored state and to its Raft role.
 pub(crate) const REPLICA_UPKEEP: Duration = Duration::from_millis(250);
 

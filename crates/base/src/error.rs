@@ -57,7 +57,7 @@ impl Error {
         status.parse().ok().filter(|status| (100..1000).contains(status))
     }
 
-    /// Whether an agent answered the client with 403: the token is unknown or lacks a right. The variant is
+    /// Whether an agent answered the client with 403: the token is unknown or lacks a permission. The variant is
     /// [`Error::Request`], as for a malformed request.
     pub fn is_permission_denied(&self) -> bool {
         self.http_status() == Some(403)

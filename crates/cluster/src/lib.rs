@@ -1,7 +1,7 @@
 //! What makes servers a cluster: the log, calls between nodes, gossip, consensus, and the duties of the leader.
 //!
 //! This crate knows no protocol of clients. They all use [`store::AuthorizedStore`], which checks
-//! their rights and calls [`store::Store`]; start there.
+//! their permissions and calls [`store::Store`]; start there.
 //!
 //! This crate is a part of quorate, and any release can change its names.
 

@@ -23,7 +23,7 @@ pub const DNS_PORT_TRIES: usize = 16;
 // --- Access control --------------------------------------------------------------------------------------------------
 
 /// A write is authorized again at least this many times, if its caller's permissions change while it runs.
-pub const RIGHTS_TRIES: usize = 4;
+pub const AUTHORIZATION_TRIES: usize = 4;
 /// How long a server tries to confirm a token's permissions with the leader, if it may fall back on its own copy.
 pub(crate) const TOKEN_CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// How often a server repeats the warning that an agent lacks a permission to sync with the catalog.
@@ -608,7 +608,7 @@ pub(crate) const ETCD_REPEATED_CHANGE: usize = 384;
 pub(crate) const ETCD_WATCH_SCAN: usize = 1_000;
 pub(crate) const ETCD_WATCH_BYTES: usize = MIB;
 /// How soon a call that waits for a lock or observes an election notices a revoked permission.
-pub(crate) const ETCD_RIGHTS_CHECK: Duration = Duration::from_secs(5);
+pub(crate) const ETCD_PERMISSIONS_CHECK: Duration = Duration::from_secs(5);
 /// While a server checks the permissions for a list of all leases, it yields to other tasks after this many.
 pub(crate) const ETCD_AUTHORIZED_LEASES: usize = 256;
 /// User-facing: A shorter lease TTL is raised to this many seconds, so that a lease survives an election. As in etcd.

@@ -157,7 +157,7 @@ pub(crate) const SHARED_RULES: usize = 2 * KIB;
 pub(crate) const KEPT_COMPILED_RULES: usize = MIB;
 /// Tokens whose permissions a node caches after another node has resolved them, and the most tokens being resolved at
 /// once.
-pub const RIGHTS_KEPT: usize = 4096;
+pub const CACHED_PERMISSIONS: usize = 4096;
 /// User-facing: Longest secret of a token, in bytes. The usual secret is a UUID, which is several times shorter.
 pub const MAX_SECRET: usize = 128;
 /// Recent revocations of permissions that the servers remember. If more occur between a write's authorization and its

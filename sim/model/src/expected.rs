@@ -23,7 +23,7 @@ pub struct Expected {
     pub body: Option<Value>,
     pub fence: Option<u64>,
     pub next: Option<Box<str>>,
-    /// Whether rows were left out for lack of a right.
+    /// Whether rows were left out for lack of a permission.
     pub filtered: bool,
     /// Whether the body is a list that also has the rows of other clients.
     pub shared: bool,

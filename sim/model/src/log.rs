@@ -77,7 +77,7 @@ impl fmt::Display for Lease {
 
 #[derive(Debug, Clone, Default)]
 pub enum Event {
-    /// It does not concern the model. That includes a write which the quota or a change of rights has stopped.
+    /// It does not concern the model. That includes a write which the quota or a change of permissions has stopped.
     #[default]
     Other,
     Write(Write),
@@ -178,7 +178,7 @@ impl Reader {
                 Command::Cluster(state::ClusterChange::Configure { lock_delay: Some(delay), .. }),
                 Ok(Reply::Done(true)),
             ) => Event::LocksDelayed(delay.as_millis() as u64),
-            (_, Ok(Reply::Forgotten | Reply::RightsChanged)) => Event::Other,
+            (_, Ok(Reply::Forgotten | Reply::PermissionsChanged)) => Event::Other,
             (_, Err(Refusal::QuotaExceeded { .. })) => Event::Other,
             // The server proposes it again.
             (_, Err(Refusal::EtcdClaimDelayed)) => Event::Other,

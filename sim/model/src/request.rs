@@ -23,7 +23,7 @@ const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'/');
 /// What the model must know about a cluster.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
-    /// The secret of a token with all rights, if there is access control. The default policy is `deny`.
+    /// The secret of a token with all permissions, if there is access control. The default policy is `deny`.
     pub management: Option<String>,
     /// Whether the servers speak etcd's protocol.
     pub etcd: bool,

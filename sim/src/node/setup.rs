@@ -52,7 +52,8 @@ pub struct Setup {
     pub names: Option<bool>,
     /// `encrypt`: whether they have a key, and encrypt what they say to each other.
     pub encrypted: bool,
-    /// `acl`: whether there is access control. A request without a token has all rights then, so only those who send one notice.
+    /// `acl`: whether there is access control. A request without a token has all permissions then, so only those who
+    /// send one notice.
     pub access: bool,
     /// So many of the first servers begin as servers of the previous release.
     pub old_servers: usize,

@@ -81,7 +81,7 @@ impl Restores {
         self.after(moment).filter_map(|attempt| attempt.backup.as_ref()).any(has)
     }
 
-    /// Whether a restore may have given a revoked token its rights back.
+    /// Whether a restore may have given a revoked token its permissions back.
     pub fn may_revive(&self, secret: &str) -> bool {
         let undoing = self.after(Duration::ZERO).filter(|attempt| !attempt.keeps_access);
         undoing.filter_map(|attempt| attempt.backup.as_ref()).any(|backup| backup.acl().borne(secret).is_some())

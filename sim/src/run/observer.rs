@@ -37,8 +37,8 @@ const TOGETHER: Duration = Duration::from_secs(60);
 const AGENT_WAITS: u64 = 2;
 /// One query can have two waits. For example, a match of intentions waits for its destination, and for `*`.
 const WAITS_FOR_CACHED: usize = 2;
-/// Every server has a task for changes of rights, because its cluster can turn access control on.
-const FOLLOWS_RIGHTS: usize = 1;
+/// Every server has a task for changes of permissions, because its cluster can turn access control on.
+const FOLLOWS_PERMISSIONS: usize = 1;
 /// Tasks that a server has when nobody asks it for anything; for gossip, for each other server, and for each client agent, which waits
 /// there for changes. A connection that has moved to the workers has two.
 const TASKS: usize = 45;
@@ -254,7 +254,7 @@ fn idle_tasks(node: &Node, servers: usize, agents: usize) -> usize {
                 + usize::from(node.setup.zookeeper)
                 + usize::from(node.setup.dns_cache)
                 + usize::from(node.setup.backups.is_some())
-                + FOLLOWS_RIGHTS
+                + FOLLOWS_PERMISSIONS
                 + gossip
                 + usize::from(node.setup.federated) * (TASKS_FOR_WAN.0 + TASKS_FOR_WAN.1 * (servers - 1))
                 + TASKS_FOR_SERVER * (servers - 1)

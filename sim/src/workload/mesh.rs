@@ -56,7 +56,7 @@ impl Workload for Mesh {
             }
             asks_cache(&client, ["roots", "roots for an unknown token"]);
             self.certificates.fetch_add(client.get::<Value>(LEAF).await.is_ok().into(), Ordering::Relaxed);
-            // With `allow`, an agent without a server gives every token all rights.
+            // With `allow`, an agent without a server gives every token all permissions.
             if client.shared.setup.access
                 && client.get::<Value>(&format!("{LEAF}?token=unknown")).await.is_ok()
                 && !client.shared.setup.has_down_policy("allow")

@@ -2,7 +2,7 @@
 //!
 //! In calm, all servers but one stand still. That one and a client agent then get a request of each kind. Each must fail
 //! as unavailable: success would be a guess, and a 4xx would tell the client that its key, session or token is gone.
-//! Changes of rights are under way when the others stop, and one that is refused must not be done (R3).
+//! Changes of permissions are under way when the others stop, and one that is refused must not be done (R3).
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -24,7 +24,8 @@ use crate::trace;
 
 /// Until the servers stand still, and their last messages have arrived.
 const SETTLE: Duration = Duration::from_millis(100);
-/// So many clients change rights for so long before the outage. It then finds them at different steps of a request.
+/// So many clients change permissions for so long before the outage. It then finds them at different steps of a
+/// request.
 const WRITERS: usize = 6;
 const WRITING: Duration = Duration::from_millis(150);
 /// With lease reads, a leader may answer default reads for this long without a majority.

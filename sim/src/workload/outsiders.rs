@@ -1,8 +1,8 @@
 //! Outsiders: a client calls every route that reads, with parameters from the product's own table of routes. So a new
 //! route is called under faults without a change here, and must not panic or log a bug.
 //!
-//! With access control, it mostly has no rights. Then no answer may show a row of the generated requests, also by a route
-//! that the model does not know, and no write of an operator may succeed (A1).
+//! With access control, it mostly has no permissions. Then no answer may show a row of the generated requests, also by
+//! a route that the model does not know, and no write of an operator may succeed (A1).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::rng::Rng;
 
 /// Streams never end, so this is short.
 const TIMEOUT: Duration = Duration::from_millis(1_500);
-/// The secret of the token without rights.
+/// The secret of the token without permissions.
 const ANONYMOUS: &str = "anonymous";
 /// All names of the generated requests begin with it.
 const MARKER: &str = "gen-";
@@ -26,7 +26,7 @@ const MARKER: &str = "gen-";
 const NAME: &str = "gen-web";
 /// These show the real machine, which differs from run to run.
 const REAL: [&str; 3] = ["/v1/agent/host", "/v1/agent/metrics", "/v1/agent/monitor"];
-/// Writes that need a right, and that are not generated.
+/// Writes that need a permission, and that are not generated.
 static WRITES: [(Method, &str, &str); 4] = [
     (Method::PUT, "/v1/operator/autopilot/configuration", r#"{"MinQuorum": 1}"#),
     (Method::PUT, "/v1/operator/cluster", r#"{"EnforceAgentTokens": false}"#),

@@ -1,5 +1,5 @@
-//! Rights that end while they are used (A1, A2). The model judges every single answer by the rights of its moment. This
-//! workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
+//! Permissions that end while they are used (A1, A2). The model judges every single answer by the permissions of its
+//! moment. This workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
 //!
 //! An event stream shows no key that its token may not read, and no key that was written after the permission was
 //! revoked. In calm, every node refuses a blocking query within 2 s after its permission is revoked. No transaction is
@@ -30,7 +30,7 @@ use crate::world::hold;
 
 /// How long one request may take.
 const TIMEOUT: Duration = Duration::from_secs(20);
-/// How soon in calm a client learns that its right is gone.
+/// How soon in calm a client learns that its permission is gone.
 const SOON: Duration = Duration::from_secs(2);
 /// How long a stream may be silent before its reader ends it.
 const SILENCE: Duration = Duration::from_secs(1);
@@ -100,8 +100,8 @@ impl Workload for Rights {
     }
 }
 
-/// A stream shows only keys of its token, and none that was written after the right has ended. A stream that begins
-/// afterwards shows nothing, also of the past. `None` if a step fails.
+/// A stream shows only keys of its token, and none that was written after the permission has ended. A stream that
+/// begins afterwards shows nothing, also of the past. `None` if a step fails.
 async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
     let (world, shared) = (admin.world.clone(), admin.shared.clone());
     let (allowed, late) = (format!("{}allowed", grant.prefix), format!("{}late", grant.prefix));
@@ -142,7 +142,7 @@ async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
     Some(())
 }
 
-/// A client that waits is refused soon after its right is gone, and so is one that asks again.
+/// A client that waits is refused soon after its permission is gone, and so is one that asks again.
 async fn is_refused_soon(admin: &mut Client, mut client: Client) -> Result<(), String> {
     let (grant, node) = (Grant::create(admin).await?, client.http.server());
     client.http.token = grant.secret.clone();

@@ -136,8 +136,8 @@ async fn create(client: &mut Client, body: Value) -> Result<(String, String), St
 async fn use_expiring_token(mut client: Client) {
     let (shared, life) = (client.shared.clone(), limits::TOKEN_LIFE_MIN);
     client.await_cluster().await;
-    let rights = json!([{"Name": "builtin/global-read-only"}]);
-    let body = json!({"Policies": rights, "ExpirationTTL": format!("{}s", life.as_secs())});
+    let policies = json!([{"Name": "builtin/global-read-only"}]);
+    let body = json!({"Policies": policies, "ExpirationTTL": format!("{}s", life.as_secs())});
     let born = trace::now();
     if !client.goes_on() {
         return;

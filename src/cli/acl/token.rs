@@ -382,12 +382,12 @@ fn whole_page(expanded: &Extended<Expanded>, roles: &[Extended<Role>], meta: boo
         text += &format!("\n{}", rules.finish());
     }
     for role in roles {
-        let mut rights = Page::new(0);
-        links::show(&mut rights, &[], &[], &role.service_identities, &role.node_identities);
-        links::show_templates(&mut rights, &role.extension);
-        let rights = rights.finish();
-        if !rights.is_empty() {
-            text += &format!("\nBy the role {}:\n{rights}", role.name);
+        let mut permissions = Page::new(0);
+        links::show(&mut permissions, &[], &[], &role.service_identities, &role.node_identities);
+        links::show_templates(&mut permissions, &role.extension);
+        let permissions = permissions.finish();
+        if !permissions.is_empty() {
+            text += &format!("\nBy the role {}:\n{permissions}", role.name);
         }
     }
     let Expanded { agent_acl_default_policy: otherwise, resolved_by_agent: agent, .. } = &expanded.base;

@@ -108,7 +108,7 @@ impl<S: Source> Job<'_, S> {
         };
         // Behind a password alone, the other nodes are open in the source too.
         let guards_all = self.endpoint.has_certificate || self.source.demands_password();
-        // One right decides about all nodes that an access list protects.
+        // One permission decides about all nodes that an access list protects.
         let by_list = source.iter().find(|(_, record)| is_protected(record)).map(|(name, _)| (name, true));
         let by_login = source.iter().filter(|(_, record)| guards_all && !is_protected(record)).map(|(name, _)| name);
         for (name, has_list) in by_list.into_iter().chain(sample(by_login).into_iter().map(|name| (name, false))) {

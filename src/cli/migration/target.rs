@@ -74,7 +74,7 @@ impl Target {
         let named = |route: &str, parameter| Path::new(route.into()).with_bytes(parameter, Some(name.as_bytes()));
         let path = match self.protocol {
             Protocol::Etcd => named("/v1/etcd/keys", "key"),
-            // It needs the same right as a backup, to which no access list applies.
+            // It needs the same permission as a backup, to which no access list applies.
             Protocol::ZooKeeper if is_protected => Path::new(self.route().into()),
             Protocol::ZooKeeper => named("/v1/zookeeper/nodes", "path"),
         };

@@ -3,8 +3,8 @@
 mod drafts;
 mod files;
 mod locks;
+mod permissions;
 mod protections;
-mod rights;
 mod rollouts;
 mod sync;
 

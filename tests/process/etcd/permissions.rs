@@ -10,7 +10,7 @@ use super::Etcd;
 use crate::support::grpc::{field, framed};
 use crate::support::request;
 
-/// Who is the first to be allowed. Each has the rights of those before it.
+/// Who is the first to be allowed. Each has the permissions of those before it.
 #[derive(Debug, Clone, Copy, PartialEq, PartialOrd)]
 enum Least {
     Stranger,

@@ -10,7 +10,7 @@ use crate::state::{Catalog, Command};
 /// Why a request of the agent has failed.
 #[derive(Debug, thiserror::Error)]
 pub enum SyncError {
-    /// The token is unknown, or lacks a right.
+    /// The token is unknown, or lacks a permission.
     #[error("{0}")]
     Denied(String),
     /// The catalog does not take the command, with any token.
@@ -33,7 +33,7 @@ pub struct Seen {
 /// A node in the catalog, as far as a token may read it.
 pub struct NodeView {
     pub seen: Seen,
-    /// Whether something was left out for lack of a right.
+    /// Whether something was left out for lack of a permission.
     pub filtered: bool,
 }
 

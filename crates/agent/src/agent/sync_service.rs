@@ -399,14 +399,14 @@ fn encoded_size(value: &impl Stored) -> usize {
     }
 }
 
-/// A delta counts all rows of the node and names the removed ones, so it needs the right to read every service.
+/// A delta counts all rows of the node and names the removed ones, so it needs the permission to read every service.
 fn delta(catalog: &Catalog, sees: &Authorizer, node: &str, since: u64) -> Option<NodeDelta> {
     reads_all(catalog, sees, node).then(|| catalog.node_delta(node, since, limits::NODE_PAGE))?
 }
 
 fn reads_all(catalog: &Catalog, sees: &Authorizer, node: &str) -> bool {
     catalog.node(node).is_some_and(|row| sees.node(&row.node.name))
-        && sees.rights().allows_all(Resource::Service, "", Access::Read)
+        && sees.permissions().allows_all(Resource::Service, "", Access::Read)
 }
 
 /// The rows of a node after a cursor. With a size, the page ends with the row that fills it.

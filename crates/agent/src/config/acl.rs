@@ -12,17 +12,17 @@ use crate::secret::Secret;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Acl {
     pub enabled: bool,
-    /// The rights where no policy matches: all or none.
+    /// The permissions where no policy matches: all or none.
     pub default_policy: Access,
     /// What a client agent does without servers, and a secondary datacenter without the primary one.
     pub down_policy: DownPolicy,
-    /// Whether listing keys needs the right `list`.
+    /// Whether listing keys needs the permission `list`.
     pub key_lists: bool,
     /// Whether the agent stores tokens that it gets while it runs.
     pub persist: bool,
-    /// How long a client agent caches the rights of a token. With zero, it asks a server each time.
+    /// How long a client agent caches the permissions of a token. With zero, it asks a server each time.
     pub token_ttl: Duration,
-    /// The secret of a first token with all rights, which is created with the cluster.
+    /// The secret of a first token with all permissions, which is created with the cluster.
     pub initial_management: Option<Secret>,
     /// The tokens of this agent.
     pub tokens: Named,

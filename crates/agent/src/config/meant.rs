@@ -33,7 +33,7 @@ pub struct Config {
     pub node_meta: BTreeMap<String, String>,
     /// Has lower case letters, digits, `-` and `_`. The default is `dc1`.
     pub datacenter: String,
-    /// Whether a client agent uses expired rights while it refreshes them.
+    /// Whether a client agent uses expired permissions while it refreshes them.
     #[doc(hidden)]
     pub async_token_cache: bool,
     /// The primary datacenter, if it is not this one.

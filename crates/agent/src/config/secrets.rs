@@ -27,7 +27,7 @@ pub(super) enum Purpose {
     FirstToken,
     /// It replaces the default token for some clients, which can be meant to restrict them.
     ClientToken,
-    /// The agent presents it. Without it, the agent has fewer rights.
+    /// The agent presents it. Without it, the agent has fewer permissions.
     OwnToken,
 }
 

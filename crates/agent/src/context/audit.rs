@@ -84,7 +84,7 @@ impl Context {
             _ if self.is_recovery_token(secret) => return Some("agent-recovery".into()),
             _ if secret.is_empty() || self.enforces_tokens() == Some(false) => Bearer::Anonymous,
             Backend::Server(store) => {
-                store.unchecked().here(|state| self.access.rights(state, secret).ok())?.bearer().clone()
+                store.unchecked().here(|state| self.access.permissions(state, secret).ok())?.bearer().clone()
             }
             Backend::Client(_) => self.token_cache.bearer(secret)?,
         };
@@ -114,7 +114,8 @@ impl Pending {
         let Some(Secret(secret)) = unresolved else { return audit.note(&record) };
         match (context.accessor(&secret), &context.backend, audit.reserve()) {
             (Some(accessor), ..) => audit.note(&Record { accessor, ..record }),
-            // A request that needs no right has not resolved its token. The line waits for that, the client does not.
+            // A request that needs no permission has not resolved its token. The line waits for that, the client does
+            // not.
             (None, Backend::Client(forwarder), Some(permit)) if ![FORBIDDEN, CANCELLED].contains(&status) => {
                 let forwarder = forwarder.clone();
                 context.world.clone().spawn(async move {

@@ -1,19 +1,19 @@
-//! Finds the rights of a caller, and who pays for its requests.
+//! Finds the permissions of a caller, and who pays for its requests.
 //!
-//! A server asks its store. A client agent asks a server for the rights of the token, and caches them (A4).
+//! A server asks its store. A client agent asks a server for the permissions of the token, and caches them (A4).
 
-use super::{Backend, Context, remote_rights};
-use crate::acl::{Authorizer, Bearer, Denied, Purpose, Rights};
+use super::{Backend, Context, remote_permissions};
+use crate::acl::{Authorizer, Bearer, Denied, Permissions, Purpose};
 use crate::budget::{Client, Host};
 use crate::forward::Forwarder;
 use crate::secret::Secret;
 use crate::store::{AccessError, Caller};
 
 impl Context {
-    /// Checks the rights for a request that reads no state: one about this node, or about the cluster as a whole.
+    /// Checks the permissions for a request that reads no state: one about this node, or about the cluster as a whole.
     ///
     /// # Errors
-    /// The token is unknown or lacks a right, or no server can tell.
+    /// The token is unknown or lacks a permission, or no server can tell.
     pub async fn authorize(
         &self,
         caller: &Caller,
@@ -22,12 +22,12 @@ impl Context {
         if !self.checks_tokens().await && !self.requires_login(caller) {
             return Ok(Authorizer::open());
         }
-        let rights = match &self.backend {
-            _ if self.is_recovery_token(caller.token()) => Rights::recovery(caller.agent()),
+        let permissions = match &self.backend {
+            _ if self.is_recovery_token(caller.token()) => Permissions::recovery(caller.agent()),
             Backend::Server(store) => return store.authorize(caller, may).await,
             Backend::Client(forwarder) => self.resolve_token(forwarder, caller.token()).await?,
         };
-        let authorizer = Authorizer::new(rights, caller.filtered().clone());
+        let authorizer = Authorizer::new(permissions, caller.filtered().clone());
         may(&authorizer)?;
         Ok(authorizer)
     }
@@ -64,9 +64,11 @@ impl Context {
         }
     }
 
-    /// The rights of a token, on a client agent.
-    pub(super) async fn resolve_token(&self, forwarder: &Forwarder, secret: &str) -> Result<Rights, AccessError> {
+    /// The permissions of a token, on a client agent.
+    pub(super) async fn resolve_token(&self, forwarder: &Forwarder, secret: &str) -> Result<Permissions, AccessError> {
         self.token_cache.follow(forwarder.generation());
-        self.token_cache.rights(secret, || remote_rights::resolve(forwarder.clone(), Secret(secret.into()))).await
+        self.token_cache
+            .permissions(secret, || remote_permissions::resolve(forwarder.clone(), Secret(secret.into())))
+            .await
     }
 }

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use super::{Backend, Context, Setup, remote_rights};
+use super::{Backend, Context, Setup, remote_permissions};
 use crate::error::Result;
 use crate::forward::{Data, Forwarder};
 use crate::limits;
@@ -51,7 +51,7 @@ impl Enforcement {
     }
 
     async fn refresh(&self, carrier: &Forwarder) -> Result<bool> {
-        let enforced = remote_rights::is_enforced(carrier).await?;
+        let enforced = remote_permissions::is_enforced(carrier).await?;
         self.set(enforced);
         Ok(enforced)
     }

@@ -1,14 +1,14 @@
 //! What every protocol of a node gets: the store or the way to the servers, tokens, budgets, the audit log, metrics, and
 //! the signal to stop. It knows no protocol.
 //!
-//! Start with [`Context`]. `authorize.rs` finds the rights of a caller on servers and on client agents, and `audit.rs`
-//! records its requests.
+//! Start with [`Context`]. `authorize.rs` finds the permissions of a caller on servers and on client agents, and
+//! `audit.rs` records its requests.
 
 mod audit;
 mod authorize;
 mod enforcement;
 mod primary_tokens;
-pub mod remote_rights;
+pub mod remote_permissions;
 mod token_cache;
 
 use std::net::IpAddr;
@@ -179,7 +179,7 @@ pub fn not_serving() -> Error {
 }
 
 impl Backend {
-    /// The store of a server, which checks no rights.
+    /// The store of a server, which checks no permissions.
     pub fn store(&self) -> Option<&Store> {
         match self {
             Backend::Server(store) => Some(store.unchecked()),

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::token_cache::TokenCache;
-use super::{Setup, remote_rights};
+use super::{Setup, remote_permissions};
 use crate::acl::{DownPolicy, Resolution, TokenResolver};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -44,7 +44,7 @@ impl PrimaryTokens {
         let (datacenter, secret) = (self.datacenter.clone(), Secret(secret.into()));
         async move {
             let link = link.ok_or_else(|| Error::Retry("this server does not know it".into()))?;
-            remote_rights::resolve_for(datacenter, link, secret).await
+            remote_permissions::resolve_for(datacenter, link, secret).await
         }
     }
 
@@ -62,7 +62,7 @@ impl fmt::Debug for PrimaryTokens {
 impl TokenResolver for PrimaryTokens {
     fn cached(&self, secret: &str) -> Option<Resolution> {
         let (asked, resolution) = self.cache.cached(secret)?;
-        // A stream sends no new request that would renew its rights.
+        // A stream sends no new request that would renew its permissions.
         if self.is_outdated(asked) {
             self.cache.refresh(secret, || self.ask(secret));
         }

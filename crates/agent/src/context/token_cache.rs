@@ -1,4 +1,5 @@
-//! Caches the rights of tokens on a client agent, and applies `acl.down_policy` if no server resolves them in time.
+//! Caches the permissions of tokens on a client agent, and applies `acl.down_policy` if no server resolves them in
+//! time.
 //!
 //! One task at a time resolves a token. Requests wait for it only during its first moments, so silent servers do not
 //! delay one request after the other.
@@ -12,7 +13,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 use tokio::sync::watch;
 
-use crate::acl::{Access, Bearer, DownPolicy, Resolution, Rights, Rules, UnknownToken};
+use crate::acl::{Access, Bearer, DownPolicy, Permissions, Resolution, Rules, UnknownToken};
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::store::AccessError;
@@ -69,15 +70,15 @@ impl TokenCache {
         Arc::new(TokenCache { world: world.clone(), ttl, down_policy, async_cache, tables: Mutex::default() })
     }
 
-    /// The rights of a token. `resolve` asks the servers.
+    /// The permissions of a token. `resolve` asks the servers.
     ///
     /// # Errors
     /// No token has this secret, or no server answers and the down policy needs a cached answer.
-    pub async fn rights<F, R>(
+    pub async fn permissions<F, R>(
         self: &Arc<Self>,
         secret: &str,
         resolve: impl FnOnce() -> F,
-    ) -> Result<Rights, AccessError>
+    ) -> Result<Permissions, AccessError>
     where
         F: Future<Output = Result<R>> + Send + 'static,
         R: Into<Resolution>,
@@ -86,17 +87,21 @@ impl TokenCache {
     }
 
     /// The same with `None` if no token has the secret.
-    pub async fn resolve<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Option<Rights>>
+    pub async fn resolve<F, R>(
+        self: &Arc<Self>,
+        secret: &str,
+        resolve: impl FnOnce() -> F,
+    ) -> Result<Option<Permissions>>
     where
         F: Future<Output = Result<R>> + Send + 'static,
         R: Into<Resolution>,
     {
         let now = self.world.clock.now();
-        let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.rights));
+        let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.permissions));
         let fresh = cached.as_ref().filter(|(since, _)| now.since(*since) < self.ttl).and_then(|it| it.1.clone());
         let wait = match (self.down_policy, &cached) {
             // The primary datacenter can be back at any moment.
-            _ if fresh.as_ref().is_some_and(Rights::is_unconfirmed) => limits::TOKEN_REFRESH_WAIT,
+            _ if fresh.as_ref().is_some_and(Permissions::is_unconfirmed) => limits::TOKEN_REFRESH_WAIT,
             _ if fresh.is_some() => return Ok(fresh),
             (DownPolicy::Extend, Some((_, Some(_)))) if self.async_cache => Duration::ZERO,
             (DownPolicy::Extend, Some((_, Some(_)))) => limits::TOKEN_REFRESH_WAIT,
@@ -110,26 +115,26 @@ impl TokenCache {
         probe!(resolved.is_none() && !left.is_zero(), "no server resolves a token in time");
         probe!(wait.is_zero(), "a token is refreshed behind its cached answer");
         Ok(match (resolved.unwrap_or_else(|| Err(timed_out())), self.down_policy) {
-            (Ok(resolution), _) => resolution.rights,
+            (Ok(resolution), _) => resolution.permissions,
             (Err(_), _) if fresh.is_some() => fresh,
-            (Err(_), DownPolicy::Allow) => Some(Rights::everything()),
-            (Err(_), DownPolicy::Deny) => Some(Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
+            (Err(_), DownPolicy::Allow) => Some(Permissions::everything()),
+            (Err(_), DownPolicy::Deny) => Some(Permissions::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
             // Whatever became of the call, the client's request was not executed.
             (Err(error), DownPolicy::Extend) => {
                 probe!(cached.is_some(), "the down policy extends the cached rights of a token");
-                self.cached(secret).ok_or_else(|| Error::Retry(error.to_string()))?.1.rights
+                self.cached(secret).ok_or_else(|| Error::Retry(error.to_string()))?.1.permissions
             }
         })
     }
 
     /// The last response as it counts now, with the time of its request. A token that has expired since is unknown.
     pub fn cached(&self, secret: &str) -> Option<(Instant, Resolution)> {
-        let (since, Resolution { rights, life }) = self.tables().cached.get(secret)?.clone();
+        let (since, Resolution { permissions, life }) = self.tables().cached.get(secret)?.clone();
         let life = life.map(|life| life.saturating_sub(self.world.clock.now().since(since)));
-        Some((since, Resolution { rights: rights.filter(|_| life != Some(Duration::ZERO)), life }))
+        Some((since, Resolution { permissions: permissions.filter(|_| life != Some(Duration::ZERO)), life }))
     }
 
-    /// Forgets all rights if the servers have been restored or replaced.
+    /// Forgets all permissions if the servers have been restored or replaced.
     pub fn follow(&self, generation: u64) {
         let mut tables = self.tables();
         if generation > tables.generation.0 {
@@ -152,7 +157,7 @@ impl TokenCache {
 
     /// Whose token this was when a server last resolved it.
     pub fn bearer(&self, secret: &str) -> Option<Bearer> {
-        Some(self.tables().cached.get(secret)?.1.rights.as_ref()?.bearer().clone())
+        Some(self.tables().cached.get(secret)?.1.permissions.as_ref()?.bearer().clone())
     }
 
     /// The running lookup of a token, or a new one.
@@ -167,7 +172,7 @@ impl TokenCache {
             probe!("a request joins the running lookup of its token");
             return Ok(lookup.clone());
         }
-        if tables.pending.len() >= limits::RIGHTS_KEPT && !tables.cached.contains_key(secret) {
+        if tables.pending.len() >= limits::CACHED_PERMISSIONS && !tables.cached.contains_key(secret) {
             let why = "This agent is resolving too many tokens; repeat the request later";
             return Err(busy::overload(&self.world, "tokens", why));
         }
@@ -176,10 +181,11 @@ impl TokenCache {
             tables.eviction.len(),
             "the order of eviction differs from the cached tokens"
         );
-        debug_assert!(tables.cached.len() <= limits::RIGHTS_KEPT, "too many tokens are cached");
+        debug_assert!(tables.cached.len() <= limits::CACHED_PERMISSIONS, "too many tokens are cached");
         expensive_check(|| {
             for (is_known, since, secret) in &tables.eviction {
-                let cached = tables.cached.get(secret).map(|(since, resolution)| (resolution.rights.is_some(), *since));
+                let cached =
+                    tables.cached.get(secret).map(|(since, resolution)| (resolution.permissions.is_some(), *since));
                 debug_assert!(
                     cached == Some((*is_known, *since)),
                     "a token has a wrong position in the order of eviction"
@@ -197,7 +203,7 @@ impl TokenCache {
             let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
             let resolved = cache.world.fault_point(FaultPoint::TokenResolution).await.and(resolved);
-            let room = Memory::of(&cache.world).bytes() / limits::RIGHTS_MEMORY_DIVISOR;
+            let room = Memory::of(&cache.world).bytes() / limits::PERMISSIONS_MEMORY_DIVISOR;
             cache.tables().finish(secret, started, &resolved, room as usize);
             done.send_replace(Some(resolved));
         });
@@ -214,12 +220,12 @@ impl Tables {
         self.pending.remove(&secret);
         let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
         if let Some((since, old)) = self.cached.insert(secret.clone(), (started, resolution.clone())) {
-            self.eviction.remove(&(old.rights.is_some(), since, secret.clone()));
+            self.eviction.remove(&(old.permissions.is_some(), since, secret.clone()));
             self.bytes -= footprint(&old);
         }
         self.bytes += footprint(resolution);
-        self.eviction.insert((resolution.rights.is_some(), started, secret));
-        while (self.cached.len() > limits::RIGHTS_KEPT || (self.bytes > room && self.cached.len() > 1))
+        self.eviction.insert((resolution.permissions.is_some(), started, secret));
+        while (self.cached.len() > limits::CACHED_PERMISSIONS || (self.bytes > room && self.cached.len() > 1))
             && let Some((_, _, secret)) = self.eviction.pop_first()
         {
             self.bytes -= self.cached.remove(&secret).map_or(0, |(_, old)| footprint(&old));
@@ -228,7 +234,7 @@ impl Tables {
 }
 
 fn footprint(resolution: &Resolution) -> usize {
-    resolution.rights.as_ref().map_or(0, Rights::footprint)
+    resolution.permissions.as_ref().map_or(0, Permissions::footprint)
 }
 
 fn timed_out() -> Error {
@@ -244,8 +250,8 @@ mod tests {
     use super::*;
     use crate::world::real;
 
-    fn reader() -> Rights {
-        Rights::new(Bearer::Anonymous, Rules::default(), Access::Read)
+    fn reader() -> Permissions {
+        Permissions::new(Bearer::Anonymous, Rules::default(), Access::Read)
     }
 
     #[test]
@@ -253,10 +259,10 @@ mod tests {
         real::block_on(async |world| {
             for async_cache in [false, true] {
                 let cache = TokenCache::new(&world, (Duration::ZERO, DownPolicy::Extend), async_cache);
-                cache.rights("t", || ready(Ok(Some(reader())))).await.unwrap();
-                assert_eq!(cache.rights("t", pending::<Resolved>).now_or_never().is_some(), async_cache);
-                assert_eq!(cache.rights("t", pending::<Resolved>).await.unwrap(), reader());
-                assert_eq!(cache.rights("t", pending::<Resolved>).now_or_never().unwrap().unwrap(), reader());
+                cache.permissions("t", || ready(Ok(Some(reader())))).await.unwrap();
+                assert_eq!(cache.permissions("t", pending::<Resolved>).now_or_never().is_some(), async_cache);
+                assert_eq!(cache.permissions("t", pending::<Resolved>).await.unwrap(), reader());
+                assert_eq!(cache.permissions("t", pending::<Resolved>).now_or_never().unwrap().unwrap(), reader());
             }
         })
         .unwrap();
@@ -267,7 +273,10 @@ mod tests {
         real::block_on(async |world| {
             let cache = TokenCache::new(&world, (Duration::from_secs(600), DownPolicy::Extend), false);
             for (secret, life) in [("expiring", Some(Duration::from_millis(20))), ("lasting", None)] {
-                cache.rights(secret, || ready(Ok(Resolution { rights: Some(reader()), life }))).await.unwrap();
+                cache
+                    .permissions(secret, || ready(Ok(Resolution { permissions: Some(reader()), life })))
+                    .await
+                    .unwrap();
             }
             world.sleep(Duration::from_millis(20)).await;
             let down = || ready(Err::<Resolution, _>(timed_out()));
@@ -283,16 +292,17 @@ mod tests {
     fn wrong_secrets_do_not_evict_a_valid_token() {
         let mut tables = Tables::default();
         tables.finish("valid".into(), Instant(0), &Ok(Some(reader()).into()), 0);
-        (0..=limits::RIGHTS_KEPT).for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into()), 0));
+        (0..=limits::CACHED_PERMISSIONS)
+            .for_each(|number| tables.finish(number.to_string(), Instant(1), &Ok(None.into()), 0));
         assert!(tables.cached.contains_key("valid"));
         tables.finish("valid".into(), Instant(2), &Ok(Some(reader()).into()), 0);
-        assert_eq!([tables.cached.len(), tables.eviction.len()], [limits::RIGHTS_KEPT; 2]);
+        assert_eq!([tables.cached.len(), tables.eviction.len()], [limits::CACHED_PERMISSIONS; 2]);
     }
 
     #[test]
     fn tokens_with_large_rules_evict_the_oldest() {
         let rules = Rules::one(crate::acl::Resource::Key, &"k".repeat(10_000), Access::Read);
-        let (mut tables, large) = (Tables::default(), Rights::new(Bearer::Anonymous, rules, Access::Deny));
+        let (mut tables, large) = (Tables::default(), Permissions::new(Bearer::Anonymous, rules, Access::Deny));
         for number in 0..5 {
             tables.finish(number.to_string(), Instant(number), &Ok(Some(large.clone()).into()), 25_000);
         }

@@ -191,7 +191,7 @@ impl AnswerCache {
                 _ => fresh.map(missed),
             };
         }
-        // Other rights change an answer without raising its index.
+        // Other permissions change an answer without raising its index.
         let mut first = None;
         let newer = |known: &Known| match known {
             Known::Nothing => false,

@@ -43,8 +43,8 @@ struct WholeResponse {
 struct Query {
     arrived: Instant,
     wait: Duration,
-    /// Other rights have ended a wait since it arrived. That raises no index, so its own wait would miss them.
-    has_new_rights: bool,
+    /// Other permissions have ended a wait since it arrived. That raises no index, so its own wait would miss them.
+    has_new_permissions: bool,
     /// Gets the answer. If this is dropped, the answer was too large to be copied, and the client reads its own.
     answer: oneshot::Sender<Result<Response<Body>>>,
 }
@@ -58,7 +58,7 @@ impl Source for WholeResponse {
     }
 
     fn confirmation_time(&self, query: &Query) -> Option<Instant> {
-        query.has_new_rights.then_some(query.arrived)
+        query.has_new_permissions.then_some(query.arrived)
     }
 
     fn request(&mut self, _: &Waiting<Query>, wait: Option<Duration>, _: Instant) -> Parts {
@@ -81,13 +81,14 @@ impl SharedQueries {
                 forwarder.world().spawn(serve(self.lines.clone(), forwarder.clone(), question.clone(), line.clone()));
                 line
             });
-            line.join(Query { arrived, wait, has_new_rights: false, answer })
+            line.join(Query { arrived, wait, has_new_permissions: false, answer })
         };
         if let Ok(answer) = answered.await {
             return answer;
         }
         drop(registration);
-        // Its poll has ended. A second wait would miss what has ended it without a new index, such as other rights.
+        // Its poll has ended. A second wait would miss what has ended it without a new index, such as other
+        // permissions.
         forwarder.send(with_wait(&head, Duration::ZERO), Content::nothing()).await
     }
 }
@@ -107,12 +108,16 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
                 }
             };
             let took = forwarder.now().since(sent);
-            let has_new_rights = answer.as_ref().is_ok_and(|answer| ends_early_without_change(&poll, answer, took));
+            let has_new_permissions =
+                answer.as_ref().is_ok_and(|answer| ends_early_without_change(&poll, answer, took));
             let answer = world.fault_point(FaultPoint::SharedQuery).await.and(answer);
             let mut clients = Vec::new();
             line.queries().settle(&poll, |_, query, is_covered| {
                 if !is_covered {
-                    return Some(Query { has_new_rights: query.has_new_rights || has_new_rights, ..query });
+                    return Some(Query {
+                        has_new_permissions: query.has_new_permissions || has_new_permissions,
+                        ..query
+                    });
                 }
                 clients.push(query.answer);
                 None

@@ -1,4 +1,4 @@
-//! Binding rules: which rights the claims of a login get.
+//! Binding rules: which permissions the claims of a login get.
 
 use std::collections::BTreeSet;
 

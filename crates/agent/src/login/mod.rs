@@ -1,7 +1,7 @@
 //! Login: exchanges a credential of another system for a token.
 //!
 //! An auth method verifies the credential and returns its [`Claims`]. Its binding rules then turn the claims into
-//! rights (`binding.rs`). This module never writes to the state. It logs each credential that it refuses
+//! permissions (`binding.rs`). This module never writes to the state. It logs each credential that it refuses
 //! (`failure.rs`). Start with [`Verifiers::authenticate`].
 
 pub mod attempt;

@@ -59,7 +59,7 @@ fn capacity(state: &State, dataset: &Dataset) -> Option<u64> {
         // The last write that a source with the same quota lets in can end above it.
         Dataset::Prefix(_) => quota.min(limits::MAX_ENTRY as u64),
         // A small quota must not keep a deleted token alive.
-        Dataset::Acl | Dataset::Config => limits::REPLICA_RIGHTS_MARGIN,
+        Dataset::Acl | Dataset::Config => limits::REPLICA_ACL_MARGIN,
     }))
 }
 

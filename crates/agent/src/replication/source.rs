@@ -1,7 +1,8 @@
 //! The source of a replica: any server of the datacenter that has the data.
 //!
-//! A stream keeps a pointer to what it has sent, and sends what differs. Rights are checked before each batch. A token
-//! that may read only a part of the dataset gets nothing, because the replica could not tell that from a deletion.
+//! A stream keeps a pointer to what it has sent, and sends what differs. Permissions are checked before each batch. A
+//! token that may read only a part of the dataset gets nothing, because the replica could not tell that from a
+//! deletion.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -161,14 +162,16 @@ impl Source {
             return Ok(());
         }
         let refused = |why: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {why}"));
-        let rights = access.rights(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
+        let permissions = access.permissions(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
         let allowed = match dataset {
-            Dataset::Acl => rights.demand(Resource::Acl, "", if *hashed { Access::Read } else { Access::Write }),
-            // Whoever may write tokens can give itself that right.
-            Dataset::Config => rights.demand(Resource::Acl, "", Access::Write).or_else(|_| rights.demand_config()),
+            Dataset::Acl => permissions.demand(Resource::Acl, "", if *hashed { Access::Read } else { Access::Write }),
+            // Whoever may write tokens can give itself that permission.
+            Dataset::Config => {
+                permissions.demand(Resource::Acl, "", Access::Write).or_else(|_| permissions.demand_config())
+            }
             Dataset::Prefix(prefix) => {
                 let wanted = if access.key_lists { Access::List } else { Access::Read };
-                rights.demand_all(Resource::Key, prefix.as_bytes(), wanted)
+                permissions.demand_all(Resource::Key, prefix.as_bytes(), wanted)
             }
         };
         probe!(allowed.is_err(), "a source refuses the replication token");

@@ -14,7 +14,7 @@ pub struct Link {
     pub name: String,
 }
 
-/// The rights of a service's instances.
+/// The permissions of a service's instances.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ServiceIdentity {
@@ -24,7 +24,7 @@ pub struct ServiceIdentity {
     pub datacenters: Vec<String>,
 }
 
-/// The rights of a node's agent.
+/// The permissions of a node's agent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeIdentity {
@@ -40,7 +40,7 @@ pub struct Token {
     /// A copy of `SecretID`, for old clients. Only the response to the bootstrap has it.
     #[serde(rename = "ID", skip_serializing_if = "String::is_empty")]
     pub id: String,
-    /// The id of the token, which gives no rights.
+    /// The id of the token, which gives no permissions.
     #[serde(rename = "AccessorID")]
     pub accessor_id: String,
     /// The secret that clients send.
@@ -54,10 +54,10 @@ pub struct Token {
     /// The roles of the token, each by id or by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<Link>,
-    /// Services, with all rights that their instances need.
+    /// Services, with all permissions that their instances need.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub service_identities: Vec<ServiceIdentity>,
-    /// Nodes, with all rights that their agents need.
+    /// Nodes, with all permissions that their agents need.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub node_identities: Vec<NodeIdentity>,
     /// Whether it belongs to one datacenter.
@@ -162,10 +162,10 @@ pub struct Role {
     /// The policies of the role, each by id or by name.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<Link>,
-    /// Services, with all rights that their instances need.
+    /// Services, with all permissions that their instances need.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub service_identities: Vec<ServiceIdentity>,
-    /// Nodes, with all rights that their agents need.
+    /// Nodes, with all permissions that their agents need.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub node_identities: Vec<NodeIdentity>,
     /// Changes whenever the role changes.

@@ -37,7 +37,7 @@ pub struct AuthMethod {
     pub modify_index: u64,
 }
 
-/// Gives rights to the logins that its selector accepts.
+/// Gives permissions to the logins that its selector accepts.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct BindingRule {

@@ -20,7 +20,7 @@ pub struct Query {
     pub name: String,
     /// The query is deleted when this session ends. Can be empty.
     pub session: String,
-    /// The query is answered with the rights of this token. If it is empty, with those of the client.
+    /// The query is answered with the permissions of this token. If it is empty, with those of the client.
     pub token: String,
     /// Lets the query match many names.
     pub template: Template,

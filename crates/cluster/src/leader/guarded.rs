@@ -23,7 +23,7 @@ pub(crate) struct Guard {
     /// The accessor id of the token.
     pub token: Option<Uuid>,
     /// The index of the newest revocation that the authorizing server has applied.
-    pub rights: u64,
+    pub permissions_index: u64,
 }
 
 /// The second version of a [`LeaderRequest`].
@@ -47,7 +47,7 @@ enum GuardedResponse {
     /// The encoded response to the question.
     Executed(Bytes),
     /// The request must be authorized again, in a state with this revision.
-    RightsChanged(u64),
+    PermissionsChanged(u64),
 }
 
 stored!(GuardedResponse, "response to a guarded question", version 1);
@@ -63,7 +63,7 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
     let response = raft.ask(encode(&GuardedRequest { guard, question: request.into() })?).await?;
     match decode_response(&response)? {
         GuardedResponse::Executed(response) => decode_response(&response).map(Some),
-        GuardedResponse::RightsChanged(revision) => raft.reach(revision).await.map(|()| None),
+        GuardedResponse::PermissionsChanged(revision) => raft.reach(revision).await.map(|()| None),
     }
 }
 
@@ -72,10 +72,12 @@ impl Inner {
         &self,
         GuardedRequest { guard, question }: GuardedRequest,
     ) -> Result<Bytes> {
-        let Some(Guard { token, rights }) = guard else { return self.execute(question).await };
+        let Some(Guard { token, permissions_index }) = guard else { return self.execute(question).await };
         let refusal = || {
             let state = &self.raft.view().state;
-            state.is_revoked_since(rights, token, &|_| false).then(|| GuardedResponse::RightsChanged(state.revision()))
+            state
+                .is_revoked_since(permissions_index, token, &|_| false)
+                .then(|| GuardedResponse::PermissionsChanged(state.revision()))
         };
         if let Some(refusal) = refusal() {
             return encode(&refusal);

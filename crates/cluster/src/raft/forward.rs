@@ -253,7 +253,7 @@ impl Raft {
 struct Carrying<'a> {
     raft: &'a Raft,
     client: Proposer,
-    /// The id and the rights that came with the write.
+    /// The id and the permissions that came with the write.
     origin: Origin,
     /// Whether it gets an id even if this server leads.
     needs_id: bool,
@@ -303,8 +303,9 @@ impl Carrying<'_> {
             Leader::There(node, member) => {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
-                let Origin { rights, guard, .. } = self.origin;
-                let write = WriteRequest { request: id, command: command.clone(), rights, guard, host: self.host() };
+                let Origin { permissions_index, guard, .. } = self.origin;
+                let write =
+                    WriteRequest { request: id, command: command.clone(), permissions_index, guard, host: self.host() };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
             }

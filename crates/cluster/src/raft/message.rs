@@ -441,7 +441,7 @@ pub(super) struct SnapshotResponse {
 pub(super) struct WriteRequest {
     pub request: Option<RequestId>,
     pub command: Command,
-    pub rights: Option<u64>,
+    pub permissions_index: Option<u64>,
     #[serde(default)]
     pub guard: Option<Guard>,
     /// Tells clients without a token apart, so that they take turns. Only with a guard.
@@ -653,8 +653,13 @@ mod tests {
     fn the_short_forms_of_the_previous_release_are_read() {
         let answer = AppendResponse { appended: AppendOutcome::Through(None), clock: 7, defers_commit: false };
         assert_eq!(decode(&of_previous_release::<2>((AppendOutcome::Through(None), 7_u64))), Ok(answer));
-        let write =
-            WriteRequest { request: None, command: Command::LockPass, rights: Some(3), guard: None, host: None };
+        let write = WriteRequest {
+            request: None,
+            command: Command::LockPass,
+            permissions_index: Some(3),
+            guard: None,
+            host: None,
+        };
         assert_eq!(
             decode(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))),
             Ok(write.clone())

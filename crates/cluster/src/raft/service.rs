@@ -130,10 +130,12 @@ impl rpc::Service for Service {
                     .map_err(|error| raft.check_forgotten_member(peer.node, error))
             }
             Some(CallType::Write) => {
-                let WriteRequest { request, command, rights, guard, host } = call::Write::decode_request(&body)?;
+                let WriteRequest { request, command, permissions_index, guard, host } =
+                    call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.leader_for(&peer)?;
-                let (client, origin) = (Proposer::of(guard, host, Some(peer.node)), Origin { request, rights, guard });
+                let (client, origin) =
+                    (Proposer::of(guard, host, Some(peer.node)), Origin { request, permissions_index, guard });
                 let response = raft.propose_here(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 call::Write::encode_response(&response.encode()).map_err(done)

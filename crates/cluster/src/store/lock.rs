@@ -82,7 +82,7 @@ impl Store {
             Reply::Queued { place } => {
                 Ok(Asked::Waits(InLine { store: self, lock, session, place, asked: asked.revision, over: false }))
             }
-            Reply::RightsChanged => Err(WriteError::RightsChanged(asked.revision)),
+            Reply::PermissionsChanged => Err(WriteError::PermissionsChanged(asked.revision)),
             other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}")).into()),
         }
     }

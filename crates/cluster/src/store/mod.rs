@@ -4,7 +4,7 @@
 //! and DNS, does not use the operating system, and changes the state only through the log.
 //!
 //! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them. [`Store`]
-//! checks no rights: the request of a client goes through [`AuthorizedStore`].
+//! checks no permissions: the request of a client goes through [`AuthorizedStore`].
 
 pub mod authorized;
 mod await_restore;
@@ -286,8 +286,8 @@ impl Store {
         self.require_data().await
     }
 
-    /// Writes a command to the log, and returns its result. It checks no rights: the command of a client goes through a
-    /// [`Writer`](authorized::Writer).
+    /// Writes a command to the log, and returns its result. It checks no permissions: the command of a client goes
+    /// through a [`Writer`](authorized::Writer).
     ///
     /// # Errors
     /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).

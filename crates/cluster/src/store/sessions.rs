@@ -70,7 +70,7 @@ impl Store {
         let id = match response.reply.map_err(WriteError::Refused)? {
             Reply::Session(id) => id,
             Reply::Done(false) => return Ok(None),
-            Reply::RightsChanged => return Err(WriteError::RightsChanged(response.revision)),
+            Reply::PermissionsChanged => return Err(WriteError::PermissionsChanged(response.revision)),
             other => {
                 return Err(Error::Unknown(format!("the session may or may not have been created: {other:?}")).into());
             }

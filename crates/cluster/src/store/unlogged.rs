@@ -9,8 +9,12 @@ use crate::state::{Command, Entry, Origin, Response, State};
 
 /// The response that a command would get as the next entry.
 pub(super) fn simulate(state: &State, origin: Origin, command: Command) -> Response {
-    let Origin { request, rights, guard } = origin;
-    state.clone().apply(0, &Entry { time: state.log_time(), request, command, rights, guard }, &mut Vec::new())
+    let Origin { request, permissions_index, guard } = origin;
+    state.clone().apply(
+        0,
+        &Entry { time: state.log_time(), request, command, permissions_index, guard },
+        &mut Vec::new(),
+    )
 }
 
 /// The same for a command that must change nothing. `state` must come from a linearizable read.

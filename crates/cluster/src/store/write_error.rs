@@ -11,7 +11,7 @@ pub enum WriteError<E = AccessError> {
     /// The state has refused the command.
     Refused(Refusal),
     /// The client's permissions have changed since they were checked, at this revision or before. Nothing was done.
-    RightsChanged(u64),
+    PermissionsChanged(u64),
     /// The object has another [ETag](crate::state::etag) than the client has named. Nothing was done.
     Modified,
     Failed(E),
@@ -23,11 +23,11 @@ pub const MODIFIED: &str = "Nothing was written: somebody has changed this since
 impl<E: From<Error>> WriteError<E> {
     /// For a caller that does not decide by the refusal, which becomes [`Error::Request`].
     pub fn untyped(self) -> E {
-        const RIGHTS_CHANGED: &str =
+        const PERMISSIONS_CHANGED: &str =
             "Nothing was done: the rights have changed since they were looked at; repeat the request";
         match self {
             WriteError::Refused(refusal) => Error::from(refusal).into(),
-            WriteError::RightsChanged(_) => Error::Retry(RIGHTS_CHANGED.into()).into(),
+            WriteError::PermissionsChanged(_) => Error::Retry(PERMISSIONS_CHANGED.into()).into(),
             WriteError::Modified => Error::Request(MODIFIED.into()).into(),
             WriteError::Failed(error) => error,
         }
@@ -37,7 +37,7 @@ impl<E: From<Error>> WriteError<E> {
     pub(super) fn widen<F: From<E>>(self) -> WriteError<F> {
         match self {
             WriteError::Refused(refusal) => WriteError::Refused(refusal),
-            WriteError::RightsChanged(revision) => WriteError::RightsChanged(revision),
+            WriteError::PermissionsChanged(revision) => WriteError::PermissionsChanged(revision),
             WriteError::Modified => WriteError::Modified,
             WriteError::Failed(error) => WriteError::Failed(error.into()),
         }

@@ -43,7 +43,7 @@ pub struct Facts<'a> {
     pub aliases: &'a Aliases,
     /// What the client may see.
     pub authorizer: &'a Authorizer,
-    /// Finds the rights of another token. A prepared query can have its own token, which decides what it finds.
+    /// Finds the permissions of another token. A prepared query can have its own token, which decides what it finds.
     pub access: &'a AccessControl,
     /// Whether the client is in another datacenter, and wants WAN addresses.
     pub translate: bool,

@@ -45,7 +45,7 @@ struct DnsRequest {
     now: u64,
     /// Names, and the answers of other name servers.
     aliases: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The client has the rights of this token.
+    /// The client has the permissions of this token.
     #[serde(default)]
     token: Secret,
     /// The address of the client.

@@ -220,7 +220,7 @@ impl Edge {
         let in_zone = settings.zone_of(&question.name).is_some();
         let mut reply = None;
         if in_zone || reverse_lookup(&question.name, question.kind).is_some() {
-            // A question has no token, so its client has the rights of the agent's.
+            // A question has no token, so its client has the permissions of the agent's.
             let (token, seed) = (&self.tokens.for_names(), self.world.entropy.u64());
             let lookup = Lookup { message: &message, question, client, token, settings, seed };
             let recursive = !in_zone && !settings.dns.recursors.is_empty();

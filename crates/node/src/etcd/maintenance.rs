@@ -12,7 +12,7 @@ use super::messages::{
 };
 use super::status::{self, Code, Status};
 use super::{Call, short_id};
-use crate::acl::{Access, Right};
+use crate::acl::{Access, Permission};
 use crate::backup::Encoder;
 use crate::error::Error;
 use crate::limits;
@@ -29,7 +29,7 @@ pub(super) const VERSION: &str = "3.7.5";
 pub(super) const CLUSTER_VERSION: &str = "3.7.0";
 
 /// What etcd leaves to the role `root`.
-const OPERATOR: &[Right] = &[Right::Operator(Access::Write)];
+const OPERATOR: &[Permission] = &[Permission::Operator(Access::Write)];
 
 const ALARM_NO_SPACE: i32 = 1;
 /// The actions on alarms, but for the one that raises them.
@@ -120,12 +120,12 @@ pub(super) async fn snapshot(
     call: &Call,
     _: Empty,
 ) -> Result<BoxStream<'static, Result<SnapshotResponse, Status>>, Status> {
-    const NEEDS: &[Right] = &[Right::Everything];
+    const NEEDS: &[Permission] = &[Permission::Everything];
     call.authorize(NEEDS, Confirm::Always).await?;
     let (store, permits) = (call.service.store(), &call.service.downloads);
     let permit = permits.acquire(store.world()).await?;
     let backup = store.backup(&ReadOptions::default()).await?.value.map(Box::new);
-    // Rights can have been removed during the wait.
+    // Permissions can have been removed during the wait.
     call.authorize(NEEDS, Confirm::IfPossible).await?;
     let backup = backup.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     let header = call.service.header(backup.state.etcd().revision());

@@ -1,6 +1,6 @@
 //! etcd's v3 API, as gRPC and as its JSON gateway. It reads a request, calls the store, and writes etcd's answer.
 //!
-//! It holds none of the cluster's data, and decides about no right: [`EtcdStore`] does.
+//! It holds none of the cluster's data, and decides about no permission: [`EtcdStore`] does.
 //!
 //! Start with the table of calls in `router.rs`. `requests.rs` and `transport.rs` have what differs between gRPC and JSON.
 //! The handlers are in one file for each service, such as `kv.rs`.
@@ -40,7 +40,7 @@ use self::messages::ResponseHeader;
 use self::metrics::Counters;
 use self::router::Router;
 use self::status::Status;
-use crate::acl::{Access, Authorizer, Bearer, Resource, Right};
+use crate::acl::{Access, Authorizer, Bearer, Permission, Resource};
 use crate::budget::Account;
 use crate::budget::eviction::on_pressure;
 use crate::config::{Config, Etcd};
@@ -239,9 +239,9 @@ impl Call {
     }
 
     /// Refuses a client that may neither read nor write any key, in the words of any other refusal.
-    async fn demand_any_right(&self) -> Result<(), Status> {
+    async fn demand_any_permission(&self) -> Result<(), Status> {
         let may = |authorizer: &Authorizer| {
-            let any = |wanted| authorizer.rights().demand_any(Resource::EtcdKey, wanted);
+            let any = |wanted| authorizer.permissions().demand_any(Resource::EtcdKey, wanted);
             any(Access::Read).or_else(|_| any(Access::Write))
         };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
@@ -250,8 +250,8 @@ impl Call {
 
     /// Refuses a client that has neither logged in nor may read any key. It needs no leader.
     async fn demand_login(&self) -> Result<(), Status> {
-        let may = |authorizer: &Authorizer| match authorizer.rights().bearer() {
-            Bearer::Anonymous => authorizer.rights().demand_any(Resource::EtcdKey, Access::Read),
+        let may = |authorizer: &Authorizer| match authorizer.permissions().bearer() {
+            Bearer::Anonymous => authorizer.permissions().demand_any(Resource::EtcdKey, Access::Read),
             _ => Ok(()),
         };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
@@ -267,14 +267,14 @@ impl Call {
                 let id = keys.authorized().user(&self.caller, state)?.id;
                 Some(state.users().by_id(id)?.0.to_string())
             });
-            DenialReporter::new(&self.caller).with_user(user).missing_right(world, OPERATION, denied);
+            DenialReporter::new(&self.caller).with_user(user).missing_permission(world, OPERATION, denied);
         } else if *status == status::INVALID_TOKEN {
             DenialReporter::new(&self.caller).unknown_token(world, OPERATION);
         }
     }
 
-    /// Checks rights that are about no key.
-    async fn authorize(&self, needs: &'static [Right], confirm: Confirm) -> Result<(), Status> {
+    /// Checks permissions that are about no key.
+    async fn authorize(&self, needs: &'static [Permission], confirm: Confirm) -> Result<(), Status> {
         let caller = self.caller.clone().needing(needs).confirming(confirm);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
     }

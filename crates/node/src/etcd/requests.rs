@@ -1,5 +1,5 @@
-//! Reads the messages of a call, as gRPC or as JSON. A large one is read only if its client has the room and some right,
-//! and decoded only after its parts are counted. The same holds for one that is large when it is unpacked.
+//! Reads the messages of a call, as gRPC or as JSON. A large one is read only if its client has the room and some
+//! permission, and decoded only after its parts are counted. The same holds for one that is large when it is unpacked.
 
 use std::io::Read;
 use std::time::Duration;
@@ -172,7 +172,7 @@ impl Requests {
     /// Lets the buffer grow to this length. Meanwhile, flow control holds the rest of the message back.
     async fn admit(&mut self, call: &Call, length: usize) -> Result<(), Status> {
         if length > limits::SMALL_REQUEST && self.arriving.is_none() {
-            Box::pin(call.demand_any_right()).await?;
+            Box::pin(call.demand_any_permission()).await?;
             let permit = Box::pin(call.account.acquire_queued(Resource::Requests, length)).await?;
             self.buffer.reserve(length.saturating_sub(self.buffer.len()));
             self.arriving = Some((permit, call.service.world.clock.now() + limits::BODY_TIMEOUT));

@@ -33,7 +33,7 @@ pub(super) enum Code {
 pub(super) struct Status {
     pub code: Code,
     pub message: Cow<'static, str>,
-    /// The missing right, for the operator.
+    /// The missing permission, for the operator.
     pub denied: Option<Box<Denied>>,
 }
 

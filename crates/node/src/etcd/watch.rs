@@ -90,7 +90,7 @@ struct Watches {
     queued: Permit,
     /// For their values, which a stream that is not read keeps after the history has dropped them.
     kept: Option<KeptView>,
-    /// Whether the client may have no right at all, and can still send more.
+    /// Whether the client may have no permission at all, and can still send more.
     is_unchecked: bool,
     /// What ends the stream once the queue is empty.
     end: Option<Status>,
@@ -135,7 +135,7 @@ impl Watches {
             }
             // A stream that is not read stops reading, and its requests pile up. That is not for strangers to cause.
             if !self.queue.is_empty() && std::mem::take(&mut self.is_unchecked) {
-                self.end = Box::pin(self.call.demand_any_right()).await.err();
+                self.end = Box::pin(self.call.demand_any_permission()).await.err();
                 self.requests.take_if(|_| self.end.is_some());
             }
             if let Some(response) = self.queue.pop_front() {
@@ -342,7 +342,7 @@ impl Watches {
         }
     }
 
-    /// Reports progress to the quiet watches that ask for it. This also ends those that have lost their right.
+    /// Reports progress to the quiet watches that ask for it. This also ends those that have lost their permission.
     fn notify_quiet(&mut self, state: &State) {
         self.tick = self.call.service.world.sleep(limits::ETCD_PROGRESS);
         let revision = state.etcd().revision();

@@ -1,4 +1,4 @@
-//! Charges a request to its client, and reads its body only if the client has the room and could have the right.
+//! Charges a request to its client, and reads its body only if the client has the room and could have the permission.
 //!
 //! Start with [`Call::read_body`].
 
@@ -16,7 +16,7 @@ use super::routes::{Content, Route};
 use super::server::body::{self, Limit};
 use super::server::reply::Failure;
 use super::{Call, Edge, Incoming};
-use crate::acl::{Access, Authorizer, Denied, Resource, Right};
+use crate::acl::{Access, Authorizer, Denied, Permission, Resource};
 use crate::api::decode;
 use crate::budget::{self, Account, Connection, Permit};
 use crate::context::Backend;
@@ -37,7 +37,7 @@ pub(super) struct Source {
 pub(super) type BodyPermits = [Permit; 2];
 
 impl Edge {
-    /// Reads a body that another node may answer. That node decides about the rights.
+    /// Reads a body that another node may answer. That node decides about the permissions.
     pub(super) async fn read_in_transit(
         &self,
         incoming: &Incoming,
@@ -124,13 +124,13 @@ impl Call {
     /// Reads the body. The client is charged for it, and for decoding it, until the call ends.
     ///
     /// # Errors
-    /// As [`body::read`]. 403 for a large body if the client has no right that the route could use. 413 if decoding
-    /// would take too much memory. 503 if the client's share has no room in time.
+    /// As [`body::read`]. 403 for a large body if the client has no permission that the route could use. 413 if
+    /// decoding would take too much memory. 503 if the client's share has no room in time.
     pub(super) async fn read_body(&self, body: Body, limit: &Limit) -> Result<Bytes, Failure> {
         self.read_body_if(body, limit, &|authorizer| could_use(authorizer, self.route.needs)).await
     }
 
-    /// [`Call::read_body`] for a request whose head says which right it needs.
+    /// [`Call::read_body`] for a request whose head says which permission it needs.
     pub(super) async fn read_body_if(
         &self,
         body: Body,
@@ -155,7 +155,7 @@ impl Call {
         Ok(bytes)
     }
 
-    /// The handler checks again, so a right in this server's state is enough, however old that is.
+    /// The handler checks again, so a permission in this server's state is enough, however old that is.
     async fn check_early(&self, may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync)) -> Result<(), Failure> {
         match &self.edge.backend {
             Backend::Server(store) if store.authorizer_here(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
@@ -164,23 +164,23 @@ impl Call {
     }
 }
 
-/// Checks that some body exists that the client may send to a route with these rights.
-fn could_use(authorizer: &Authorizer, needs: &[Right]) -> Result<(), Denied> {
+/// Checks that some body exists that the client may send to a route with these permissions.
+fn could_use(authorizer: &Authorizer, needs: &[Permission]) -> Result<(), Denied> {
     use Resource::{EtcdKey, Event, Intention, Key, Mesh, Node, Service, Session};
     let (resources, access): (&[Resource], Access) = match needs.first() {
-        Some(Right::Key(access)) => (&[Key], *access),
-        Some(Right::Session(access)) => (&[Session], *access),
-        Some(Right::Event(access)) => (&[Event], *access),
-        Some(Right::EtcdKey(access)) => (&[EtcdKey], *access),
-        Some(Right::Node(access)) => (&[Node, Service], *access),
-        Some(Right::Intention(access)) => (&[Intention, Service], *access),
+        Some(Permission::Key(access)) => (&[Key], *access),
+        Some(Permission::Session(access)) => (&[Session], *access),
+        Some(Permission::Event(access)) => (&[Event], *access),
+        Some(Permission::EtcdKey(access)) => (&[EtcdKey], *access),
+        Some(Permission::Node(access)) => (&[Node, Service], *access),
+        Some(Permission::Intention(access)) => (&[Intention, Service], *access),
         // A check can belong to the node, and the kind of a config entry decides its resource.
-        Some(Right::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
-        Some(Right::EachOperation) => (&[Key, Node, Service, Session], Access::Read),
-        Some(Right::Query(access)) => (&[Resource::Query, Session, Service], *access),
+        Some(Permission::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
+        Some(Permission::EachOperation) => (&[Key, Node, Service, Session], Access::Read),
+        Some(Permission::Query(access)) => (&[Resource::Query, Session, Service], *access),
         // The others are checked before the handler runs.
         _ => return Ok(()),
     };
-    let demand = |resource: &Resource| authorizer.rights().demand_any(*resource, access);
+    let demand = |resource: &Resource| authorizer.permissions().demand_any(*resource, access);
     demand(&resources[0]).or_else(|denied| resources[1..].iter().find_map(|other| demand(other).ok()).ok_or(denied))
 }

@@ -1,18 +1,18 @@
-//! Checks the rights for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
+//! Checks the permissions for requests that read no state, on servers and on client agents. Start with [`Call::admit`].
 
 use percent_encoding::percent_decode_str;
 
 use super::Call;
 use super::server::reply::{Failure, Response};
-use crate::acl::{Access, Authorizer, Bearer, Denied, Resource, Rights, UnknownToken};
-use crate::context::{Backend, remote_rights};
+use crate::acl::{Access, Authorizer, Bearer, Denied, Permissions, Resource, UnknownToken};
+use crate::context::{Backend, remote_permissions};
 use crate::secret::Secret;
 use crate::store::AccessError;
 use crate::store::authorized::DenialReporter;
 
 impl Call {
-    /// Checks that the cluster has its data, and the rights that the route declares, unless they depend on a key, a node or
-    /// a service.
+    /// Checks that the cluster has its data, and the permissions that the route declares, unless they depend on a key,
+    /// a node or a service.
     pub async fn admit(&self) -> Result<(), Failure> {
         if let Some(store) = self.edge.backend.store()
             && !store.has_data()
@@ -25,7 +25,7 @@ impl Call {
             return Ok(());
         }
         let (needs, agent) = (self.route.needs, &self.edge.identity.name);
-        // Routes that neither need a right nor read the state, such as `/v1/status/leader`, ignore the token.
+        // Routes that neither need a permission nor read the state, such as `/v1/status/leader`, ignore the token.
         if let Backend::Server(store) = &self.edge.backend
             && (store.lacks_acl_state(&self.caller) || store.needs_primary(self.caller.token()))
             && (!needs.is_empty() || self.route.declares("consistent"))
@@ -37,21 +37,21 @@ impl Call {
             }
             Box::pin(store.wait_for_token(&self.caller)).await?;
         }
-        if needs.iter().all(|right| right.fixed(agent).is_none()) {
+        if needs.iter().all(|permission| permission.fixed(agent).is_none()) {
             return Ok(());
         }
         Box::pin(self.demand(&|authorizer| authorizer.authorize_endpoint(needs, agent))).await.map(drop)
     }
 
-    /// Checks the client's rights for a request that reads no state: one about this node, or about the cluster as a
-    /// whole.
+    /// Checks the client's permissions for a request that reads no state: one about this node, or about the cluster as
+    /// a whole.
     pub async fn demand(
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
     ) -> Result<Authorizer, Failure> {
         let authorizer = self.edge.authorize(&self.caller, may).await?;
         // Else a list of a client agent would look empty.
-        if authorizer.rights().is_unconfirmed() {
+        if authorizer.permissions().is_unconfirmed() {
             authorizer.authorize_endpoint(self.route.needs, &self.edge.identity.name)?;
         }
         Ok(authorizer)
@@ -68,7 +68,7 @@ impl Call {
                 // The path of the request itself can contain a secret.
                 let operation = format!("{} {}", route.method, route.path);
                 match denial {
-                    AccessError::Denied(denied) => reporter.missing_right(&edge.world, &operation, denied),
+                    AccessError::Denied(denied) => reporter.missing_permission(&edge.world, &operation, denied),
                     AccessError::UnknownToken(_) if has_token => reporter.unknown_token(&edge.world, &operation),
                     _ => {}
                 }
@@ -100,9 +100,9 @@ impl Call {
         if let Backend::Client(forwarder) = &self.edge.backend
             && !authorizer.is_open()
         {
-            let asked = Box::pin(remote_rights::resolve(forwarder.clone(), Secret(self.caller.token().into())));
+            let asked = Box::pin(remote_permissions::resolve(forwarder.clone(), Secret(self.caller.token().into())));
             if let Some(Ok(resolution)) = self.edge.world.timeout(crate::limits::LEAF_RETRY, asked).await {
-                resolution.rights.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
+                resolution.permissions.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
             }
         }
         Ok(())
@@ -113,11 +113,11 @@ impl Call {
     async fn manages_primary(&self) -> bool {
         let primary = self.edge.node.wan.as_ref().zip(self.edge.access.primary.as_ref());
         let Some(link) = primary.and_then(|(wan, primary)| wan.known_link(primary)) else { return false };
-        let rights = remote_rights::resolve(link, Secret(self.caller.token().into())).await;
-        // A datacenter without access control gives that right to anybody, as nobody's.
-        let is_manager = |rights: Rights| {
-            matches!(rights.bearer(), Bearer::Token(_)) && rights.allows(Resource::Acl, "", Access::Write)
+        let permissions = remote_permissions::resolve(link, Secret(self.caller.token().into())).await;
+        // A datacenter without access control gives that permission to anybody, as nobody's.
+        let is_manager = |permissions: Permissions| {
+            matches!(permissions.bearer(), Bearer::Token(_)) && permissions.allows(Resource::Acl, "", Access::Write)
         };
-        rights.ok().and_then(|resolution| resolution.rights).is_some_and(is_manager)
+        permissions.ok().and_then(|resolution| resolution.permissions).is_some_and(is_manager)
     }
 }

@@ -352,7 +352,7 @@ fn counter(edge: &Opaque<Edge>, place: usize, waits: bool) -> impl FnOnce(&Respo
     move |answer| edge.traffic.of(place).add(answer.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
 }
 
-/// Calls the handler if the client has the declared rights. A header says if something was left out of the answer.
+/// Calls the handler if the client has the declared permissions. A header says if something was left out of the answer.
 async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let record = call.edge.context.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
     let admitted = call.admit().await.and_then(|()| call.wait_permit());

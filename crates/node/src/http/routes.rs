@@ -1,7 +1,7 @@
 //! The table of all endpoints. The router, the gate and the OpenAPI document read it.
 //!
 //! To add an endpoint, write its handler in the file of its family in `v1`, and add a row to the `ROUTES` of that file.
-//! The row declares the parameters, the rights and who may answer. All of that is checked before the handler runs.
+//! The row declares the parameters, the permissions and who may answer. All of that is checked before the handler runs.
 //!
 //! A handler can access the store only if it is declared to run on servers, and a debug build panics if it reads an
 //! undeclared parameter. Some parameters choose what a request acts on, as `peer` names another cluster. An endpoint
@@ -15,7 +15,7 @@ use std::future::Future;
 
 use super::{Outcome, v1};
 
-pub use row::{Access, By, Content, Right, Route};
+pub use row::{Access, By, Content, Permission, Route};
 pub(super) use row::{Answering, Handler, NodeHandler, Owner, ServerHandler};
 
 /// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.

@@ -189,9 +189,9 @@ impl ServerCall {
     fn sharing(&self, (scope, subject): (Scope, Subject), seen: &Seen, list: Option<&ListQuery>) -> Sharing<'_> {
         let (state, authorizer) = &**seen;
         let audience = match (list, subject) {
-            (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.rights())),
+            (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.permissions())),
             (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Place) => {
-                Audience::Catalog(Visibility::new(authorizer.rights(), None))
+                Audience::Catalog(Visibility::new(authorizer.permissions(), None))
             }
             _ => Audience::of(authorizer),
         };

@@ -48,10 +48,10 @@ type Response = Result<String, String>;
 pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard, request: &[u8]) -> Vec<u8> {
     let issued = async {
         let Request { node, token, public_key, names, addresses } = serde_json::from_slice(request)?;
-        let read = |state: &State| (access.rights(state, &token.0), state.authority().clone());
+        let read = |state: &State| (access.permissions(state, &token.0), state.authority().clone());
         let found = store.glance(&ReadOptions::default(), read).await?.value;
-        let (rights, current) = found.ok_or_else(|| anyhow::anyhow!("there is no state"))?;
-        rights?.demand(Resource::Node, &node, Access::Write)?;
+        let (permissions, current) = found.ok_or_else(|| anyhow::anyhow!("there is no state"))?;
+        permissions?.demand(Resource::Node, &node, Access::Write)?;
         if let Some(name) =
             names.iter().find(|name| name.to_ascii_lowercase().starts_with("server.") || name.contains('*'))
         {

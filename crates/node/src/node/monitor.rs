@@ -46,7 +46,7 @@ pub(super) struct Monitor {
 struct FailedRollouts {
     /// The index of the reports that `causes` come from.
     index: u64,
-    /// By folder. They quote no host, whose error needs the right to read the folder.
+    /// By folder. They quote no host, whose error needs the permission to read the folder.
     causes: Vec<(String, String)>,
 }
 

@@ -13,7 +13,7 @@ use crate::state::obstacles::{Blocked, blocked_locks};
 use crate::state::{Digest, Key, LogTime, STATE_FORMAT, State};
 use crate::world::Instant;
 
-/// The subjects and causes of `locks_delayed`. They name no key, which would need the right to read it.
+/// The subjects and causes of `locks_delayed`. They name no key, which would need the permission to read it.
 pub(super) fn delayed_locks(state: &State, now: LogTime) -> Vec<(String, String)> {
     const END: &str = ". If their former holders have stopped, run quorate operator cluster set -lock-delay=0s";
     let describe = |(blocked, left): (Blocked, Duration)| {

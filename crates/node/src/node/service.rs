@@ -9,7 +9,7 @@ use futures_util::future::{Either, ready};
 use http::{HeaderMap, Request, Response};
 
 use crate::agent::SyncService;
-use crate::context::{Context, remote_rights};
+use crate::context::{Context, remote_permissions};
 use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
 use crate::http::Forwarded;
@@ -132,8 +132,10 @@ impl rpc::Service for Service {
                     .answer_call(&body, &self.dns_settings)
                     .await
             }
-            CallType::Rights => remote_rights::answer(self.edges()?.context.serving_store()?, &body).await,
-            CallType::ResolveToken => remote_rights::resolve_here(self.edges()?.context.serving_store()?, &body).await,
+            CallType::Rights => remote_permissions::answer(self.edges()?.context.serving_store()?, &body).await,
+            CallType::ResolveToken => {
+                remote_permissions::resolve_here(self.edges()?.context.serving_store()?, &body).await
+            }
             CallType::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
             CallType::ReadNode => self.edges()?.sync.answer_read(&body).await,
             CallType::ReadNodeDelta => self.edges()?.sync.answer_delta(&body).await,

@@ -1,6 +1,6 @@
 //! ZooKeeper's client protocol. It reads frames, calls the store, and writes ZooKeeper's replies.
 //!
-//! It holds none of the cluster's data, and decides about no right: [`ZooKeeperStore`] does.
+//! It holds none of the cluster's data, and decides about no permission: [`ZooKeeperStore`] does.
 //!
 //! Start with `connection.rs`, and then read `pipeline.rs`. `requests.rs` and `replies.rs` have the frames.
 

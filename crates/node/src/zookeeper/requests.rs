@@ -74,7 +74,7 @@ impl Request {
         Ok(Request { xid, opcode, parts, body })
     }
 
-    /// Its name and its paths for the audit log. `None` if it needs no right and gives none.
+    /// Its name and its paths for the audit log. `None` if it needs no permission and gives none.
     pub fn audited(&self) -> Option<(&'static str, impl FnOnce() -> String)> {
         let name = match self.opcode {
             CREATE | CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL => "create",

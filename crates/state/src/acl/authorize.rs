@@ -1,14 +1,15 @@
-//! The rights that each command needs. The compiler finds commands that are missing here.
+//! The permissions that each command needs. The compiler finds commands that are missing here.
 //!
-//! A write needs the right to what it creates, and to what it replaces. Rules compare names exactly, but the catalog
-//! ignores their case. So a write needs the right for the name in the request, and for the name in the catalog.
+//! A write needs the permission to what it creates, and to what it replaces. Rules compare names exactly, but the
+//! catalog ignores their case. So a write needs the permission for the name in the request, and for the name in the
+//! catalog.
 
 use uuid::Uuid;
 
-use super::permission::Demands;
+use super::authorization::Demands;
 use super::restrict::permit_read;
 use crate::acl::Access::{Read, Write};
-use crate::acl::{Denied, Resource, Rights};
+use crate::acl::{Denied, Permissions, Resource};
 use crate::api::catalog::Mesh;
 use crate::api::config_entry;
 use crate::api::rollout::OPT_IN_FILTER;
@@ -29,15 +30,15 @@ pub fn guarding(kind: &str) -> Resource {
     }
 }
 
-/// Checks the rights for a command.
+/// Checks the permissions for a command.
 ///
 /// # Errors
-/// A right is missing.
-pub fn permit(state: &State, rights: &Rights, command: &Command) -> Result<(), Denied> {
-    on_command(state, &Demands::new(rights), command)
+/// A permission is missing.
+pub fn permit(state: &State, permissions: &Permissions, command: &Command) -> Result<(), Denied> {
+    on_command(state, &Demands::new(permissions), command)
 }
 
-pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command) -> Result<(), Denied> {
+pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Command) -> Result<(), Denied> {
     let catalog = state.catalog();
     match command {
         Command::KvSet { key, .. }
@@ -46,46 +47,47 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
         | Command::KvRelease { key, .. }
         | Command::LockQueue { lock: key, .. }
         | Command::LockCallOff { lock: key, .. }
-        | Command::LockRelease { lock: key, .. } => rights.demand(Resource::Key, key.as_bytes(), Write),
-        Command::KvDeleteTree { prefix } => rights.demand_all(Resource::Key, prefix.as_bytes(), Write),
-        Command::KvFenced { key, verb, .. } => on_key(rights, key.as_bytes(), verb),
-        Command::SessionCreateWithin { session, .. } => on_node_name(catalog, rights, Resource::Session, &session.node),
-        Command::SessionCreate { session, .. } => on_node_name(catalog, rights, Resource::Session, &session.node),
-        Command::SessionDestroy { id } => on_session(state, rights, *id),
-        Command::Txn(operations) => on_txn(state, rights, operations),
-        Command::Register(registration) => register(state, rights, registration),
-        // Whoever may remove a node may remove its parts. Agents deregister with this right.
-        Command::Deregister { node, service, check } => {
-            on_node_name(catalog, rights, Resource::Node, node).or_else(|denied| match (service, check) {
-                (_, Some(id)) => on_old_check(catalog, rights, node, id),
+        | Command::LockRelease { lock: key, .. } => permissions.demand(Resource::Key, key.as_bytes(), Write),
+        Command::KvDeleteTree { prefix } => permissions.demand_all(Resource::Key, prefix.as_bytes(), Write),
+        Command::KvFenced { key, verb, .. } => on_key(permissions, key.as_bytes(), verb),
+        Command::SessionCreateWithin { session, .. } => {
+            on_node_name(catalog, permissions, Resource::Session, &session.node)
+        }
+        Command::SessionCreate { session, .. } => on_node_name(catalog, permissions, Resource::Session, &session.node),
+        Command::SessionDestroy { id } => on_session(state, permissions, *id),
+        Command::Txn(operations) => on_txn(state, permissions, operations),
+        Command::Register(registration) => register(state, permissions, registration),
+        // Whoever may remove a node may remove its parts. Agents deregister with this permission.
+        Command::Deregister { node, service, check } => on_node_name(catalog, permissions, Resource::Node, node)
+            .or_else(|denied| match (service, check) {
+                (_, Some(id)) => on_old_check(catalog, permissions, node, id),
                 (Some(id), None) => {
                     let row = catalog.service(node, id).ok_or(denied)?;
-                    rights.demand(Resource::Service, &row.service.name, Write)
+                    permissions.demand(Resource::Service, &row.service.name, Write)
                 }
                 (None, None) => Err(denied),
-            })
-        }
+            }),
         Command::QuerySet { id, query, .. } => {
-            on_query(state, rights, *id)?;
-            by_name(rights, &query.name, query.template)
+            on_query(state, permissions, *id)?;
+            by_name(permissions, &query.name, query.template)
         }
-        Command::QueryDelete { id } => on_query(state, rights, *id),
+        Command::QueryDelete { id } => on_query(state, permissions, *id),
         Command::Cluster(crate::state::ClusterChange::Configure { enforce_agent_tokens: Some(_), .. }) => {
-            rights.demand(Resource::Acl, "", Write)
+            permissions.demand(Resource::Acl, "", Write)
         }
         Command::Cluster(crate::state::ClusterChange::LowerAcl(_) | crate::state::ClusterChange::RaiseAcl(_)) => {
-            rights.demand(Resource::Acl, "", Write)
+            permissions.demand(Resource::Acl, "", Write)
         }
         Command::AutopilotSet { .. } | Command::Cluster(_) | Command::Authority(_) => {
-            rights.demand(Resource::Operator, "", Write)
+            permissions.demand(Resource::Operator, "", Write)
         }
-        Command::Config(change) => rights.demand(guarding(change.target().0), change.target().1, Write),
-        Command::Users(_) => rights.exercise(|rights| super::permit_users(state, rights, Write)),
-        Command::Etcd(change) => super::etcd::permit(state.etcd(), rights, change),
+        Command::Config(change) => permissions.demand(guarding(change.target().0), change.target().1, Write),
+        Command::Users(_) => permissions.exercise(|permissions| super::permit_users(state, permissions, Write)),
+        Command::Etcd(change) => super::etcd::permit(state.etcd(), permissions, change),
         Command::Migration(change) if change.protocol == crate::state::migration::Protocol::Etcd => {
-            rights.demand_all(Resource::EtcdKey, b"", Write)
+            permissions.demand_all(Resource::EtcdKey, b"", Write)
         }
-        Command::Folder(change) => on_folder(state, rights, change),
+        Command::Folder(change) => on_folder(state, permissions, change),
         // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.
         Command::Acl(_)
         | Command::Fenced { .. }
@@ -101,56 +103,56 @@ pub(super) fn on_command(state: &State, rights: &Demands<'_>, command: &Command)
         | Command::InstallRoot { .. }
         | Command::Enrollment(_)
         | Command::KeepHistory(_)
-        | Command::LockPass => rights.demand(Resource::Acl, "", Write),
+        | Command::LockPass => permissions.demand(Resource::Acl, "", Write),
     }
 }
 
 /// The operations of a transaction that are not allowed. A transaction that only reads is allowed, but its results leave out
 /// what the client may not see.
-pub fn refused_parts(state: &State, rights: &Rights, operations: &[Operation]) -> Vec<Failure> {
+pub fn refused_parts(state: &State, permissions: &Permissions, operations: &[Operation]) -> Vec<Failure> {
     let refused = |at: usize| {
-        let denied = permit_part(state, &Demands::new(rights), operations, at).err()?;
+        let denied = permit_part(state, &Demands::new(permissions), operations, at).err()?;
         Some(Failure { operation: at as u32, why: denied.to_string() })
     };
     (0..operations.len()).filter_map(refused).collect()
 }
 
-fn on_txn(state: &State, rights: &Demands<'_>, operations: &[Operation]) -> Result<(), Denied> {
-    (0..operations.len()).try_for_each(|at| permit_part(state, rights, operations, at))
+fn on_txn(state: &State, permissions: &Demands<'_>, operations: &[Operation]) -> Result<(), Denied> {
+    (0..operations.len()).try_for_each(|at| permit_part(state, permissions, operations, at))
 }
 
-fn permit_part(state: &State, rights: &Demands<'_>, operations: &[Operation], at: usize) -> Result<(), Denied> {
+fn permit_part(state: &State, permissions: &Demands<'_>, operations: &[Operation], at: usize) -> Result<(), Denied> {
     let catalog = state.catalog();
-    if let Err(denied) = permit_read(rights.rights, &operations[at])
+    if let Err(denied) = permit_read(permissions.permissions, &operations[at])
         && !operations.iter().all(Operation::only_reads)
     {
         return Err(denied);
     }
     match &operations[at] {
-        Operation::Kv { key, verb } => on_key(rights, key.as_bytes(), verb),
-        Operation::SessionDelete(id) => on_session(state, rights, *id),
+        Operation::Kv { key, verb } => on_key(permissions, key.as_bytes(), verb),
+        Operation::SessionDelete(id) => on_session(state, permissions, *id),
         Operation::GetRanges(_)
         | Operation::Node { verb: CatalogVerb::Get, .. }
         | Operation::Service { verb: CatalogVerb::Get, .. }
         | Operation::Check { verb: CatalogVerb::Get, .. } => Ok(()),
-        Operation::Node { node, .. } => on_node(catalog, rights, node),
+        Operation::Node { node, .. } => on_node(catalog, permissions, node),
         Operation::Service { verb: CatalogVerb::Set | CatalogVerb::Cas(_), node, service }
             if !service.name.is_empty() =>
         {
-            on_service(catalog, rights, node, service)
+            on_service(catalog, permissions, node, service)
         }
         Operation::Service { node, service, .. } => {
-            rights.offer(Resource::Service);
+            permissions.offer(Resource::Service);
             let there = catalog.service(node, &service.id).map(|row| &row.service.name);
-            there.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))?;
+            there.map_or(Ok(()), |name| permissions.demand(Resource::Service, name, Write))?;
             let name = if service.name.is_empty() { there } else { Some(&service.name) };
-            name.map_or(Ok(()), |name| rights.demand(Resource::Service, name, Write))
+            name.map_or(Ok(()), |name| permissions.demand(Resource::Service, name, Write))
         }
         Operation::Check {
             verb: CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_),
             node,
             check,
-        } => on_old_check(catalog, rights, node, &check.id),
+        } => on_old_check(catalog, permissions, node, &check.id),
         Operation::Check { node, check, .. } => {
             let beside = operations[..at].iter().rev().find_map(|earlier| match earlier {
                 Operation::Service { node: own, service, verb: CatalogVerb::Set | CatalogVerb::Cas(_) } => {
@@ -159,60 +161,60 @@ fn permit_part(state: &State, rights: &Demands<'_>, operations: &[Operation], at
                 }
                 _ => None,
             });
-            on_check(catalog, rights, node, check, beside)
+            on_check(catalog, permissions, node, check, beside)
         }
     }
 }
 
-fn on_key(rights: &Demands<'_>, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
+fn on_key(permissions: &Demands<'_>, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
     match verb {
         KvVerb::Get | KvVerb::GetOrEmpty | KvVerb::GetTree => Ok(()),
         KvVerb::CheckSession(_) | KvVerb::CheckIndex(_) | KvVerb::CheckFence(_) => {
-            rights.demand(Resource::Key, key, Read)
+            permissions.demand(Resource::Key, key, Read)
         }
-        KvVerb::DeleteTree => rights.demand_all(Resource::Key, key, Write),
+        KvVerb::DeleteTree => permissions.demand_all(Resource::Key, key, Write),
         KvVerb::Set { .. }
         | KvVerb::Cas { .. }
         | KvVerb::Lock { .. }
         | KvVerb::Unlock { .. }
         | KvVerb::Delete
-        | KvVerb::DeleteCas(_) => rights.demand(Resource::Key, key, Write),
+        | KvVerb::DeleteCas(_) => permissions.demand(Resource::Key, key, Write),
         // As in Consul. It only reads, so it permits no entry.
-        KvVerb::CheckNotExists => rights.rights.demand(Resource::Key, key, Write),
+        KvVerb::CheckNotExists => permissions.permissions.demand(Resource::Key, key, Write),
     }
 }
 
-fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Result<(), Denied> {
-    let on_edit = |edit: &Edit| rights.demand(Resource::Key, edit.key.as_bytes(), Write);
+fn on_folder(state: &State, permissions: &Demands<'_>, change: &FolderChange) -> Result<(), Denied> {
+    let on_edit = |edit: &Edit| permissions.demand(Resource::Key, edit.key.as_bytes(), Write);
     // A draft belongs to those who may write all its keys.
     let on_draft = |prefix: &Key, name: &str| {
         let mut edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)).peekable();
         match edits.peek() {
             Some(_) => edits.try_for_each(on_edit),
-            None => rights.demand(Resource::Key, prefix.as_bytes(), Write),
+            None => permissions.demand(Resource::Key, prefix.as_bytes(), Write),
         }
     };
     match change {
         FolderChange::SetRule { prefix, .. }
         | FolderChange::SetExtendedRule { prefix, .. }
         | FolderChange::Erase { prefix, recurse: true, .. } => {
-            rights.demand(Resource::Operator, "", Write)?;
-            rights.demand_all(Resource::Key, prefix.as_bytes(), Write)
+            permissions.demand(Resource::Operator, "", Write)?;
+            permissions.demand_all(Resource::Key, prefix.as_bytes(), Write)
         }
         FolderChange::Erase { prefix, .. } => {
-            rights.demand(Resource::Operator, "", Write)?;
-            rights.demand(Resource::Key, prefix.as_bytes(), Write)
+            permissions.demand(Resource::Operator, "", Write)?;
+            permissions.demand(Resource::Key, prefix.as_bytes(), Write)
         }
         FolderChange::EraseCopies { keys, bases } => {
-            rights.demand(Resource::Operator, "", Write)?;
+            permissions.demand(Resource::Operator, "", Write)?;
             let mut keys = keys.iter().chain(bases.iter().map(|(key, _)| key));
-            keys.try_for_each(|key| rights.demand(Resource::Key, key.as_bytes(), Write))
+            keys.try_for_each(|key| permissions.demand(Resource::Key, key.as_bytes(), Write))
         }
         FolderChange::Merge { name, merged, .. } => on_draft(&merged.prefix, name),
         FolderChange::Stage { edits, .. } => edits.iter().try_for_each(on_edit),
         FolderChange::Commit(Commit { prefix, edits, draft, .. }) => {
             if edits.is_empty() {
-                rights.demand(Resource::Key, prefix.as_bytes(), Write)?;
+                permissions.demand(Resource::Key, prefix.as_bytes(), Write)?;
             }
             edits.iter().try_for_each(on_edit)?;
             // A filter can select every host, and so would replace the review.
@@ -220,7 +222,7 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
             let (rules, folder) = (state.rules(), prefix.as_bytes());
             let mut rules = rules.protecting(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
             if draft.as_ref().is_some_and(|new| !is_limited(&new.canary)) && rules.any(|(_, rule)| rule.review) {
-                rights.demand(Resource::Operator, "", Write)?;
+                permissions.demand(Resource::Operator, "", Write)?;
             }
             let replaced = draft.as_ref().filter(|new| state.draft(prefix, &new.name).is_some());
             replaced.map_or(Ok(()), |new| on_draft(prefix, &new.name))
@@ -230,54 +232,60 @@ fn on_folder(state: &State, rights: &Demands<'_>, change: &FolderChange) -> Resu
         FolderChange::Report { prefix, .. }
         | FolderChange::InstanceReport { prefix, .. }
         | FolderChange::RetireHost { prefix, .. } => {
-            rights.exercise(|rights| rights.demand(Resource::Key, prefix.as_bytes(), Read))
+            permissions.exercise(|permissions| permissions.demand(Resource::Key, prefix.as_bytes(), Read))
         }
         // Only the server that has staged the parts proposes this.
-        FolderChange::Abandon { .. } => rights.demand(Resource::Acl, "", Write),
+        FolderChange::Abandon { .. } => permissions.demand(Resource::Acl, "", Write),
     }
 }
 
-/// Ending a session that does not exist needs no right.
-fn on_session(state: &State, rights: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
+/// Ending a session that does not exist needs no permission.
+fn on_session(state: &State, permissions: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
     let node = state.sessions().get(id).map(|row| &row.session.node);
-    node.map_or(Ok(()), |node| on_node_name(state.catalog(), rights, Resource::Session, node))
+    node.map_or(Ok(()), |node| on_node_name(state.catalog(), permissions, Resource::Session, node))
 }
 
-/// Checks the right to write a node or its sessions, under the given name and under the registered one.
-pub fn permit_on_node(catalog: &Catalog, rights: &Rights, resource: Resource, node: &str) -> Result<(), Denied> {
-    on_node_name(catalog, &Demands::new(rights), resource, node)
+/// Checks the permission to write a node or its sessions, under the given name and under the registered one.
+pub fn permit_on_node(
+    catalog: &Catalog,
+    permissions: &Permissions,
+    resource: Resource,
+    node: &str,
+) -> Result<(), Denied> {
+    on_node_name(catalog, &Demands::new(permissions), resource, node)
 }
 
-fn on_node_name(catalog: &Catalog, rights: &Demands<'_>, resource: Resource, node: &str) -> Result<(), Denied> {
-    rights.demand(resource, node, Write)?;
-    catalog.node(node).map_or(Ok(()), |row| rights.demand(resource, &row.node.name, Write))
+fn on_node_name(catalog: &Catalog, permissions: &Demands<'_>, resource: Resource, node: &str) -> Result<(), Denied> {
+    permissions.demand(resource, node, Write)?;
+    catalog.node(node).map_or(Ok(()), |row| permissions.demand(resource, &row.node.name, Write))
 }
 
-/// Writing an instance needs the right for its service, for the instance that it replaces, and for the service whose
-/// traffic it gets as a proxy.
-fn on_service(catalog: &Catalog, rights: &Demands<'_>, node: &str, service: &Service) -> Result<(), Denied> {
-    on_service_name(catalog, rights, &service.name)?;
+/// Writing an instance needs the permission for its service, for the instance that it replaces, and for the service
+/// whose traffic it gets as a proxy.
+fn on_service(catalog: &Catalog, permissions: &Demands<'_>, node: &str, service: &Service) -> Result<(), Denied> {
+    on_service_name(catalog, permissions, &service.name)?;
     if let Some(row) = catalog.service(node, &service.id) {
-        rights.demand(Resource::Service, &row.service.name, Write)?;
+        permissions.demand(Resource::Service, &row.service.name, Write)?;
     }
     // This marks a server, and the leader removes the node of a server that raft does not know.
     if service.id == "consul" && service.meta.contains_key("raft_version") {
-        on_node_name(catalog, rights, Resource::Node, node)?;
+        on_node_name(catalog, permissions, Resource::Node, node)?;
     }
     if service.kind == PROXY {
         let mesh: Mesh = serde_json::from_str(&service.mesh).unwrap_or_default();
-        on_service_name(catalog, rights, &mesh.proxy.destination_service_name)?;
+        on_service_name(catalog, permissions, &mesh.proxy.destination_service_name)?;
     }
     Ok(())
 }
 
-/// An instance of `DB` is found by those who look for `db`. So a new spelling needs the right for the existing ones.
-fn on_service_name(catalog: &Catalog, rights: &Demands<'_>, name: &str) -> Result<(), Denied> {
-    rights.demand(Resource::Service, name, Write)?;
+/// An instance of `DB` is found by those who look for `db`. So a new spelling needs the permission for the existing
+/// ones.
+fn on_service_name(catalog: &Catalog, permissions: &Demands<'_>, name: &str) -> Result<(), Denied> {
+    permissions.demand(Resource::Service, name, Write)?;
     if catalog.instances(name).any(|row| row.service.name == name) {
         return Ok(());
     }
-    catalog.instances(name).try_for_each(|row| rights.demand(Resource::Service, &row.service.name, Write))
+    catalog.instances(name).try_for_each(|row| permissions.demand(Resource::Service, &row.service.name, Write))
 }
 
 /// The id of the service for which the id of a check is reserved, or an empty text for the node. Such an id has its
@@ -291,54 +299,55 @@ pub fn reserved_for(check: &str) -> Option<&str> {
 }
 
 /// If a node is registered with the id of another node, the other node is removed with everything on it. So this needs
-/// the right for both.
-fn on_node(catalog: &Catalog, rights: &Demands<'_>, node: &Node) -> Result<(), Denied> {
-    on_node_name(catalog, rights, Resource::Node, &node.name)?;
+/// the permission for both.
+fn on_node(catalog: &Catalog, permissions: &Demands<'_>, node: &Node) -> Result<(), Denied> {
+    on_node_name(catalog, permissions, Resource::Node, &node.name)?;
     let before = node.id.and_then(|id| catalog.node_by_id(id));
-    before.map_or(Ok(()), |row| rights.demand(Resource::Node, &row.node.name, Write))
+    before.map_or(Ok(()), |row| permissions.demand(Resource::Node, &row.node.name, Write))
 }
 
-/// Writing a check needs the right for its service or node, and also for the service or node that it belonged to
+/// Writing a check needs the permission for its service or node, and also for the service or node that it belonged to
 /// before. `beside` is a service that the same request registers.
 fn on_check(
     catalog: &Catalog,
-    rights: &Demands<'_>,
+    permissions: &Demands<'_>,
     node: &str,
     check: &Check,
     beside: Option<&Service>,
 ) -> Result<(), Denied> {
     if catalog.check(node, &check.id).is_some() {
-        on_old_check(catalog, rights, node, &check.id)?;
+        on_old_check(catalog, permissions, node, &check.id)?;
     }
     [check.service_id.as_str()].into_iter().chain(reserved_for(&check.id)).try_for_each(|owner| {
         let beside = beside.filter(|service| service.id.eq_ignore_ascii_case(owner));
         let service = beside.or_else(|| catalog.service(node, owner).map(|row| &row.service));
-        on_part(catalog, rights, node, service.map_or("", |service| &service.name))
+        on_part(catalog, permissions, node, service.map_or("", |service| &service.name))
     })
 }
 
-/// Removing a check needs the right for its service or node. Without a check, the right for the node is enough.
-fn on_old_check(catalog: &Catalog, rights: &Demands<'_>, node: &str, id: &str) -> Result<(), Denied> {
+/// Removing a check needs the permission for its service or node. Without a check, the permission for the node is
+/// enough.
+fn on_old_check(catalog: &Catalog, permissions: &Demands<'_>, node: &str, id: &str) -> Result<(), Denied> {
     // The name in the check is an old one if the service was renamed.
     let service = catalog.check(node, id).and_then(|row| catalog.service(node, &row.check.service_id));
-    on_part(catalog, rights, node, service.map_or("", |row| &row.service.name))
+    on_part(catalog, permissions, node, service.map_or("", |row| &row.service.name))
 }
 
-/// The check of a service needs a right for the service, all others a right for the node.
-fn on_part(catalog: &Catalog, rights: &Demands<'_>, node: &str, service: &str) -> Result<(), Denied> {
+/// The check of a service needs a permission for the service, all others a permission for the node.
+fn on_part(catalog: &Catalog, permissions: &Demands<'_>, node: &str, service: &str) -> Result<(), Denied> {
     match service {
-        "" => on_node_name(catalog, rights, Resource::Node, node),
-        service => rights.demand(Resource::Service, service, Write),
+        "" => on_node_name(catalog, permissions, Resource::Node, node),
+        service => permissions.demand(Resource::Service, service, Write),
     }
 }
 
-fn register(state: &State, rights: &Demands<'_>, registration: &Registration) -> Result<(), Denied> {
+fn register(state: &State, permissions: &Demands<'_>, registration: &Registration) -> Result<(), Denied> {
     let Registration { node, skip_node, service, checks } = registration;
     let catalog = state.catalog();
     if service.is_none() && checks.is_empty() {
-        rights.offer(Resource::Node);
+        permissions.offer(Resource::Node);
     }
-    // A registration that does not change the node needs no right for it.
+    // A registration that does not change the node needs no permission for it.
     let known = |row: &Node| {
         let same_id = node.id.is_none() || node.id == row.id;
         same_id
@@ -348,26 +357,26 @@ fn register(state: &State, rights: &Demands<'_>, registration: &Registration) ->
             && row.meta == node.meta
     };
     if !skip_node && !catalog.node(&node.name).is_some_and(|row| known(&row.node)) {
-        on_node(catalog, rights, node)?;
+        on_node(catalog, permissions, node)?;
     }
     if let Some(service) = service {
-        on_service(catalog, rights, &node.name, service)?;
+        on_service(catalog, permissions, &node.name, service)?;
     }
-    checks.iter().try_for_each(|check| on_check(catalog, rights, &node.name, check, service.as_ref()))
+    checks.iter().try_for_each(|check| on_check(catalog, permissions, &node.name, check, service.as_ref()))
 }
 
-/// Checks the right for the existing query, if there is one.
-fn on_query(state: &State, rights: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
+/// Checks the permission for the existing query, if there is one.
+fn on_query(state: &State, permissions: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
     let there = state.queries().get(id).map(|row| &row.query);
-    there.map_or(Ok(()), |query| by_name(rights, &query.name, query.template))
+    there.map_or(Ok(()), |query| by_name(permissions, &query.name, query.template))
 }
 
 /// No rule applies to a query without a name. It is open to whoever may write any query, session or service.
-fn by_name(rights: &Demands<'_>, name: &str, template: bool) -> Result<(), Denied> {
+fn by_name(permissions: &Demands<'_>, name: &str, template: bool) -> Result<(), Denied> {
     if !name.is_empty() || template {
-        return rights.demand(Resource::Query, name, Write);
+        return permissions.demand(Resource::Query, name, Write);
     }
-    let any = |resource| rights.exercise(|rights| rights.demand_any(resource, Write));
+    let any = |resource| permissions.exercise(|permissions| permissions.demand_any(resource, Write));
     any(Resource::Session).or_else(|_| any(Resource::Service)).or_else(|_| any(Resource::Query))
 }
 
@@ -408,18 +417,18 @@ mod tests {
         Check { id: id.into(), name: id.into(), service_id: service.into(), ..Check::default() }
     }
 
-    fn rights(rules: &str) -> Rights {
-        Rights::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny)
+    fn permissions(rules: &str) -> Permissions {
+        Permissions::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny)
     }
 
     /// Whether a registration and a transaction may write a check of node `a`. Both must give the same answer.
     fn writes(rules: &str, check: Check) -> bool {
-        let (state, rights) = (state(), rights(rules));
+        let (state, permissions) = (state(), permissions(rules));
         let node = state.catalog().node("a").unwrap().node.clone();
         let operation = Operation::Check { verb: CatalogVerb::Set, node: "a".into(), check: check.clone() };
         let registration = Registration { node, skip_node: false, service: None, checks: vec![check] };
-        let by_txn = permit(&state, &rights, &Command::Txn(vec![operation])).is_ok();
-        assert_eq!(by_txn, permit(&state, &rights, &Command::Register(Box::new(registration))).is_ok());
+        let by_txn = permit(&state, &permissions, &Command::Txn(vec![operation])).is_ok();
+        assert_eq!(by_txn, permit(&state, &permissions, &Command::Register(Box::new(registration))).is_ok());
         by_txn
     }
 
@@ -443,7 +452,7 @@ mod tests {
         let meta = [("raft_version".to_string(), "3".to_string())].into_iter().collect();
         let service = Service { id: "consul".into(), name: "consul".into(), meta, ..Service::default() };
         let command = Command::Txn(vec![Operation::Service { verb: CatalogVerb::Set, node: "a".into(), service }]);
-        let may = |rules: &str| permit(&state(), &rights(rules), &command).is_ok();
+        let may = |rules: &str| permit(&state(), &permissions(rules), &command).is_ok();
         let services = "service_prefix \"\" { policy = \"write\" }";
         assert!(!may(services) && may(&format!("{services} node \"a\" {{ policy = \"write\" }}")));
     }
@@ -455,7 +464,7 @@ mod tests {
         let registration = Registration { node: taken.clone(), skip_node: false, service: None, checks: Vec::new() };
         let operation = Operation::Node { verb: CatalogVerb::Set, node: taken };
         for command in [Command::Register(Box::new(registration)), Command::Txn(vec![operation])] {
-            let may = |rules| permit(&state, &rights(rules), &command).is_ok();
+            let may = |rules| permit(&state, &permissions(rules), &command).is_ok();
             assert!(!may("node \"new\" { policy = \"write\" }"));
             assert!(may("node \"new\" { policy = \"write\" } node \"b\" { policy = \"write\" }"));
         }

@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{Access, Bearer, Denied, Resource, Rights};
+use super::{Access, Bearer, Denied, Permissions, Resource};
 use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
 use crate::state::txn::{Given, Operation};
 use crate::state::{SessionRow, State};
 
-/// A right, by its kind. The name of the key or the node is in the request.
+/// A permission, by its kind. The name of the key or the node is in the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
-pub enum Right {
+pub enum Permission {
     Key(Access),
     Session(Access),
     Node(Access),
@@ -23,7 +23,7 @@ pub enum Right {
     Operator(Access),
     Acl(Access),
     Keyring(Access),
-    /// Each operation of a transaction needs its own right.
+    /// Each operation of a transaction needs its own permission.
     EachOperation,
     /// Everything, secrets included.
     Everything,
@@ -32,45 +32,45 @@ pub enum Right {
     Znode(Access),
 }
 
-impl Right {
-    /// The resource by which this right filters a list.
+impl Permission {
+    /// The resource by which this permission filters a list.
     pub(super) fn filtered(self) -> Option<Resource> {
         match self {
-            Right::Key(_) => Some(Resource::Key),
-            Right::Session(_) => Some(Resource::Session),
-            Right::Node(_) => Some(Resource::Node),
-            Right::Service(_) => Some(Resource::Service),
-            Right::Query(_) => Some(Resource::Query),
-            Right::Event(_) => Some(Resource::Event),
-            Right::Intention(_) => Some(Resource::Intention),
+            Permission::Key(_) => Some(Resource::Key),
+            Permission::Session(_) => Some(Resource::Session),
+            Permission::Node(_) => Some(Resource::Node),
+            Permission::Service(_) => Some(Resource::Service),
+            Permission::Query(_) => Some(Resource::Query),
+            Permission::Event(_) => Some(Resource::Event),
+            Permission::Intention(_) => Some(Resource::Intention),
             _ => None,
         }
     }
 
-    /// What this right demands of every request to the node `agent`. `None` if the request names the resource, so that
-    /// only its handler can check it.
+    /// What this permission demands of every request to the node `agent`. `None` if the request names the resource, so
+    /// that only its handler can check it.
     pub fn fixed(self, agent: &str) -> Option<(Resource, &str, Access)> {
         match self {
-            Right::Acl(access) => Some((Resource::Acl, "", access)),
-            Right::Everything => Some((Resource::Acl, "", Access::Write)),
-            Right::Keyring(access) => Some((Resource::Keyring, "", access)),
-            Right::Operator(access) => Some((Resource::Operator, "", access)),
-            Right::Agent(access) => Some((Resource::Agent, agent, access)),
-            Right::Key(_)
-            | Right::Session(_)
-            | Right::Node(_)
-            | Right::Service(_)
-            | Right::Query(_)
-            | Right::Event(_)
-            | Right::Intention(_)
-            | Right::EtcdKey(_)
-            | Right::Znode(_)
-            | Right::EachOperation => None,
+            Permission::Acl(access) => Some((Resource::Acl, "", access)),
+            Permission::Everything => Some((Resource::Acl, "", Access::Write)),
+            Permission::Keyring(access) => Some((Resource::Keyring, "", access)),
+            Permission::Operator(access) => Some((Resource::Operator, "", access)),
+            Permission::Agent(access) => Some((Resource::Agent, agent, access)),
+            Permission::Key(_)
+            | Permission::Session(_)
+            | Permission::Node(_)
+            | Permission::Service(_)
+            | Permission::Query(_)
+            | Permission::Event(_)
+            | Permission::Intention(_)
+            | Permission::EtcdKey(_)
+            | Permission::Znode(_)
+            | Permission::EachOperation => None,
         }
     }
 }
 
-/// Whether something was left out of an answer for lack of a right. Clones share the flag.
+/// Whether something was left out of an answer for lack of a permission. Clones share the flag.
 #[derive(Debug, Clone, Default)]
 pub struct Filtered(Arc<AtomicBool>);
 
@@ -88,7 +88,7 @@ impl Filtered {
 /// What a client may see. Cloning copies two pointers.
 #[derive(Debug, Clone)]
 pub struct Authorizer {
-    rights: Rights,
+    permissions: Permissions,
     /// Whether access control is off.
     open: bool,
     filtered: Filtered,
@@ -97,7 +97,7 @@ pub struct Authorizer {
 impl Authorizer {
     /// The accessor id of the token whose permissions these are. `None` if they do not come from a token.
     pub fn accessor(&self) -> Option<uuid::Uuid> {
-        match self.rights.bearer() {
+        match self.permissions.bearer() {
             bearer if self.open || *bearer == Bearer::PRIMARY_DOWN => None,
             Bearer::Anonymous => Some(ANONYMOUS),
             Bearer::Token(accessor) => Some(*accessor),
@@ -105,24 +105,24 @@ impl Authorizer {
         }
     }
 
-    /// Shows what `rights` allow, and sets `filtered` when it leaves something out.
-    pub fn new(rights: Rights, filtered: Filtered) -> Authorizer {
-        Authorizer { rights, open: false, filtered }
+    /// Shows what `permissions` allow, and sets `filtered` when it leaves something out.
+    pub fn new(permissions: Permissions, filtered: Filtered) -> Authorizer {
+        Authorizer { permissions, open: false, filtered }
     }
 
     /// Shows everything, as without access control.
     pub fn open() -> Authorizer {
-        Authorizer { rights: Rights::everything(), open: true, filtered: Filtered::default() }
+        Authorizer { permissions: Permissions::everything(), open: true, filtered: Filtered::default() }
     }
 
-    /// The same without allocations. `everything` must be [`Rights::everything`].
-    pub(super) fn open_with(everything: Rights, filtered: Filtered) -> Authorizer {
-        Authorizer { rights: everything, open: true, filtered }
+    /// The same without allocations. `everything` must be [`Permissions::everything`].
+    pub(super) fn open_with(everything: Permissions, filtered: Filtered) -> Authorizer {
+        Authorizer { permissions: everything, open: true, filtered }
     }
 
     /// What the client may do.
-    pub fn rights(&self) -> &Rights {
-        &self.rights
+    pub fn permissions(&self) -> &Permissions {
+        &self.permissions
     }
 
     /// Whether access control is off, so that nothing has to be left out.
@@ -131,17 +131,17 @@ impl Authorizer {
     }
 
     fn shows(&self, resource: Resource, name: impl AsRef<[u8]>) -> bool {
-        let shown = self.open || self.rights.allows(resource, name, Access::Read);
+        let shown = self.open || self.permissions.allows(resource, name, Access::Read);
         if !shown {
             self.filtered.0.store(true, Ordering::Relaxed);
         }
         shown
     }
 
-    /// Whether a list that needs these rights can lack rows, whatever rows exist. Its keys begin with `prefix`.
-    pub fn may_filter(&self, needs: &[Right], prefix: &[u8]) -> bool {
-        needs.iter().filter_map(|right| right.filtered()).any(|resource| {
-            !self.rights.allows_all(resource, if resource == Resource::Key { prefix } else { &[] }, Access::Read)
+    /// Whether a list that needs these permissions can lack rows, whatever rows exist. Its keys begin with `prefix`.
+    pub fn may_filter(&self, needs: &[Permission], prefix: &[u8]) -> bool {
+        needs.iter().filter_map(|permission| permission.filtered()).any(|resource| {
+            !self.permissions.allows_all(resource, if resource == Resource::Key { prefix } else { &[] }, Access::Read)
         })
     }
 
@@ -160,10 +160,10 @@ impl Authorizer {
         self.shows(Resource::Service, name)
     }
 
-    /// Whether the client may see this intention: that needs the right for its destination, or for its source.
+    /// Whether the client may see this intention: that needs the permission for its destination, or for its source.
     pub fn intention(&self, own: &crate::api::intention::Intention) -> bool {
         let by_source =
-            own.source_name != "*" && self.rights.allows(Resource::Intention, &own.source_name, Access::Read);
+            own.source_name != "*" && self.permissions.allows(Resource::Intention, &own.source_name, Access::Read);
         by_source || self.shows(Resource::Intention, &own.destination_name)
     }
 
@@ -197,7 +197,7 @@ impl Authorizer {
     /// Whether the client may see this prepared query. One without a name is known only to those who have its id.
     pub fn query(&self, name: &str, template: bool) -> bool {
         match name.is_empty() && !template {
-            true => self.open || self.rights.allows(Resource::Acl, "", Access::Write),
+            true => self.open || self.permissions.allows(Resource::Acl, "", Access::Write),
             false => self.shows(Resource::Query, name),
         }
     }
@@ -217,25 +217,28 @@ impl Authorizer {
         state.visible_bytes(operations, most, &|given| self.given(given))
     }
 
-    /// Checks a right.
+    /// Checks a permission.
     ///
     /// # Errors
-    /// The right is missing.
+    /// The permission is missing.
     pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
-        self.rights.demand(resource, name, wanted)
+        self.permissions.demand(resource, name, wanted)
     }
 
-    /// Checks the rights of an endpoint, except those that depend on a name in the request. `agent` is the name of the
-    /// node that answers.
+    /// Checks the permissions of an endpoint, except those that depend on a name in the request. `agent` is the name of
+    /// the node that answers.
     ///
     /// # Errors
-    /// A right is missing.
-    pub fn authorize_endpoint(&self, needs: &[Right], agent: &str) -> Result<(), Denied> {
+    /// A permission is missing.
+    pub fn authorize_endpoint(&self, needs: &[Permission], agent: &str) -> Result<(), Denied> {
         // An empty list would have the index of the whole one, so its client would not ask again after the outage.
-        if self.rights.is_unconfirmed() {
-            needs.iter().filter_map(|right| right.filtered()).try_for_each(|it| self.demand(it, "", Access::Read))?;
+        if self.permissions.is_unconfirmed() {
+            needs
+                .iter()
+                .filter_map(|permission| permission.filtered())
+                .try_for_each(|it| self.demand(it, "", Access::Read))?;
         }
-        let mut fixed = needs.iter().filter_map(|right| right.fixed(agent));
+        let mut fixed = needs.iter().filter_map(|permission| permission.fixed(agent));
         fixed.try_for_each(|(resource, name, access)| self.demand(resource, name, access))
     }
 }

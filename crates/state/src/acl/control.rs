@@ -1,4 +1,4 @@
-//! Finds the rights of a token in the state, and creates the first policies and tokens.
+//! Finds the permissions of a token in the state, and creates the first policies and tokens.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::compiled::Compiled;
 use super::secondary::{Resolution, Secondary, TokenResolver};
-use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Resource, Rights, Rules};
+use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Permissions, Resource, Rules};
 use crate::limits::POLICIES_AT_ONCE;
 use crate::secret::Secret;
 use crate::state::acl::{
@@ -28,7 +28,7 @@ fn everything(access: Access) -> String {
 }
 
 /// What every cluster with access control has: the built-in policies, the anonymous token, and a first token with all
-/// rights, if the configuration has its secret. `management` is its accessor and that secret.
+/// permissions, if the configuration has its secret. `management` is its accessor and that secret.
 pub fn founded(management: Option<(Uuid, Secret)>, created: u64) -> Change {
     let policy = |name: &str, description: &str, access| Policy {
         name: name.into(),
@@ -50,20 +50,20 @@ pub fn founded(management: Option<(Uuid, Secret)>, created: u64) -> Change {
     Change::Found { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
 }
 
-/// A token with all rights.
+/// A token with all permissions.
 pub fn manager(secret: Secret, description: &str, created: u64) -> Token {
     let grants = Grants { policies: vec![MANAGEMENT], ..Grants::default() };
     Token { secret, description: description.into(), grants, created, ..Token::default() }
 }
 
-/// What a node does if it cannot learn the current rights of a token.
+/// What a node does if it cannot learn the current permissions of a token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DownPolicy {
-    /// Everybody has all rights.
+    /// Everybody has all permissions.
     Allow,
-    /// Nobody has any rights.
+    /// Nobody has any permissions.
     Deny,
-    /// The cached rights continue to apply.
+    /// The cached permissions continue to apply.
     Extend,
 }
 
@@ -103,18 +103,18 @@ pub trait ClusterView: fmt::Debug + Send + Sync {
     }
 }
 
-/// Finds the rights of tokens on a node. On a server, the stricter of its configuration and of the state counts.
+/// Finds the permissions of tokens on a node. On a server, the stricter of its configuration and of the state counts.
 #[derive(Debug)]
 pub struct AccessControl {
     /// `acl.enabled`
     enabled: bool,
     /// `acl.default_policy`: the access if no policy matches.
     otherwise: Access,
-    /// `acl.enable_key_list_policy`: whether listing keys needs the right `list`.
+    /// `acl.enable_key_list_policy`: whether listing keys needs the permission `list`.
     pub key_lists: bool,
-    /// `acl.down_policy = "async-cache"`: whether a client agent uses expired rights while it refreshes them.
+    /// `acl.down_policy = "async-cache"`: whether a client agent uses expired permissions while it refreshes them.
     pub async_cache: bool,
-    everything: Rights,
+    everything: Permissions,
     datacenter: String,
     /// The primary datacenter, if it is another one. Only there may the first token be created.
     pub primary: Option<String>,
@@ -144,7 +144,7 @@ impl AccessControl {
             otherwise,
             key_lists,
             async_cache: false,
-            everything: Rights::everything(),
+            everything: Permissions::everything(),
             datacenter: datacenter.into(),
             primary: None,
             compiled: Compiled::default(),
@@ -214,24 +214,25 @@ impl AccessControl {
             || self.cluster.get().is_some_and(|cluster| !cluster.has_caught_up() || cluster.acl_mode() > AclMode::Off)
     }
 
-    /// The rights of the token with this secret. An empty secret means the anonymous token.
+    /// The permissions of the token with this secret. An empty secret means the anonymous token.
     ///
     /// # Errors
     /// No token has this secret, or the token has expired.
-    pub fn rights(&self, state: &State, secret: &str) -> Result<Rights, UnknownToken> {
+    pub fn permissions(&self, state: &State, secret: &str) -> Result<Permissions, UnknownToken> {
         if !self.is_on_in(state) {
             return Ok(self.everything.clone());
         }
         let otherwise = if state.acl_mode() == AclMode::Deny { Access::Deny } else { self.otherwise };
-        if let Some(Resolution { rights, .. }) = self.resolver_for(state, secret).and_then(|it| it.cached(secret)) {
-            return rights.map(|rights| rights.with_default(otherwise)).ok_or(UnknownToken);
+        if let Some(Resolution { permissions, .. }) = self.resolver_for(state, secret).and_then(|it| it.cached(secret))
+        {
+            return permissions.map(|permissions| permissions.with_default(otherwise)).ok_or(UnknownToken);
         }
         let borne = token(state, secret);
-        if let Some(rights) = self.secondary.get().and_then(|secondary| secondary.down_rights(state, borne)) {
-            return Ok(rights);
+        if let Some(permissions) = self.secondary.get().and_then(|secondary| secondary.down_permissions(state, borne)) {
+            return Ok(permissions);
         }
         let Some((accessor, row)) = borne else {
-            let anonymous = secret.is_empty().then(|| Rights::new(Bearer::Anonymous, Rules::default(), otherwise));
+            let anonymous = secret.is_empty().then(|| Permissions::new(Bearer::Anonymous, Rules::default(), otherwise));
             return anonymous.ok_or(UnknownToken);
         };
         if row.has_expired(state, || self.time()) {
@@ -240,7 +241,7 @@ impl AccessControl {
         self.check_policies(state, state.index_of(Subject::Acl));
         let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
         let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, &self.datacenter);
-        Ok(Rights::sharing(bearer, rules, otherwise))
+        Ok(Permissions::sharing(bearer, rules, otherwise))
     }
 
     /// The longest time for which a token can go on working. `None` if it does not expire.
@@ -251,36 +252,36 @@ impl AccessControl {
         }
     }
 
-    /// The rights that a global token has in another datacenter, which sets their default itself.
-    pub fn rights_in(&self, datacenter: &str, state: &State, secret: &str) -> Option<Rights> {
+    /// The permissions that a global token has in another datacenter, which sets their default itself.
+    pub fn permissions_in(&self, datacenter: &str, state: &State, secret: &str) -> Option<Permissions> {
         let is_valid = |row: &TokenRow| !row.token.local && !row.has_expired(state, || self.time());
         let (accessor, row) = token(state, secret).filter(|(_, row)| is_valid(row))?;
         let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
         let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, datacenter);
-        Some(Rights::sharing(bearer, rules, Access::Deny))
+        Some(Permissions::sharing(bearer, rules, Access::Deny))
     }
 
     /// What the owner of a token may see of this state.
     ///
     /// # Errors
-    /// As [`AccessControl::rights`].
+    /// As [`AccessControl::permissions`].
     pub fn authorizer(&self, state: &State, secret: &str, filtered: &Filtered) -> Result<Authorizer, UnknownToken> {
         Ok(match self.is_on_in(state) {
-            true => Authorizer::new(self.rights(state, secret)?, filtered.clone()),
+            true => Authorizer::new(self.permissions(state, secret)?, filtered.clone()),
             false => Authorizer::open_with(self.everything.clone(), filtered.clone()),
         })
     }
 
     /// The same for a protocol that cannot refuse a request: an unknown token sees nothing.
     pub fn authorizer_or_deny(&self, state: &State, secret: &str, filtered: &Filtered) -> Authorizer {
-        let nothing = || Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny);
+        let nothing = || Permissions::new(Bearer::Anonymous, Rules::default(), Access::Deny);
         self.authorizer(state, secret, filtered).unwrap_or_else(|_| Authorizer::new(nothing(), filtered.clone()))
     }
 
-    /// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the right `list` to it.
+    /// With `acl.enable_key_list_policy`, asking for the keys with a prefix needs the permission `list` to it.
     ///
     /// # Errors
-    /// The right is missing.
+    /// The permission is missing.
     pub fn authorize_listing(&self, authorizer: &Authorizer, prefix: &[u8]) -> Result<(), Denied> {
         if self.key_lists { authorizer.demand(Resource::Key, prefix, Access::List) } else { Ok(()) }
     }
@@ -370,17 +371,18 @@ mod tests {
             Reply::Done(true)
         );
 
-        let rights = control.rights(&state, "s").unwrap();
-        assert!(rights.allows(Resource::Key, "app/a", Access::Write));
+        let permissions = control.permissions(&state, "s").unwrap();
+        assert!(permissions.allows(Resource::Key, "app/a", Access::Write));
         assert!(
-            rights.allows(Resource::Service, "web", Access::Write) && rights.allows(Resource::Node, "n1", Access::Read)
+            permissions.allows(Resource::Service, "web", Access::Write)
+                && permissions.allows(Resource::Node, "n1", Access::Read)
         );
-        assert!(!rights.allows(Resource::Node, "n1", Access::Write), "another datacenter's node");
-        assert!(!control.rights(&state, "").unwrap().allows(Resource::Key, "app/a", Access::Read));
-        assert_eq!(control.rights(&state, "t").unwrap_err(), UnknownToken);
+        assert!(!permissions.allows(Resource::Node, "n1", Access::Write), "another datacenter's node");
+        assert!(!control.permissions(&state, "").unwrap().allows(Resource::Key, "app/a", Access::Read));
+        assert_eq!(control.permissions(&state, "t").unwrap_err(), UnknownToken);
 
         apply(&mut state, 0, Change::SetPolicy { id: policy_id, new: false, policy: policy(vec!["dc2".into()]) });
-        assert!(!control.rights(&state, "s").unwrap().allows(Resource::Key, "app/a", Access::Read), "at once");
+        assert!(!control.permissions(&state, "s").unwrap().allows(Resource::Key, "app/a", Access::Read), "at once");
     }
 
     #[test]
@@ -388,10 +390,10 @@ mod tests {
         let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
         let Change::SetToken { accessor, new, token, .. } = token("s", Grants::default()) else { panic!() };
         apply(&mut state, 5, Change::SetToken { accessor, new, token, life: Some(Duration::from_millis(10)) });
-        assert!(control.rights(&state, "s").is_ok());
+        assert!(control.permissions(&state, "s").is_ok());
         assert_eq!(state.next_due(), Some(LogTime(15)));
         apply(&mut state, 15, founded(None, 0));
-        assert_eq!(control.rights(&state, "s").unwrap_err(), UnknownToken);
+        assert_eq!(control.permissions(&state, "s").unwrap_err(), UnknownToken);
         let entry = Entry::new(LogTime(15), Command::LockPass);
         state.apply(1, &entry, &mut Vec::new());
         assert!(state.acl().token(accessor).is_none() && state.next_due().is_none());
@@ -403,15 +405,15 @@ mod tests {
         apply(&mut state, 0, founded(None, 0));
         let seen = state.index_of(Subject::Revoked);
         let write = |state: &mut State| {
-            let entry = Entry { rights: Some(seen), ..Entry::new(LogTime(0), Command::LockPass) };
+            let entry = Entry { permissions: Some(seen), ..Entry::new(LogTime(0), Command::LockPass) };
             state.apply(1, &entry, &mut Vec::new()).reply.unwrap()
         };
         let new = token("s", Grants::default());
         let Change::SetToken { accessor, .. } = new else { panic!() };
         apply(&mut state, 0, new);
-        assert_ne!(write(&mut state), Reply::RightsChanged, "a new token takes nothing away");
+        assert_ne!(write(&mut state), Reply::PermissionsChanged, "a new token takes nothing away");
         assert_eq!(apply(&mut state, 0, Change::DropToken(accessor)), Reply::Done(true));
-        assert_eq!(write(&mut state), Reply::RightsChanged);
+        assert_eq!(write(&mut state), Reply::PermissionsChanged);
     }
 
     #[test]
@@ -421,17 +423,18 @@ mod tests {
             let mut state = State::default();
             apply(&mut state, 0, founded(None, 0));
             apply(&mut state, 0, token("s", Grants { policies, ..Grants::default() }));
-            let rights = control.rights(&state, "s").unwrap();
+            let permissions = control.permissions(&state, "s").unwrap();
             for resource in [Resource::EtcdKey, Resource::Znode, Resource::Intention, Resource::Mesh] {
-                assert_eq!(rights.access(resource, "/x"), expected, "{resource:?}");
+                assert_eq!(permissions.access(resource, "/x"), expected, "{resource:?}");
             }
         }
     }
 
     #[test]
     fn what_is_built_in_reads_and_allows_everything_or_to_read_everything() {
-        let [manage, read] = [Access::Write, Access::Read]
-            .map(|access| Rights::new(Bearer::Anonymous, Rules::parse(&everything(access)).unwrap(), Access::Deny));
+        let [manage, read] = [Access::Write, Access::Read].map(|access| {
+            Permissions::new(Bearer::Anonymous, Rules::parse(&everything(access)).unwrap(), Access::Deny)
+        });
         for resource in Resource::ALL {
             assert_eq!((manage.access(resource, "x"), read.access(resource, "x")), (Access::Write, Access::Read));
         }

@@ -1,80 +1,81 @@
-//! The rights that etcd's calls need. A range is allowed as a whole or refused, and never filtered.
+//! The permissions that etcd's calls need. A range is allowed as a whole or refused, and never filtered.
 
 use std::collections::BTreeSet;
 
 use super::Access::{self, Read, Write};
-use super::permission::Demands;
-use super::{Denied, Resource, Rights};
+use super::authorization::Demands;
+use super::{Denied, Permissions, Resource};
 use crate::state::etcd::{Change, KeyRange, KeySpace, Op, Txn};
 
 pub(super) fn permit(keys: &KeySpace, demands: &Demands<'_>, change: &Change) -> Result<(), Denied> {
     match change {
-        Change::Txn(txn) if txn.only_reads() => permit_txn(keys, demands.rights, txn),
-        _ => demands.exercise(|rights| permit_write(keys, rights, change)),
+        Change::Txn(txn) if txn.only_reads() => permit_txn(keys, demands.permissions, txn),
+        _ => demands.exercise(|permissions| permit_write(keys, permissions, change)),
     }
 }
 
-fn permit_write(keys: &KeySpace, rights: &Rights, change: &Change) -> Result<(), Denied> {
+fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> Result<(), Denied> {
     match change {
-        Change::Txn(txn) => permit_txn(keys, rights, txn),
-        Change::Compact(_) | Change::Import(_) => rights.demand_range(&KeyRange::prefix(b""), Write),
-        Change::Grant { .. } => permit_empty_lease(rights, Write),
-        Change::Revoke(lease) => permit_lease(keys, rights, *lease, Write),
+        Change::Txn(txn) => permit_txn(keys, permissions, txn),
+        Change::Compact(_) | Change::Import(_) => permissions.demand_range(&KeyRange::prefix(b""), Write),
+        Change::Grant { .. } => permit_empty_lease(permissions, Write),
+        Change::Revoke(lease) => permit_lease(keys, permissions, *lease, Write),
         // Only servers propose these.
         Change::Expire { .. } | Change::KeepHistory(_) | Change::Advertise { .. } => {
-            rights.demand(Resource::Acl, "", Write)
+            permissions.demand(Resource::Acl, "", Write)
         }
     }
 }
 
-/// Checks the rights for all branches of a transaction.
+/// Checks the permissions for all branches of a transaction.
 ///
 /// # Errors
-/// A right is missing.
-pub fn permit_txn(keys: &KeySpace, rights: &Rights, txn: &Txn) -> Result<(), Denied> {
-    txn.comparisons().try_for_each(|compare| rights.demand_range(&compare.range, Read))?;
+/// A permission is missing.
+pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Result<(), Denied> {
+    txn.comparisons().try_for_each(|compare| permissions.demand_range(&compare.range, Read))?;
     let mut checked = BTreeSet::from([0]);
     txn.operations().try_for_each(|operation| match operation {
-        Op::Range(query) => rights.demand_range(&query.range, Read),
+        Op::Range(query) => permissions.demand_range(&query.range, Read),
         // A user's permission to write does not include reading.
         Op::Delete { range, returns_old: true } => {
-            rights.demand_range(range, Write).and(rights.demand_range(range, Read))
+            permissions.demand_range(range, Write).and(permissions.demand_range(range, Read))
         }
-        Op::Delete { range, .. } => rights.demand_range(range, Write),
+        Op::Delete { range, .. } => permissions.demand_range(range, Write),
         Op::Put(put) => {
-            rights.demand(Resource::EtcdKey, put.key.as_bytes(), Write)?;
+            permissions.demand(Resource::EtcdKey, put.key.as_bytes(), Write)?;
             if put.returns_old {
-                rights.demand(Resource::EtcdKey, put.key.as_bytes(), Read)?;
+                permissions.demand(Resource::EtcdKey, put.key.as_bytes(), Read)?;
             }
             // With a key on somebody else's lease, a client could keep that one from renewing it.
             put.lease
                 .filter(|lease| checked.insert(*lease))
-                .map_or(Ok(()), |lease| permit_lease(keys, rights, lease, Write))
+                .map_or(Ok(()), |lease| permit_lease(keys, permissions, lease, Write))
         }
         Op::Txn(_) => Ok(()),
     })
 }
 
-/// Checks the right to all keys of a lease. For a lease without keys, a user's login or the right to any key is enough.
+/// Checks the permission to all keys of a lease. For a lease without keys, a user's login or the permission to any key
+/// is enough.
 ///
 /// # Errors
-/// A right is missing.
-pub fn permit_lease(keys: &KeySpace, rights: &Rights, lease: i64, wanted: Access) -> Result<(), Denied> {
-    if rights.allows_all(Resource::EtcdKey, "", wanted) {
+/// A permission is missing.
+pub fn permit_lease(keys: &KeySpace, permissions: &Permissions, lease: i64, wanted: Access) -> Result<(), Denied> {
+    if permissions.allows_all(Resource::EtcdKey, "", wanted) {
         return Ok(());
     }
-    permit_empty_lease(rights, wanted)?;
+    permit_empty_lease(permissions, wanted)?;
     let mut samples = BTreeSet::from_iter(keys.keys_of(lease).take(2));
     // All keys between two boundaries of the rules have the same access, so the first one stands for them.
     if samples.len() > 1 {
-        samples.extend(rights.boundaries(Resource::EtcdKey).filter_map(|from| keys.key_of_from(lease, &from)));
+        samples.extend(permissions.boundaries(Resource::EtcdKey).filter_map(|from| keys.key_of_from(lease, &from)));
     }
-    samples.into_iter().try_for_each(|key| rights.demand(Resource::EtcdKey, key.as_bytes(), wanted))
+    samples.into_iter().try_for_each(|key| permissions.demand(Resource::EtcdKey, key.as_bytes(), wanted))
 }
 
 /// As in etcd, every user may have a lease: its client's observer of an election takes one, and only reads.
-fn permit_empty_lease(rights: &Rights, wanted: Access) -> Result<(), Denied> {
-    if rights.is_ordinary_user() { Ok(()) } else { rights.demand_any(Resource::EtcdKey, wanted) }
+fn permit_empty_lease(permissions: &Permissions, wanted: Access) -> Result<(), Denied> {
+    if permissions.is_ordinary_user() { Ok(()) } else { permissions.demand_any(Resource::EtcdKey, wanted) }
 }
 
 #[cfg(test)]
@@ -82,14 +83,14 @@ mod tests {
     use super::*;
     use crate::acl::{Bearer, Rules};
 
-    fn rights(policy: &str) -> Rights {
+    fn permissions(policy: &str) -> Permissions {
         Rules::check_storable(policy).unwrap();
-        Rights::new(Bearer::Anonymous, Rules::of_stored(policy), Access::Deny)
+        Permissions::new(Bearer::Anonymous, Rules::of_stored(policy), Access::Deny)
     }
 
     #[test]
     fn a_range_needs_the_right_to_every_key_that_it_could_have() {
-        let rights = rights(
+        let permissions = permissions(
             r#"etcd_key_prefix "a" { policy = "read" }
                etcd_key_prefix "b" { policy = "write" }
                etcd_key "b/x" { policy = "deny" }
@@ -107,21 +108,21 @@ mod tests {
             ("b/y", "\0", false),
         ] {
             let range = KeyRange::new(from.as_bytes(), end.as_bytes());
-            assert_eq!(rights.demand_range(&range, Read).is_ok(), is_allowed, "{range:?}");
+            assert_eq!(permissions.demand_range(&range, Read).is_ok(), is_allowed, "{range:?}");
         }
     }
 
     #[test]
     fn a_manager_has_all_keys_unless_a_rule_says_otherwise() {
         let all = KeyRange::prefix(b"");
-        assert!(rights(r#"acl = "write""#).demand_range(&all, Write).is_ok());
-        assert!(rights(r#"acl = "read""#).demand_any(Resource::EtcdKey, Read).is_err());
-        assert!(rights(r#"acl = "write" etcd_key "a" { policy = "deny" }"#).demand_range(&all, Read).is_err());
+        assert!(permissions(r#"acl = "write""#).demand_range(&all, Write).is_ok());
+        assert!(permissions(r#"acl = "read""#).demand_any(Resource::EtcdKey, Read).is_err());
+        assert!(permissions(r#"acl = "write" etcd_key "a" { policy = "deny" }"#).demand_range(&all, Read).is_err());
     }
 
     #[test]
     fn the_operator_learns_whether_one_key_a_range_or_any_key_is_needed() {
-        let none = Rights::new(Bearer::Anonymous, Rules::default(), Access::Deny);
+        let none = Permissions::new(Bearer::Anonymous, Rules::default(), Access::Deny);
         let refusals = [
             none.demand_range(&KeyRange::new(b"/a", b""), Read),
             none.demand_range(&KeyRange::prefix(b"/a"), Read),

@@ -84,8 +84,8 @@ impl<L: List> Layers<L> {
         }
     }
 
-    /// The access to the intentions of the destination `*`. They apply to every service, so the right to one service is
-    /// enough to read them, and writing them needs the right to all.
+    /// The access to the intentions of the destination `*`. They apply to every service, so the permission to one
+    /// service is enough to read them, and writing them needs the permission to all.
     pub fn about_all_intentions(&self, otherwise: Access) -> Access {
         let below = |prefix: &[u8]| {
             intention(self.longest(Resource::Intention, prefix), self.longest(Resource::Service, prefix))

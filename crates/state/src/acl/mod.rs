@@ -1,21 +1,23 @@
-//! Access control: reads policies, finds the rights of a token, and decides what they allow.
+//! Access control: reads policies, finds the permissions of a token, and decides what they allow.
 //!
-//! A read checks the rights in the same state that answers it. A write carries the index of the rights that allowed it
-//! ([`Entry::rights`](crate::state::Entry::rights)). So a right that was taken away earlier never counts.
+//! A read checks the permissions in the same state that answers it. A write carries the index of the permissions that
+//! allowed it ([`Entry::permissions_index`](crate::state::Entry::permissions_index)). So a permission that was taken
+//! away earlier never counts.
 //!
-//! Start with [`AccessControl::rights`], then read [`Authorizer`] for reads and [`Permission`] for writes.
+//! Start with [`AccessControl::permissions`], then read [`Authorizer`] for reads and [`CommandAuthorization`] for
+//! writes.
 
+mod authorization;
 mod authorize;
 mod authorizer;
 mod compiled;
 pub mod control;
 pub mod etcd;
 mod layers;
-mod permission;
+pub(crate) mod permissions;
 mod policy;
 mod purpose;
 mod restrict;
-pub(crate) mod rights;
 mod rules;
 mod secondary;
 mod stored;
@@ -25,13 +27,13 @@ mod tests;
 mod users;
 mod visibility;
 
+pub use authorization::CommandAuthorization;
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
-pub use authorizer::{Authorizer, Filtered, Right};
+pub use authorizer::{Authorizer, Filtered, Permission};
 pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, founded, manager};
-pub use permission::Permission;
+pub use permissions::{Access, Bearer, Denied, Permissions, Resource};
 pub use purpose::{Named, Purpose};
 pub use restrict::restricted_reads;
-pub use rights::{Access, Bearer, Denied, Resource, Rights};
 pub use rules::Rules;
 pub use secondary::{Primary, Resolution, TokenResolver};
 pub use users::permit_users;

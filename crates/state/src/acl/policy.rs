@@ -8,8 +8,8 @@ use super::{Access, Resource, Rules};
 use crate::error::nearest_of;
 use crate::hcl::{Entry, Node};
 
-/// Resources of features that quorate lacks, and whether they have names. No request needs a right to them, so their
-/// rules are checked and have nothing to allow or deny.
+/// Resources of features that quorate lacks, and whether they have names. No request needs a permission to them, so
+/// their rules are checked and have nothing to allow or deny.
 const UNUSED: [(&str, bool); 2] = [("identity", true), ("peering", false)];
 
 /// What the text of a policy says.

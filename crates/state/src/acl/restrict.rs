@@ -10,18 +10,18 @@ use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::Access::Read;
-use super::{Denied, Resource, Rights};
+use super::{Denied, Permissions, Resource};
 use crate::state::Key;
 use crate::state::etcd::{End, KeyRange};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 
 /// The operations without the reads of what is hidden. `None` if they have no such read.
-pub fn restricted_reads(rights: &Rights, operations: &[Operation]) -> Option<Vec<Operation>> {
-    let boundaries = LazyCell::new(|| rights.boundaries(Resource::Key).map(|key| Key::from(&key[..])).collect());
+pub fn restricted_reads(permissions: &Permissions, operations: &[Operation]) -> Option<Vec<Operation>> {
+    let boundaries = LazyCell::new(|| permissions.boundaries(Resource::Key).map(|key| Key::from(&key[..])).collect());
     let mut restricted = None;
-    for (number, operation) in operations.iter().enumerate().filter(|(_, it)| permit_read(rights, it).is_err()) {
+    for (number, operation) in operations.iter().enumerate().filter(|(_, it)| permit_read(permissions, it).is_err()) {
         let ranges = match operation {
-            Operation::Kv { key, verb: KvVerb::GetTree } => readable_ranges(rights, &boundaries, key),
+            Operation::Kv { key, verb: KvVerb::GetTree } => readable_ranges(permissions, &boundaries, key),
             _ => Vec::new(),
         };
         restricted.get_or_insert_with(|| operations.to_vec())[number] = Operation::GetRanges(ranges);
@@ -30,30 +30,30 @@ pub fn restricted_reads(rights: &Rights, operations: &[Operation]) -> Option<Vec
 }
 
 /// Checks the permission that a read needs to run as it is. Other operations pass.
-pub(super) fn permit_read(rights: &Rights, operation: &Operation) -> Result<(), Denied> {
+pub(super) fn permit_read(permissions: &Permissions, operation: &Operation) -> Result<(), Denied> {
     match operation {
-        Operation::Kv { key, verb: KvVerb::GetTree } => rights.demand_all(Resource::Key, key.as_bytes(), Read),
+        Operation::Kv { key, verb: KvVerb::GetTree } => permissions.demand_all(Resource::Key, key.as_bytes(), Read),
         Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
-            rights.demand(Resource::Key, key.as_bytes(), Read)
+            permissions.demand(Resource::Key, key.as_bytes(), Read)
         }
         // Only a row has the names that rules apply to, but no row is visible without its node.
         Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. }
             if *verb == CatalogVerb::Get =>
         {
-            rights.demand_any(Resource::Node, Read)
+            permissions.demand_any(Resource::Node, Read)
         }
         _ => Ok(()),
     }
 }
 
 /// All keys between two neighbouring boundaries have the access of the first.
-fn readable_ranges(rights: &Rights, boundaries: &BTreeSet<Key>, prefix: &Key) -> Vec<KeyRange> {
+fn readable_ranges(permissions: &Permissions, boundaries: &BTreeSet<Key>, prefix: &Key) -> Vec<KeyRange> {
     let whole = KeyRange::prefix(prefix.as_bytes());
     let inner =
         boundaries.range::<Key, _>((Excluded(prefix), Unbounded)).take_while(|key| whole.contains(key.as_bytes()));
     let ends = inner.clone().cloned().map(End::Before).chain([whole.end.clone()]);
     let ranges = [prefix].into_iter().chain(inner).zip(ends).map(|(from, end)| KeyRange { from: from.clone(), end });
-    ranges.filter(|range| rights.allows(Resource::Key, range.from.as_bytes(), Read)).collect()
+    ranges.filter(|range| permissions.allows(Resource::Key, range.from.as_bytes(), Read)).collect()
 }
 
 #[cfg(test)]
@@ -77,7 +77,7 @@ mod tests {
                 let rule = if is_prefix { Rules::beginning } else { Rules::one };
                 rules.join(&rule(Resource::Key, &name, if is_readable { Read } else { Access::Deny }));
             }
-            let rights = Rights::new(Bearer::Anonymous, rules, Access::Deny);
+            let permissions = Permissions::new(Bearer::Anonymous, rules, Access::Deny);
             let mut state = State::default();
             for key in keys {
                 let command = Command::KvSet { key: key.as_str().into(), value: "v".into(), flags: 0, cas: None };
@@ -85,8 +85,8 @@ mod tests {
             }
             let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
             let mut expected = state.read_transaction(&tree).unwrap();
-            expected.retain(|it| matches!(it, Given::Kv(key, _) if rights.allows(Resource::Key, key.as_bytes(), Read)));
-            prop_assert_eq!(state.read_transaction(&restricted_reads(&rights, &tree).unwrap_or(tree)), Ok(expected));
+            expected.retain(|it| matches!(it, Given::Kv(key, _) if permissions.allows(Resource::Key, key.as_bytes(), Read)));
+            prop_assert_eq!(state.read_transaction(&restricted_reads(&permissions, &tree).unwrap_or(tree)), Ok(expected));
         }
     }
 }

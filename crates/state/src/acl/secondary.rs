@@ -1,4 +1,4 @@
-//! Rights in a secondary datacenter, whose tokens are a copy of those of the primary one (D4).
+//! Permissions in a secondary datacenter, whose tokens are a copy of those of the primary one (D4).
 //!
 //! With token replication the copy always counts. Without it, the copy counts while the primary datacenter has recently
 //! confirmed it, and `acl.down_policy` decides otherwise. A datacenter that gets no copy asks the primary one about each
@@ -13,7 +13,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::control::token;
-use super::{Access, AccessControl, Bearer, DownPolicy, Rights, Rules};
+use super::{Access, AccessControl, Bearer, DownPolicy, Permissions, Rules};
 use crate::error::Result;
 use crate::limits;
 use crate::state::State;
@@ -42,14 +42,14 @@ pub trait Primary: Debug + Send + Sync {
 #[derive(Debug, Clone)]
 pub struct Resolution {
     /// `None` if no token has the secret.
-    pub rights: Option<Rights>,
+    pub permissions: Option<Permissions>,
     /// How much longer the token works at most. `None` if it does not expire.
     pub life: Option<Duration>,
 }
 
-impl From<Option<Rights>> for Resolution {
-    fn from(rights: Option<Rights>) -> Resolution {
-        Resolution { rights, life: None }
+impl From<Option<Permissions>> for Resolution {
+    fn from(permissions: Option<Permissions>) -> Resolution {
+        Resolution { permissions, life: None }
     }
 }
 
@@ -71,8 +71,8 @@ pub(super) struct Secondary {
 }
 
 impl Secondary {
-    /// The rights that the down policy gives in place of the token's own.
-    pub(super) fn down_rights(&self, state: &State, token: Option<(Uuid, &TokenRow)>) -> Option<Rights> {
+    /// The permissions that the down policy gives in place of the token's own.
+    pub(super) fn down_permissions(&self, state: &State, token: Option<(Uuid, &TokenRow)>) -> Option<Permissions> {
         state.replicas().acl().filter(|row| row.source.hashed)?;
         if token.is_some_and(|(_, row)| row.token.local) {
             return None;
@@ -81,7 +81,7 @@ impl Secondary {
         let mut used = self.used.locked();
         let access = match self.down_policy {
             DownPolicy::Extend if !down => {
-                if accessor.is_some_and(|id| used.insert(id)) && used.len().is_multiple_of(limits::RIGHTS_KEPT) {
+                if accessor.is_some_and(|id| used.insert(id)) && used.len().is_multiple_of(limits::CACHED_PERMISSIONS) {
                     used.retain(|id| state.acl().token(*id).is_some());
                 }
                 return None;
@@ -92,7 +92,7 @@ impl Secondary {
             DownPolicy::Allow if !self.primary.refuses() => Access::Write,
             DownPolicy::Allow | DownPolicy::Deny | DownPolicy::Extend => Access::Deny,
         };
-        Some(Rights::new(Bearer::PRIMARY_DOWN, Rules::default(), access))
+        Some(Permissions::new(Bearer::PRIMARY_DOWN, Rules::default(), access))
     }
 }
 
@@ -136,7 +136,7 @@ impl AccessControl {
         self.resolver_for(state, secret).is_some()
             || self.secondary.get().filter(|_| state.replicas().acl().is_some()).is_some_and(|secondary| {
                 let token = token(state, secret);
-                (token.is_none() && !secret.is_empty()) || secondary.down_rights(state, token).is_some()
+                (token.is_none() && !secret.is_empty()) || secondary.down_permissions(state, token).is_some()
             })
     }
 }

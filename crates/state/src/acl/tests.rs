@@ -8,13 +8,13 @@ use uuid::Uuid;
 use super::*;
 use crate::state::formats::policies::StoredText;
 
-fn rights(text: &str) -> Rights {
-    Rights::new(Bearer::Anonymous, Rules::parse(text).unwrap(), Access::Deny)
+fn permissions(text: &str) -> Permissions {
+    Permissions::new(Bearer::Anonymous, Rules::parse(text).unwrap(), Access::Deny)
 }
 
 #[test]
 fn the_rule_for_the_very_name_counts_before_beginnings_and_the_longest_of_them_before_shorter_ones() {
-    let rights = rights(
+    let permissions = permissions(
         r#"key_prefix "app/" { policy = "read" }
            key_prefix "app/secret/" { policy = "deny" }
            key "app/secret/motd" { policy = "write" }
@@ -32,17 +32,18 @@ fn the_rule_for_the_very_name_counts_before_beginnings_and_the_longest_of_them_b
         (Resource::Operator, "", Access::Read),
         (Resource::Acl, "", Access::Deny),
     ] {
-        assert_eq!(rights.access(resource, name), access, "{resource:?} {name}");
+        assert_eq!(permissions.access(resource, name), access, "{resource:?} {name}");
     }
 }
 
 #[test]
 fn rules_may_be_json_and_a_name_may_come_twice() {
-    let json = rights(r#"{"key_prefix": {"a/": {"policy": "list"}, "b/": {"policy": "read"}}, "operator": "write"}"#);
+    let json =
+        permissions(r#"{"key_prefix": {"a/": {"policy": "list"}, "b/": {"policy": "read"}}, "operator": "write"}"#);
     assert_eq!(json.access(Resource::Key, "a/x"), Access::List);
     assert_eq!(json.access(Resource::Key, "b/x"), Access::Read);
     assert_eq!(json.access(Resource::Operator, ""), Access::Write);
-    let twice = rights(
+    let twice = permissions(
         r#"node "a" { policy = "read" } node "a" { policy = "write" } node "b" { policy = "deny" } node "b" { policy = "write" }"#,
     );
     assert_eq!((twice.access(Resource::Node, "a"), twice.access(Resource::Node, "b")), (Access::Write, Access::Deny));
@@ -65,7 +66,7 @@ fn a_wrong_rule_is_named_with_its_cause() {
 
 #[test]
 fn the_right_to_intentions_follows_the_rule_of_the_service() {
-    let of = |text: &str| ["web", "webshop", "db", "*"].map(|name| rights(text).access(Resource::Intention, name));
+    let of = |text: &str| ["web", "webshop", "db", "*"].map(|name| permissions(text).access(Resource::Intention, name));
     let (deny, read, write) = (Access::Deny, Access::Read, Access::Write);
     assert_eq!(of(r#"service "web" { policy = "write" }"#), [read, deny, deny, read]);
     assert_eq!(of(r#"service "web" { policy = "write" intentions = "deny" }"#), [deny; 4]);
@@ -73,8 +74,8 @@ fn the_right_to_intentions_follows_the_rule_of_the_service() {
     assert_eq!(of(all), [write; 4]);
     assert_eq!(of(&format!(r#"{all} service_prefix "web" {{ policy = "write" }}"#)), [read, read, write, read]);
     assert_eq!(of(&format!(r#"{all} service "db" {{ policy = "deny" }}"#)), [write, write, deny, read]);
-    assert_eq!(rights(r#"operator = "write""#).access(Resource::Mesh, ""), write);
-    assert_eq!(rights(r#"operator = "write" mesh = "read""#).access(Resource::Mesh, ""), read);
+    assert_eq!(permissions(r#"operator = "write""#).access(Resource::Mesh, ""), write);
+    assert_eq!(permissions(r#"operator = "write" mesh = "read""#).access(Resource::Mesh, ""), read);
 }
 
 #[test]
@@ -126,17 +127,17 @@ fn trailing_commas_and_escapes_are_rewritten_and_cost_a_stored_policy_no_denial(
 
 #[test]
 fn open_by_default_is_not_open_for_those_who_make_tokens() {
-    let open = Rights::new(Bearer::Anonymous, Rules::default(), Access::Write);
+    let open = Permissions::new(Bearer::Anonymous, Rules::default(), Access::Write);
     assert!(open.allows(Resource::Key, "a", Access::Write) && open.allows(Resource::Operator, "", Access::Write));
     assert!(!open.allows(Resource::Acl, "", Access::Read));
-    assert!(Rights::everything().allows(Resource::Acl, "", Access::Write));
+    assert!(Permissions::everything().allows(Resource::Acl, "", Access::Write));
 }
 
 #[test]
 fn a_denial_says_who_lacks_what() {
     let denied = |bearer| {
-        let rights = Rights::new(bearer, Rules::default(), Access::Deny);
-        rights.demand(Resource::Key, "a", Access::Write).unwrap_err().to_string()
+        let permissions = Permissions::new(bearer, Rules::default(), Access::Deny);
+        permissions.demand(Resource::Key, "a", Access::Write).unwrap_err().to_string()
     };
     assert_eq!(
         denied(Bearer::Anonymous),
@@ -177,11 +178,11 @@ proptest! {
         prop_assert_eq!(Rules::check_storable(&text).is_ok(), stored == written);
         prop_assert_eq!(stored.clone().denials(), written.denials());
         let found = policy::Policy::read(&StoredText::read(&text).unwrap().found.unwrap()).rules;
-        // Whatever other policy the token has, it gains no right.
+        // Whatever other policy the token has, it gains no permission.
         for default in [Access::Deny, Access::Write] {
             let access = |mut rules: Rules| {
                 rules.join(&Rules::beginning(Resource::Key, &other.0, other.1));
-                Rights::new(Bearer::Anonymous, rules, default).access(Resource::Key, &name)
+                Permissions::new(Bearer::Anonymous, rules, default).access(Resource::Key, &name)
             };
             prop_assert!(access(stored.clone()) <= access(found.clone()));
         }
@@ -205,13 +206,13 @@ proptest! {
         let longest = |name: &str| (0..=name.len()).rev().find_map(|end| of(&name[..end], true));
         prop_assert_eq!(all.about(Resource::Key, name.as_bytes()), of(&name, false).or_else(|| longest(&name)));
         // `allows_all` must agree with the lowest access of all matching rules.
-        let rights = Rights::new(Bearer::Anonymous, all, Access::Read);
+        let permissions = Permissions::new(Bearer::Anonymous, all, Access::Read);
         let mut least = longest(&name).unwrap_or(Access::Read);
         for (rule, _, _) in rules.iter().filter(|(rule, _, _)| rule.starts_with(&name)) {
             least = [of(rule, false), of(rule, true)].into_iter().flatten().fold(least, Access::min);
         }
         for wanted in [Access::Read, Access::List, Access::Write] {
-            prop_assert_eq!(rights.allows_all(Resource::Key, &name, wanted), least >= wanted);
+            prop_assert_eq!(permissions.allows_all(Resource::Key, &name, wanted), least >= wanted);
         }
     }
 }
@@ -219,6 +220,6 @@ proptest! {
 #[test]
 fn a_token_whose_accessor_is_all_zeros_is_not_taken_for_the_down_policy() {
     let rules = Rules::beginning(Resource::Key, "app/", Access::Write);
-    assert!(!Rights::new(Bearer::Token(Uuid::nil()), rules, Access::Deny).is_unconfirmed());
-    assert!(Rights::new(Bearer::PRIMARY_DOWN, Rules::default(), Access::Deny).is_unconfirmed());
+    assert!(!Permissions::new(Bearer::Token(Uuid::nil()), rules, Access::Deny).is_unconfirmed());
+    assert!(Permissions::new(Bearer::PRIMARY_DOWN, Rules::default(), Access::Deny).is_unconfirmed());
 }

@@ -1,12 +1,13 @@
-//! The rights of etcd's users, and of the other clients of that port after `auth enable`.
+//! The permissions of etcd's users, and of the other clients of that port after `auth enable`.
 //!
-//! They are [`Rights`] like those of a token, so the same code authorizes both. Start with [`AccessControl::user_rights`].
+//! They are [`Permissions`] like those of a token, so the same code authorizes both. Start with
+//! [`AccessControl::user_permissions`].
 //!
 //! A role cannot be translated into a policy, which can express neither arbitrary key ranges nor write-only access.
 
 use std::sync::Arc;
 
-use super::{Access, AccessControl, Bearer, Denied, Resource, Rights, Rules, UnknownToken};
+use super::{Access, AccessControl, Bearer, Denied, Permissions, Resource, Rules, UnknownToken};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::users::{ROOT, Role, User};
 use crate::state::{Key, State};
@@ -57,12 +58,12 @@ fn key_after(range: &KeyRange) -> Option<Key> {
 }
 
 impl AccessControl {
-    pub fn user_rights(&self, state: &State, user: &User) -> Rights {
+    pub fn user_permissions(&self, state: &State, user: &User) -> Permissions {
         let bearer = Bearer::Token(user.id);
         let mut rules = self.public_rules(state);
         if !user.has_role(ROOT) {
             let roles = user.roles.iter().filter_map(|name| state.users().role(name).cloned());
-            return Rights::with_ranges(bearer, rules, Ranges(roles.collect()));
+            return Permissions::with_ranges(bearer, rules, Ranges(roles.collect()));
         }
         rules.join(&Rules::beginning(Resource::EtcdKey, "", Access::Write));
         rules.join(&Rules::beginning(Resource::Agent, "", Access::Read));
@@ -71,17 +72,17 @@ impl AccessControl {
         if !self.is_on_in(state) {
             rules.join(&Rules::one(Resource::Acl, "", Access::Write));
         }
-        Rights::new(bearer, rules, Access::Deny)
+        Permissions::new(bearer, rules, Access::Deny)
     }
 
-    /// The rights of a client that is no user, after `auth enable`: the rules of its token, with default deny.
+    /// The permissions of a client that is no user, after `auth enable`: the rules of its token, with default deny.
     ///
     /// # Errors
-    /// As [`AccessControl::rights`]. Without access control, every token is unknown.
-    pub fn rights_beside_users(&self, state: &State, secret: &str) -> Result<Rights, UnknownToken> {
+    /// As [`AccessControl::permissions`]. Without access control, every token is unknown.
+    pub fn permissions_beside_users(&self, state: &State, secret: &str) -> Result<Permissions, UnknownToken> {
         match secret {
-            _ if self.is_on_in(state) => Ok(self.rights(state, secret)?.with_default(Access::Deny)),
-            "" => Ok(Rights::new(Bearer::Anonymous, self.public_rules(state), Access::Deny)),
+            _ if self.is_on_in(state) => Ok(self.permissions(state, secret)?.with_default(Access::Deny)),
+            "" => Ok(Permissions::new(Bearer::Anonymous, self.public_rules(state), Access::Deny)),
             _ => Err(UnknownToken),
         }
     }
@@ -92,14 +93,15 @@ impl AccessControl {
     }
 }
 
-/// Checks the right to read or to change users and roles. A user needs the role `root`, and a token the rule `acl`.
+/// Checks the permission to read or to change users and roles. A user needs the role `root`, and a token the rule
+/// `acl`.
 ///
 /// # Errors
-/// The right is missing.
-pub fn permit_users(state: &State, rights: &Rights, wanted: Access) -> Result<(), Denied> {
-    match rights.bearer() {
+/// The permission is missing.
+pub fn permit_users(state: &State, permissions: &Permissions, wanted: Access) -> Result<(), Denied> {
+    match permissions.bearer() {
         Bearer::Token(id) if state.users().by_id(*id).is_some_and(|(_, user)| user.has_role(ROOT)) => Ok(()),
-        _ => rights.demand(Resource::Acl, "", wanted),
+        _ => permissions.demand(Resource::Acl, "", wanted),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use serde::Serialize;
 
-use super::{Resource, Rights};
+use super::{Permissions, Resource};
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Visibility {
@@ -24,14 +24,14 @@ pub(super) struct Readable {
 
 impl Visibility {
     /// For a list whose instances all belong to `service`, or else for any list.
-    pub fn new(rights: &Rights, service: Option<&str>) -> Visibility {
+    pub fn new(permissions: &Permissions, service: Option<&str>) -> Visibility {
         // The catalog ignores the case of a name, and rules do not.
         let can_match = |rule: &[u8]| {
             service.is_none_or(|name| name.as_bytes().get(..rule.len()).is_some_and(|it| it.eq_ignore_ascii_case(rule)))
         };
         Visibility {
-            nodes: rights.readable(Resource::Node, &|_| true),
-            services: rights.readable(Resource::Service, &can_match),
+            nodes: permissions.readable(Resource::Node, &|_| true),
+            services: permissions.readable(Resource::Service, &can_match),
         }
     }
 
@@ -53,10 +53,10 @@ mod tests {
     fn rules_that_change_no_row_do_not_count() {
         let of = |rules: &str, service| {
             let rules = Rules::parse(&format!("node_prefix \"\" {{ policy = \"read\" }}\n{rules}")).unwrap();
-            Visibility::new(&Rights::new(Bearer::Anonymous, rules, Access::Deny), service)
+            Visibility::new(&Permissions::new(Bearer::Anonymous, rules, Access::Deny), service)
         };
         let identity = "service_prefix \"\" { policy = \"read\" }\nservice \"db\" { policy = \"write\" }";
-        assert_eq!(of(identity, None), Visibility::new(&Rights::everything(), None));
+        assert_eq!(of(identity, None), Visibility::new(&Permissions::everything(), None));
         let one = "service \"web\" { policy = \"read\" }";
         let two = "service \"web\" { policy = \"write\" }\nservice \"db\" { policy = \"write\" }";
         assert_eq!(of(one, Some("web")), of(two, Some("web")));
@@ -76,9 +76,14 @@ mod tests {
                     let rule = if digit < 4 { Rules::beginning } else { Rules::one };
                     rules.join(&level(digit).map(|access| rule(Resource::Service, name, access)).unwrap_or_default());
                 }
-                let rights = Rights::new(Bearer::Anonymous, rules, level(7).unwrap_or(Access::Write));
-                let read = Vec::from_iter(names.iter().map(|it| rights.allows(Resource::Service, it, Access::Read)));
-                assert_eq!(*seen.entry(Visibility::new(&rights, service)).or_insert(read.clone()), read, "{rights:?}");
+                let permissions = Permissions::new(Bearer::Anonymous, rules, level(7).unwrap_or(Access::Write));
+                let read =
+                    Vec::from_iter(names.iter().map(|it| permissions.allows(Resource::Service, it, Access::Read)));
+                assert_eq!(
+                    *seen.entry(Visibility::new(&permissions, service)).or_insert(read.clone()),
+                    read,
+                    "{permissions:?}"
+                );
             }
         }
     }

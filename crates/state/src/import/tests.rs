@@ -125,7 +125,9 @@ fn tokens_keep_their_secrets_and_never_gain_rights() {
         (27, json!({"Name": "ci", "Type": "jwt", "MaxTokenTTL": 0, "Config": {"JWKSURL": "http://a"}})),
     ]);
     let control = AccessControl::new(Access::Deny, false, "dc1");
-    let access = |secret, resource| control.rights(&state, secret).ok().map(|rights| rights.access(resource, "shop/a"));
+    let access = |secret, resource| {
+        control.permissions(&state, secret).ok().map(|permissions| permissions.access(resource, "shop/a"))
+    };
     let found = ["writer", "expired", "legacy", "limited", ""].map(|secret| access(secret, Resource::Key));
     assert_eq!(found, [Some(Access::Write), None, Some(Access::Read), None, Some(Access::Deny)]);
     assert_eq!(access("login", Resource::Query), Some(Access::Read));
@@ -183,7 +185,9 @@ fn rules_with_trailing_commas_or_escapes_keep_their_grants() {
             (17, json!({"AccessorID": id(3), "SecretID": "legacy", "Rules": rules})),
         ]);
         let control = AccessControl::new(Access::Deny, false, "dc1");
-        let access = |secret| control.rights(&state, secret).ok().map(|rights| rights.access(Resource::Key, "web"));
+        let access = |secret| {
+            control.permissions(&state, secret).ok().map(|permissions| permissions.access(Resource::Key, "web"))
+        };
         assert_eq!(["linked", "legacy"].map(access), [Some(Access::Read); 2], "{rules}");
         assert!(noted(&report, "policies ").is_empty(), "{rules}");
     }
@@ -195,9 +199,9 @@ fn rules_mean_what_they_meant_in_consul_however_they_are_spelled() {
         let mut token = json!({"AccessorID": id(2), "SecretID": "t"});
         token[field] = if field == "Rules" { rules.into() } else { json!([{"ID": id(1)}]) };
         let (state, _) = restored(&[(19, json!({"ID": id(1), "Name": "p", "Rules": rules})), (17, token)]);
-        let rights = AccessControl::new(Access::Deny, false, "dc1").rights(&state, "t").unwrap();
+        let permissions = AccessControl::new(Access::Deny, false, "dc1").permissions(&state, "t").unwrap();
         [(Resource::Key, "a"), (Resource::Key, "s/x"), (Resource::Acl, ""), (Resource::Intention, "web")]
-            .map(|(resource, name)| rights.access(resource, name).name())
+            .map(|(resource, name)| permissions.access(resource, name).name())
             .join(" ")
     };
     for (rules, expected) in [

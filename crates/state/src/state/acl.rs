@@ -39,7 +39,7 @@ pub use identity::{Identity, IdentityChange};
 pub use links::Link;
 pub use login::{AuthMethod, BindingRule, Indexed};
 
-/// The policy with all rights. It cannot be deleted, and its rules cannot change.
+/// The policy with all permissions. It cannot be deleted, and its rules cannot change.
 pub const MANAGEMENT: Uuid = Uuid::from_u128(1);
 /// The policy that allows reading everything except secrets.
 pub const READ_ONLY: Uuid = Uuid::from_u128(2);
@@ -48,20 +48,20 @@ pub const ANONYMOUS: Uuid = Uuid::from_u128(2);
 /// The description of the token that `acl.tokens.initial_management` creates.
 pub const INITIAL_TOKEN: &str = "Initial Management Token";
 
-/// The rights of a token or a role, as links.
+/// The permissions of a token or a role, as links.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Grants {
     /// The ids of policies.
     pub policies: Vec<Uuid>,
     /// The ids of roles. Empty in a role.
     pub roles: Vec<Uuid>,
-    /// Services, with all rights that their instances need.
+    /// Services, with all permissions that their instances need.
     pub services: Vec<ServiceIdentity>,
-    /// Nodes, with all rights that their agents need.
+    /// Nodes, with all permissions that their agents need.
     pub nodes: Vec<NodeIdentity>,
 }
 
-/// The rights of a service's instances.
+/// The permissions of a service's instances.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ServiceIdentity {
     pub name: String,
@@ -69,7 +69,7 @@ pub struct ServiceIdentity {
     pub datacenters: Vec<String>,
 }
 
-/// The rights of a node's agent.
+/// The permissions of a node's agent.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeIdentity {
     pub name: String,
@@ -103,7 +103,7 @@ pub struct Policy {
     pub datacenters: Vec<String>,
 }
 
-/// A role: rights that several tokens share.
+/// A role: permissions that several tokens share.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Role {
     /// The name. It must be unique without regard to case.
@@ -204,7 +204,7 @@ pub enum Change {
         /// Tokens, by accessor id.
         tokens: Vec<(Uuid, Token)>,
     },
-    /// Creates the first token with all rights. This works only once.
+    /// Creates the first token with all permissions. This works only once.
     Bootstrap {
         /// The accessor id.
         accessor: Uuid,
@@ -481,7 +481,7 @@ impl State {
         &self.acl
     }
 
-    /// The revision at which the first token with all rights was created. 0 if there was none yet.
+    /// The revision at which the first token with all permissions was created. 0 if there was none yet.
     pub fn bootstrapped(&self) -> u64 {
         self.indexes.of(Subject::Bootstrap)
     }
@@ -658,7 +658,8 @@ fn touch(id: Uuid, step: &mut Step<'_>) -> bool {
     true
 }
 
-/// A change or a deletion, which can take rights away. So writes whose rights were checked before it are checked again.
+/// A change or a deletion, which can take permissions away. So writes whose permissions were checked before it are
+/// checked again.
 fn revoke(id: Uuid, step: &mut Step<'_>) -> bool {
     step.touch(Subject::Revoked, key_of(id));
     touch(id, step)

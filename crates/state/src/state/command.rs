@@ -35,19 +35,19 @@ pub struct Entry {
     /// Makes the write safe to repeat (R3).
     pub request: Option<RequestId>,
     pub command: Command,
-    /// The state's index of [`Subject::Revoked`](super::Subject::Revoked) when the client's rights were checked. If they have
-    /// changed since then, the command is not executed. So nobody can use a right after it was removed.
+    /// The state's index of [`Subject::Revoked`](super::Subject::Revoked) when the client's permissions were checked.
+    /// If they have changed since then, the command is not executed. So nobody can use a right after it was removed.
     #[serde(default)]
-    pub rights: Option<u64>,
+    pub permissions_index: Option<u64>,
     /// The client that has sent the write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub guard: Option<Guard>,
 }
 
 impl Entry {
-    /// An entry of the servers themselves, which has no request id and needs no right.
+    /// An entry of the servers themselves, which has no request id and needs no permission.
     pub fn new(time: LogTime, command: Command) -> Entry {
-        Entry { time, request: None, command, rights: None, guard: None }
+        Entry { time, request: None, command, permissions_index: None, guard: None }
     }
 }
 
@@ -56,16 +56,16 @@ impl Entry {
 pub struct Origin {
     /// See [`Entry::request`].
     pub request: Option<RequestId>,
-    /// See [`Entry::rights`]. `None` for a command that needs no right.
-    pub rights: Option<u64>,
+    /// See [`Entry::permissions_index`]. `None` for a command that needs no permission.
+    pub permissions_index: Option<u64>,
     pub guard: Option<Guard>,
 }
 
 impl Origin {
-    /// The origin of a client's write, which this token allowed at the index `rights`.
-    pub fn new(key: Option<IdempotencyKey>, token: Option<Uuid>, rights: Option<u64>) -> Self {
+    /// The origin of a client's write, which this token allowed at the index `permissions_index`.
+    pub fn new(key: Option<IdempotencyKey>, token: Option<Uuid>, permissions_index: Option<u64>) -> Self {
         let guard = Guard { token, fingerprint: key.map(|key| key.fingerprint) };
-        Origin { request: key.map(|key| key.id), rights, guard: Some(guard) }
+        Origin { request: key.map(|key| key.id), permissions_index, guard: Some(guard) }
     }
 }
 
@@ -253,7 +253,7 @@ pub enum Command {
     /// Another command with its author, if a lock is held with a certain fence at this place in the log (G3).
     Fenced { fence: Fence, inner: Box<Annotated> },
     /// Another command with its author, if the objects of this kind still have this index. Otherwise the reply is
-    /// [`Reply::RightsChanged`], so its server checks it again.
+    /// [`Reply::PermissionsChanged`], so its server checks it again.
     Conditional { kind: super::etag::EditableKind, index: u64, inner: Box<Annotated> },
 }
 
@@ -332,8 +332,8 @@ pub enum Reply {
     },
     /// The prepared query was stored.
     Query(Uuid),
-    /// Rights have changed since they were checked. Nothing was done.
-    RightsChanged,
+    /// Permissions have changed since they were checked. Nothing was done.
+    PermissionsChanged,
     /// The answer to [`Command::Etcd`].
     Etcd(etcd::Outcome),
     /// The answer to a change of the keys of a folder.

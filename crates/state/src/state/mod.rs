@@ -282,7 +282,7 @@ impl State {
             probe!("a change of permissions overtakes a write");
             // Does not store this answer, because a client that still has the right repeats the write with the same
             // request id.
-            return Response { revision: self.revision, reply: Ok(Reply::RightsChanged) };
+            return Response { revision: self.revision, reply: Ok(Reply::PermissionsChanged) };
         }
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
         probe!(matches!(admission, Admission::Repeat(_)), "a repeated write gets its first response");

@@ -63,7 +63,9 @@ impl State {
         if self.fails_condition(&entry.command) {
             return true;
         }
-        let Some(seen) = entry.rights.filter(|seen| *seen < self.indexes.of(Subject::Revoked)) else { return false };
+        let Some(seen) = entry.permissions_index.filter(|seen| *seen < self.indexes.of(Subject::Revoked)) else {
+            return false;
+        };
         let command = LazyCell::new(|| entry.command.without_annotation());
         entry.guard.is_none_or(|guard| self.is_revoked_since(seen, guard.token, &|rule| command.depends_on_rule(rule)))
     }

@@ -38,8 +38,8 @@ pub enum Subject {
     Autopilot,
     /// Coordinates of nodes, by name in lower case.
     Place,
-    /// Changes that can take rights away, by the id of the token, policy or role. The rules of folders count, too, by `rule:`
-    /// and their prefix. The empty key concerns everybody.
+    /// Changes that can take permissions away, by the id of the token, policy or role. The rules of folders count, too,
+    /// by `rule:` and their prefix. The empty key concerns everybody.
     Revoked,
     /// Config entries, by [`key`](super::config::key).
     Config,

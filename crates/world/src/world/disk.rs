@@ -98,8 +98,8 @@ pub trait Disk: Send + Sync {
     async fn created(&self, _path: &Path) -> io::Result<Option<WallTime>> {
         Ok(None)
     }
-    /// Removes all rights of other users to a file or a directory, but not to the files in it. Returns whether they had
-    /// any. Shared directories such as `/tmp` stay as they are.
+    /// Removes all permissions of other users to a file or a directory, but not to the files in it. Returns whether
+    /// they had any. Shared directories such as `/tmp` stay as they are.
     async fn make_private(&self, _path: &Path) -> io::Result<bool> {
         Ok(false)
     }

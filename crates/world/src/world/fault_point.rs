@@ -92,7 +92,7 @@ fault_points! {
     Subscription: Fail,
     /// The deltas for a view arrive at a client agent.
     ViewPoll: Fail,
-    /// The rights of a token go into the cache of a client agent.
+    /// The permissions of a token go into the cache of a client agent.
     TokenResolution: Fail,
     /// A server's response to a DNS question arrives.
     DnsResponse: Fail,

@@ -12,7 +12,7 @@ use serde_json::Value;
 use super::{Checker, WAKE_UP};
 use crate::expected::Expected;
 use crate::history::Exchange;
-use crate::model::{AGENT_MARK, ANONYMOUS, Agent, Rights};
+use crate::model::{AGENT_MARK, ANONYMOUS, Agent, Permissions};
 use crate::obligations::{self, Origin};
 use crate::request::Answer;
 use crate::violation::Violation;
@@ -25,7 +25,7 @@ struct Call<'a> {
     /// Without the rows of other clients. `None` if it may have taken effect or not.
     answer: Option<Answer>,
     /// Those that the agent can have used.
-    rights: Vec<Option<Rights>>,
+    permissions: Vec<Option<Permissions>>,
     /// After this time, it cannot take effect.
     end: Duration,
 }
@@ -65,17 +65,18 @@ impl Checker<'_> {
         // Other agents than the leader cache permissions, and may have none while they are cut off.
         let first = if self.setup.alone { sent.entries } else { 0 };
         let last = received.as_ref().map_or(self.moments.len() - 1, |(received, _)| received.entries);
-        let mut rights =
-            Vec::from_iter(self.with_other_rights(&request.token, first..=last).map(|it| it.rights_of(&request.token)));
+        let mut permissions = Vec::from_iter(
+            self.with_other_permissions(&request.token, first..=last).map(|it| it.permissions_of(&request.token)),
+        );
         if self.setup.management.is_some() && !self.setup.alone && !exchange.undisturbed {
-            rights.extend([None, self.moments[0].model.rights_of(ANONYMOUS)]);
+            permissions.extend([None, self.moments[0].model.permissions_of(ANONYMOUS)]);
         }
         let end = match exchange.ended {
             Some(ended) if answer.is_some() => ended,
             Some(ended) if self.setup.alone => ended + WAKE_UP,
             _ => Duration::MAX,
         };
-        Call { exchange, answer, rights, end }
+        Call { exchange, answer, permissions, end }
     }
 }
 
@@ -111,7 +112,7 @@ fn search(calls: &[Call<'_>], until: Duration) -> Result<(), Violation> {
         over.insert(number);
         let (request, Some(answer)) = (&call.exchange.request, &call.answer) else { continue };
         if states.is_empty() {
-            let (expected, _) = call.execute(&oldest, call.rights[0].as_ref());
+            let (expected, _) = call.execute(&oldest, call.permissions[0].as_ref());
             let violation =
                 Violation::mismatch("no order of an agent's requests explains a response", request, &expected, answer);
             return Err(violation.at(call.end));
@@ -122,14 +123,14 @@ fn search(calls: &[Call<'_>], until: Duration) -> Result<(), Violation> {
 }
 
 impl Call<'_> {
-    fn execute(&self, agent: &Agent, rights: Option<&Rights>) -> (Expected, Agent) {
+    fn execute(&self, agent: &Agent, permissions: Option<&Permissions>) -> (Expected, Agent) {
         let mut agent = agent.clone();
-        (agent.execute(&self.exchange.request, rights), agent)
+        (agent.execute(&self.exchange.request, permissions), agent)
     }
 
     /// The agents after it that agree with its response.
     fn outcomes(&self, agent: &Agent) -> impl Iterator<Item = Agent> {
-        let all = self.rights.iter().map(|rights| self.execute(agent, rights.as_ref()));
+        let all = self.permissions.iter().map(|permissions| self.execute(agent, permissions.as_ref()));
         all.filter(|(expected, _)| self.answer.as_ref().is_none_or(|answer| expected.explains(answer))).map(|it| it.1)
     }
 }

@@ -4,7 +4,7 @@
 //! - The answer to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
 //! - No write fails because the permissions of other tokens change.
 //! - An invalid write is refused, and takes no revision.
-//! - A read equals the model at some moment that its mode and its time allow, with the rights of that moment.
+//! - A read equals the model at some moment that its mode and its time allow, with the permissions of that moment.
 //! - The index of a read names a state with the same answer. So a client that waits for a later index misses nothing.
 //! - Without a fault, a blocking query ends soon after its answer has changed, and not without a reason.
 //!
@@ -135,8 +135,8 @@ impl<'a> Checker<'a> {
     fn racing_change(&self, Exchange { request, sent, received, .. }: &Exchange) -> Option<String> {
         self.setup.management.as_ref().filter(|secret| **secret != request.token)?;
         let window = &self.moments[sent.entries..=received.as_ref()?.0.entries];
-        let before = window[0].model.permissions(&request.token).0;
-        let change = window[1..].iter().find(|moment| moment.model.permissions(&request.token).0 != before)?;
+        let before = window[0].model.permission_sources(&request.token).0;
+        let change = window[1..].iter().find(|moment| moment.model.permission_sources(&request.token).0 != before)?;
         let Event::Write(write) = &change.entry.event else { return Some("PUT /v1/snapshot".into()) };
         let cause = &self.attempts.get(&*write.tag)?[0].request;
         (cause.tag != request.tag).then(|| format!("{} {}", cause.method, cause.route))
@@ -237,8 +237,8 @@ impl<'a> Checker<'a> {
         let is_admitted = |request: &Request| {
             window().any(|model| {
                 // A logout needs no permission.
-                let rights = if request.route == "/v1/acl/logout" { model } else { newest };
-                model.admit_with(request, rights).is_ok_and(|resolved| resolved == write.resolved)
+                let permissions = if request.route == "/v1/acl/logout" { model } else { newest };
+                model.admit_with(request, permissions).is_ok_and(|resolved| resolved == write.resolved)
             })
         };
         if is_admitted(request) || window().filter_map(|model| model.resolve(request)).any(|own| is_admitted(&own)) {
@@ -267,11 +267,11 @@ impl<'a> Checker<'a> {
     }
 
     /// One model for each set of permissions that a token has in these moments. The newest comes first.
-    fn with_other_rights(&self, token: &str, window: RangeInclusive<usize>) -> impl Iterator<Item = &Model> {
+    fn with_other_permissions(&self, token: &str, window: RangeInclusive<usize>) -> impl Iterator<Item = &Model> {
         let is_manager = self.setup.management.as_ref().is_none_or(|secret| secret == token);
         let most = if is_manager { 1 } else { usize::MAX };
         let mut models = Vec::from_iter(self.models(window).map(|(model, _)| model).take(most));
-        models.dedup_by_key(|model| model.permissions(token));
+        models.dedup_by_key(|model| model.permission_sources(token));
         models.into_iter()
     }
 
@@ -286,7 +286,9 @@ impl<'a> Checker<'a> {
     fn may_be_revoked(&self, Exchange { request, sent, .. }: &Exchange, received: Instant) -> bool {
         let first = &self.moments[sent.entries];
         let mut window = self.models(sent.entries..=received.entries);
-        window.any(|(model, _)| model.permissions(&request.token) != first.model.permissions(&request.token))
+        window.any(|(model, _)| {
+            model.permission_sources(&request.token) != first.model.permission_sources(&request.token)
+        })
     }
 
     /// Whether a later request of a waiting session has prolonged its wait for the same lock.
@@ -412,19 +414,20 @@ impl<'a> Checker<'a> {
         Ok(known.last().map_or(0, |(_, position)| *position))
     }
 
-    /// Checks the index of an answer that the rights of `rights` explain, and the time of a blocking query (R4, R8).
+    /// Checks the index of an answer that the permissions of `permissions` explain, and the time of a blocking query
+    /// (R4, R8).
     fn index(
         &self,
         Exchange { request, sent, undisturbed, .. }: &Exchange,
         (received, first): (Instant, usize),
         answer: &Answer,
-        rights: &Model,
+        permissions: &Model,
     ) -> Result<(), Violation> {
         let wrong = |guarantee, sentence: &str, expected: String| {
             Err(Violation::new(guarantee, sentence).exchange(request, expected, answer))
         };
         let all = Past(&self.moments[..=received.entries]);
-        let read = |model: &Model| Expected { filtered: false, ..model.read(request, rights, all) };
+        let read = |model: &Model| Expected { filtered: false, ..model.read(request, permissions, all) };
         if request.route == "/v3/kv/range" && answer.status == 200 {
             return self.etcd_revision(request, (first, received.entries), answer, &read);
         }

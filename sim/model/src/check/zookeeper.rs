@@ -72,7 +72,11 @@ impl Checker<'_> {
 
     fn who(&self, visit: &Visit, model: &Model) -> Who {
         let digests = visit.login.secrets().map(|(_, digest)| digest).collect();
-        Who { session: visit.session, digests, rights: visit.login.token.as_ref().map(|it| model.rights_of(it)) }
+        Who {
+            session: visit.session,
+            digests,
+            permissions: visit.login.token.as_ref().map(|it| model.permissions_of(it)),
+        }
     }
 
     fn replay_znodes(&self) -> Judged<Replay> {
@@ -313,10 +317,10 @@ impl<'a> Follower<'a> {
         Err(violation.exchange(request, zookeeper::expected(&expected), zookeeper::actual(&expected, reply)))
     }
 
-    /// The sender with the rights of each of these moments.
+    /// The sender with the permissions of each of these moments.
     fn possible(&self, first: usize, last: Instant) -> Vec<Who> {
         let token = self.visit.login.token.as_deref().unwrap_or_default();
-        let models = self.checker.with_other_rights(token, first..=last.entries);
+        let models = self.checker.with_other_permissions(token, first..=last.entries);
         models.map(|model| self.checker.who(self.visit, model)).collect()
     }
 

@@ -25,7 +25,7 @@ pub struct Draw<'a> {
     pub request: Request,
     pub memory: &'a mut Memory,
     pub entropy: &'a dyn Entropy,
-    /// The secret of the token with all rights.
+    /// The secret of the token with all permissions.
     pub management: String,
 }
 
@@ -104,7 +104,7 @@ impl Draw<'_> {
         if self.chance(50) { &self.request.name } else { "" }
     }
 
-    /// Sends the request with all rights.
+    /// Sends the request with all permissions.
     pub fn as_manager(&mut self) -> &mut Self {
         self.request.token = self.management.clone();
         self

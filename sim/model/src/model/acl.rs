@@ -4,8 +4,8 @@
 
 use serde_json::{Value, json};
 
-use super::rights::Level;
-use super::{Model, Outcome, Rights, Table, Tables, at_once, replace, rows};
+use super::permissions::Level;
+use super::{Model, Outcome, Permissions, Table, Tables, at_once, replace, rows};
 use crate::expected::{Expected, Refusable, closed, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, number, text};
@@ -69,12 +69,12 @@ fn shown(model: &Model, row: &Value, with_secret: bool) -> Value {
     row
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
     if request.route == "/v1/acl/token/self" {
         return Ok(ok(shown(model, model.token_with(&request.token).ok_or(status(403))?, true)).unordered());
     }
-    rights.demand("acl", "", Level::Read)?;
-    let (kind, with_secret) = (kind(request), rights.allows("acl", "", Level::Write));
+    permissions.demand("acl", "", Level::Read)?;
+    let (kind, with_secret) = (kind(request), permissions.allows("acl", "", Level::Write));
     let table = model.tables.of_kind(kind);
     if request.route.ends_with('}') {
         let by_id = || table.get(&request.name).map(|row| &**row);
@@ -113,13 +113,13 @@ pub fn links(row: &Value) -> Value {
 }
 
 /// Returns the links that a token or a role gets.
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Value> {
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Value> {
     let (tables, body, own) = (&model.tables, &request.body, model.token_with(&request.token));
     match request.route {
         "/v1/acl/bootstrap" => return Ok(Value::Null),
         "/v1/acl/login" => return bind(model, text(&body["AuthMethod"])),
         "/v1/acl/logout" => return require(own.is_some_and(|own| own["AuthMethod"] != ""), 403).map(|()| Value::Null),
-        _ => rights.demand("acl", "", Level::Write)?,
+        _ => permissions.demand("acl", "", Level::Write)?,
     }
     let resolve = |field: &str, table| -> Refusable<Vec<&str>> {
         let by_name = |link: &Value| named(table, text(&link["Name"])).map(|row| text(&row["ID"]));

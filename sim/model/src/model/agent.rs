@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 
 use super::filter::passes;
-use super::{Level, Rights};
+use super::{Level, Permissions};
 use crate::expected::{Expected, Refusable, exact, ok, require, status};
 use crate::request::{Request, list, text};
 
@@ -25,18 +25,18 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Executes a request. One that is refused changes nothing. `rights` is `None` for an unknown token.
-    pub fn execute(&mut self, request: &Request, rights: Option<&Rights>) -> Expected {
+    /// Executes a request. One that is refused changes nothing. `permissions` is `None` for an unknown token.
+    pub fn execute(&mut self, request: &Request, permissions: Option<&Permissions>) -> Expected {
         let mut next = self.clone();
-        let outcome = rights.ok_or(status(403)).and_then(|rights| match request.method {
-            "GET" => self.read(request, rights),
-            _ => next.write(request, rights).map(|()| *self = next).map(|()| status(200)),
+        let outcome = permissions.ok_or(status(403)).and_then(|permissions| match request.method {
+            "GET" => self.read(request, permissions),
+            _ => next.write(request, permissions).map(|()| *self = next).map(|()| status(200)),
         });
         outcome.unwrap_or_else(|refusal| refusal)
     }
 
-    fn read(&self, request: &Request, rights: &Rights) -> Refusable<Expected> {
-        let sees = |service: &&Value| rights.allows("service", text(&service["Service"]), Level::Read);
+    fn read(&self, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+        let sees = |service: &&Value| permissions.allows("service", text(&service["Service"]), Level::Read);
         let visible = || self.services.values().filter(sees);
         match request.route {
             "/v1/agent/services" => {
@@ -48,13 +48,13 @@ impl Agent {
                     visible().flat_map(|service| self.checks_of(service)).filter(|check| passes(request, check));
                 Ok(ok(exact(&checks.map(|check| (text(&check["CheckID"]).to_owned(), check)).collect())))
             }
-            "/v1/agent/service/{*id}" => self.service(&request.name, rights, Level::Read).cloned().map(ok),
+            "/v1/agent/service/{*id}" => self.service(&request.name, permissions, Level::Read).cloned().map(ok),
             "/v1/agent/health/service/id/{*id}" => {
-                let (rank, health) = self.health(self.service(&request.name, rights, Level::Read)?);
+                let (rank, health) = self.health(self.service(&request.name, permissions, Level::Read)?);
                 Ok(Expected { status: HEALTH[rank].1, ..ok(health).unordered() })
             }
             _ => {
-                rights.demand("service", &request.name, Level::Read)?;
+                permissions.demand("service", &request.name, Level::Read)?;
                 let named = visible().filter(|service| service["Service"] == request.name);
                 let (ranks, all): (Vec<usize>, Vec<Value>) = named.map(|service| self.health(service)).unzip();
                 Ok(Expected { status: ranks.iter().max().map_or(404, |rank| HEALTH[*rank].1), ..ok(all).unordered() })
@@ -62,9 +62,9 @@ impl Agent {
         }
     }
 
-    fn service(&self, id: &str, rights: &Rights, level: Level) -> Refusable<&Value> {
+    fn service(&self, id: &str, permissions: &Permissions, level: Level) -> Refusable<&Value> {
         let service = self.services.get(&id.to_lowercase()).ok_or(status(404))?;
-        rights.demand("service", text(&service["Service"]), level).map(|()| service)
+        permissions.demand("service", text(&service["Service"]), level).map(|()| service)
     }
 
     /// Each has the name and the tags that its service has now.
@@ -86,17 +86,17 @@ impl Agent {
         (worst, json!({"AggregatedStatus": HEALTH[worst].0, "Service": service, "Checks": checks}))
     }
 
-    fn write(&mut self, request: &Request, rights: &Rights) -> Refusable<()> {
+    fn write(&mut self, request: &Request, permissions: &Permissions) -> Refusable<()> {
         let (body, id) = (&request.body, request.name.to_lowercase());
         match request.route.trim_start_matches("/v1/agent/").trim_end_matches("/{*id}") {
-            "service/register" => self.register(body, request.has("replace-existing-checks"), rights)?,
+            "service/register" => self.register(body, request.has("replace-existing-checks"), permissions)?,
             "service/deregister" => {
-                self.service(&id, rights, Level::Write)?;
+                self.service(&id, permissions, Level::Write)?;
                 self.services.remove(&id);
                 self.checks.retain(|_, check| check["ServiceID"] != id);
             }
             "service/maintenance" => {
-                self.service(&id, rights, Level::Write)?;
+                self.service(&id, permissions, Level::Write)?;
                 let own = format!("{MAINTENANCE}{id}");
                 let check =
                     json!({"CheckID": own, "ServiceID": id, "Status": "critical", "Notes": request.get("reason")});
@@ -106,12 +106,12 @@ impl Agent {
                 }
             }
             "check/register" => {
-                self.may_replace(text(&body["ID"]), rights)?;
-                self.service(text(&body["ServiceID"]), rights, Level::Write)?;
+                self.may_replace(text(&body["ID"]), permissions)?;
+                self.service(text(&body["ServiceID"]), permissions, Level::Write)?;
                 self.put_check(text(&body["ID"]), text(&body["ServiceID"]), body);
             }
             verb => {
-                self.may_replace(&id, rights)?;
+                self.may_replace(&id, permissions)?;
                 let (status, output) = match verb {
                     "check/deregister" => return require(self.checks.remove(&id).is_some(), 404),
                     "check/update" => (text(&body["Status"]), text(&body["Output"])),
@@ -129,12 +129,12 @@ impl Agent {
         Ok(())
     }
 
-    /// A client needs the right for what it creates, and for what it replaces.
-    fn register(&mut self, body: &Value, replaces_checks: bool, rights: &Rights) -> Refusable<()> {
+    /// A client needs the permission for what it creates, and for what it replaces.
+    fn register(&mut self, body: &Value, replaces_checks: bool, permissions: &Permissions) -> Refusable<()> {
         let id = Some(text(&body["ID"])).filter(|id| !id.is_empty()).unwrap_or(text(&body["Name"]));
-        rights.demand("service", text(&body["Name"]), Level::Write)?;
+        permissions.demand("service", text(&body["Name"]), Level::Write)?;
         if self.services.contains_key(id) {
-            self.service(id, rights, Level::Write)?;
+            self.service(id, permissions, Level::Write)?;
         }
         let all = list(&body["Checks"]);
         let checks = Vec::from_iter(all.iter().zip(1..).map(|(check, number)| match text(&check["CheckID"]) {
@@ -142,7 +142,7 @@ impl Agent {
             "" => (format!("service:{id}:{number}"), check),
             own => (own.into(), check),
         }));
-        checks.iter().try_for_each(|(own, _)| self.may_replace(own, rights))?;
+        checks.iter().try_for_each(|(own, _)| self.may_replace(own, permissions))?;
         let is_kept = |own: &String| !replaces_checks || checks.iter().any(|(new, _)| new == own);
         self.checks.retain(|own, check| check["ServiceID"] != id || is_kept(own));
         let (name, tags, meta) = (&body["Name"], &body["Tags"], exact(&body["Meta"]));
@@ -152,10 +152,10 @@ impl Agent {
         Ok(())
     }
 
-    fn may_replace(&self, check: &str, rights: &Rights) -> Refusable<()> {
+    fn may_replace(&self, check: &str, permissions: &Permissions) -> Refusable<()> {
         self.checks
             .get(check)
-            .map_or(Ok(()), |old| self.service(text(&old["ServiceID"]), rights, Level::Write).map(drop))
+            .map_or(Ok(()), |old| self.service(text(&old["ServiceID"]), permissions, Level::Write).map(drop))
     }
 
     /// A check that is registered again keeps its status.

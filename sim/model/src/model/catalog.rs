@@ -1,9 +1,9 @@
-//! Changes of the catalog, and the rights that they need. Names are equal if they differ only in case.
+//! Changes of the catalog, and the permissions that they need. Names are equal if they differ only in case.
 
 use serde_json::{Value, json};
 
-use super::rights::Level;
-use super::{Model, Rights, rows, upsert};
+use super::permissions::Level;
+use super::{Model, Permissions, rows, upsert};
 use crate::expected::{Expected, Refusable, closed, ok, status};
 use crate::log::Write;
 use crate::request::{Request, list, number, text};
@@ -34,18 +34,18 @@ fn filled(value: &Value) -> Option<&str> {
 }
 
 /// Returns whether a registration leaves its node alone.
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Value> {
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Value> {
     let (body, name) = (&request.body, text(&request.body["Node"]));
     if request.route == "/v1/catalog/deregister" {
         // Whoever may remove a node may remove its parts.
         let by_part = |denied| match (filled(&body["ServiceID"]), filled(&body["CheckID"])) {
             (Some(id), _) => {
-                rights.demand("service", text(&model.service(name, id).ok_or(denied)?["Service"]), Level::Write)
+                permissions.demand("service", text(&model.service(name, id).ok_or(denied)?["Service"]), Level::Write)
             }
-            (None, Some(id)) => model.authorize_old_check(name, id, rights),
+            (None, Some(id)) => model.authorize_old_check(name, id, permissions),
             (None, None) => Err(denied),
         };
-        return model.authorize_node("node", name, rights).or_else(by_part).map(|()| Value::Null);
+        return model.authorize_node("node", name, permissions).or_else(by_part).map(|()| Value::Null);
     }
     let (node, old) = (node_of(body), model.node(name));
     let skips = body["Skips"].as_bool().unwrap_or(body["SkipNodeUpdate"] == true && old.is_some());
@@ -55,12 +55,12 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<Val
             && ["Address", "TaggedAddresses", "Meta"].iter().all(|field| new[field] == old[field])
     };
     if !skips && !old.is_some_and(is_same) {
-        model.authorize_new_node(&node, rights)?;
+        model.authorize_new_node(&node, permissions)?;
     }
     if !body["Service"].is_null() {
-        model.authorize_service(name, &body["Service"], rights)?;
+        model.authorize_service(name, &body["Service"], permissions)?;
     }
-    checks_of(body).try_for_each(|check| model.authorize_check(name, check, &body["Service"], rights))?;
+    checks_of(body).try_for_each(|check| model.authorize_check(name, check, &body["Service"], permissions))?;
     Ok(skips.into())
 }
 
@@ -82,7 +82,7 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<E
 }
 
 impl Model {
-    /// A registration with the decision whether it skips its node. A server checks its rights a moment later.
+    /// A registration with the decision whether it skips its node. A server checks its permissions a moment later.
     pub fn resolve(&self, request: &Request) -> Option<Request> {
         let mut resolved = (request.body["SkipNodeUpdate"] == true).then(|| request.clone())?;
         resolved.body["Skips"] = self.node(text(&request.body["Node"])).is_some().into();
@@ -163,19 +163,19 @@ impl Model {
         self.end_unhealthy_sessions();
     }
 
-    /// Rules compare names exactly, so the given and the registered spelling both need the right.
-    pub(super) fn authorize_node(&self, resource: &str, name: &str, rights: &Rights) -> Refusable<()> {
+    /// Rules compare names exactly, so the given and the registered spelling both need the permission.
+    pub(super) fn authorize_node(&self, resource: &str, name: &str, permissions: &Permissions) -> Refusable<()> {
         let mut names = self.node(name).map(|node| text(&node["Node"])).into_iter().chain([name]);
-        names.try_for_each(|name| rights.demand(resource, name, Level::Write))
+        names.try_for_each(|name| permissions.demand(resource, name, Level::Write))
     }
 
-    pub(super) fn authorize_new_node(&self, node: &Value, rights: &Rights) -> Refusable<()> {
+    pub(super) fn authorize_new_node(&self, node: &Value, permissions: &Permissions) -> Refusable<()> {
         let mut nodes = self.node_with(&node["ID"]).into_iter().chain([node]);
-        nodes.try_for_each(|node| self.authorize_node("node", text(&node["Node"]), rights))
+        nodes.try_for_each(|node| self.authorize_node("node", text(&node["Node"]), permissions))
     }
 
-    /// The right for the service, for the one that it replaces, and for the one whose proxy it is.
-    pub(super) fn authorize_service(&self, node: &str, service: &Value, rights: &Rights) -> Refusable<()> {
+    /// The permission for the service, for the one that it replaces, and for the one whose proxy it is.
+    pub(super) fn authorize_service(&self, node: &str, service: &Value, permissions: &Permissions) -> Refusable<()> {
         for name in [&service["Service"], &service["Proxy"]["DestinationServiceName"]].into_iter().filter_map(filled) {
             let all = rows(&self.tables.services).map(|row| text(&row["Service"]));
             let mut spellings = Vec::from_iter(all.filter(|own| own.eq_ignore_ascii_case(name)));
@@ -183,31 +183,40 @@ impl Model {
             if spellings.contains(&name) {
                 spellings.clear();
             }
-            spellings.into_iter().chain([name]).try_for_each(|name| rights.demand("service", name, Level::Write))?;
+            spellings
+                .into_iter()
+                .chain([name])
+                .try_for_each(|name| permissions.demand("service", name, Level::Write))?;
         }
         let old = self.service(node, text(&service["ID"]));
-        old.map_or(Ok(()), |old| rights.demand("service", text(&old["Service"]), Level::Write))
+        old.map_or(Ok(()), |old| permissions.demand("service", text(&old["Service"]), Level::Write))
     }
 
     /// `beside` is a service that the same request registers.
-    pub(super) fn authorize_check(&self, node: &str, check: &Value, beside: &Value, rights: &Rights) -> Refusable<()> {
+    pub(super) fn authorize_check(
+        &self,
+        node: &str,
+        check: &Value,
+        beside: &Value,
+        permissions: &Permissions,
+    ) -> Refusable<()> {
         let (id, owner) = (text(&check["CheckID"]), text(&check["ServiceID"]));
         if self.check(node, id).is_some() {
-            self.authorize_old_check(node, id, rights)?;
+            self.authorize_old_check(node, id, permissions)?;
         }
         let service = Some(beside).filter(|beside| beside["ID"] == owner).or(self.service(node, owner));
-        self.authorize_owner(node, service, rights)
+        self.authorize_owner(node, service, permissions)
     }
 
-    pub(super) fn authorize_old_check(&self, node: &str, id: &str, rights: &Rights) -> Refusable<()> {
+    pub(super) fn authorize_old_check(&self, node: &str, id: &str, permissions: &Permissions) -> Refusable<()> {
         let service = self.check(node, id).and_then(|check| self.service(node, text(&check["ServiceID"])));
-        self.authorize_owner(node, service, rights)
+        self.authorize_owner(node, service, permissions)
     }
 
-    fn authorize_owner(&self, node: &str, service: Option<&Value>, rights: &Rights) -> Refusable<()> {
+    fn authorize_owner(&self, node: &str, service: Option<&Value>, permissions: &Permissions) -> Refusable<()> {
         match service {
-            Some(service) => rights.demand("service", text(&service["Service"]), Level::Write),
-            None => self.authorize_node("node", node, rights),
+            Some(service) => permissions.demand("service", text(&service["Service"]), Level::Write),
+            None => self.authorize_node("node", node, permissions),
         }
     }
 }

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::filter::passes;
-use super::rights::Level;
-use super::{Model, Rights, array, modify_index, rows, under, upsert};
+use super::permissions::Level;
+use super::{Model, Permissions, array, modify_index, rows, under, upsert};
 use crate::expected::{Expected, Refusable, exact, ok, require, status};
 use crate::request::{Request, text};
 
@@ -19,7 +19,7 @@ fn target(request: &Request) -> String {
     if body.is_null() { request.name.clone() } else { format!("{}/{}", text(&body["Kind"]), text(&body["Name"])) }
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
     let (entries, intentions) = (&model.tables.entries, &model.tables.intentions);
     let exact = intentions.get(&pair(request, request.get("source")));
     match (request.route, request.name.split_once('/')) {
@@ -34,19 +34,19 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
             None => status(200),
         }),
         (_, Some((_, name))) => {
-            rights.demand("service", name, Level::Read)?;
+            permissions.demand("service", name, Level::Read)?;
             Ok(ok(Value::clone(entries.get(&request.name).ok_or(status(404))?)))
         }
         (_, None) => {
             let of_kind = under(entries, &request.name).map(|(_, entry)| entry).filter(|entry| passes(request, entry));
-            Ok(ok(array(of_kind.filter(|entry| rights.sees("service", text(&entry["Name"]))))).shared())
+            Ok(ok(array(of_kind.filter(|entry| permissions.sees("service", text(&entry["Name"]))))).shared())
         }
     }
 }
 
-/// Only a token with all rights is used for intentions.
-pub fn admit(request: &Request, rights: &Rights) -> Refusable<()> {
-    target(request).split_once('/').map_or(Ok(()), |(_, name)| rights.demand("service", name, Level::Write))
+/// Only a token with all permissions is used for intentions.
+pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {
+    target(request).split_once('/').map_or(Ok(()), |(_, name)| permissions.demand("service", name, Level::Write))
 }
 
 pub fn write(model: &mut Model, request: &Request) -> Refusable<Expected> {

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::catalog::key;
 use super::filter::passes;
-use super::{Model, Rights, array, rows, under};
+use super::{Model, Permissions, array, rows, under};
 use crate::expected::{Expected, Refusable, exact, ok};
 use crate::request::{Request, list, text};
 
@@ -31,8 +31,9 @@ impl Instance<'_> {
         list(&self.service["Tags"]).iter().any(|own| text(own).eq_ignore_ascii_case(tag))
     }
 
-    pub fn is_seen(&self, rights: &Rights) -> bool {
-        rights.sees("node", text(&self.node["Node"])) && rights.sees("service", text(&self.service["Service"]))
+    pub fn is_seen(&self, permissions: &Permissions) -> bool {
+        permissions.sees("node", text(&self.node["Node"]))
+            && permissions.sees("service", text(&self.service["Service"]))
     }
 
     pub fn with_health(&self) -> Value {
@@ -72,7 +73,7 @@ fn has_meta(request: &Request, node: &Value) -> bool {
     request.all("node-meta").filter_map(|pair| pair.split_once(':')).all(|(name, value)| node["Meta"][name] == value)
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
     let (name, tables) = (&*request.name, &model.tables);
     let selected = |rows: &mut dyn Iterator<Item = Value>| Value::from_iter(rows.filter(|row| passes(request, row)));
     let instances = || {
@@ -82,20 +83,20 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
                 && has_meta(request, own.node)
                 && request.all("tag").all(|tag| own.has_tag(tag))
                 && (!request.has("passing") || is_well(own))
-                && own.is_seen(rights)
+                && own.is_seen(permissions)
         })
     };
     let on_node = key(name, "");
     Ok(match request.route {
         "/v1/catalog/nodes" => {
-            let is_wanted = |node: &&Value| has_meta(request, node) && rights.sees("node", text(&node["Node"]));
+            let is_wanted = |node: &&Value| has_meta(request, node) && permissions.sees("node", text(&node["Node"]));
             ok(selected(&mut rows(&tables.nodes).filter(is_wanted).cloned())).shared()
         }
         "/v1/catalog/services" => {
             let mut tags: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();
             for own in model.instances().filter(|own| has_meta(request, own.node) && passes(request, &own.flat())) {
                 let name = text(&own.service["Service"]);
-                if rights.sees("service", name) {
+                if permissions.sees("service", name) {
                     tags.entry(name).or_default().extend(list(&own.service["Tags"]).iter().map(text));
                 }
             }
@@ -112,22 +113,23 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
         )),
         "/v1/health/node/{*node}" => {
             let checks = under(&tables.checks, &on_node).map(|(_, check)| check);
-            ok(selected(&mut checks.filter(|check| rights.sees_check(check)).cloned()))
+            ok(selected(&mut checks.filter(|check| permissions.sees_check(check)).cloned()))
         }
         "/v1/health/state/{*state}" => {
             let is_wanted = |check: &&Value| {
                 (name == "any" || check["Status"] == name)
                     && model.node(text(&check["Node"])).is_some_and(|node| has_meta(request, node))
-                    && rights.sees_check(check)
+                    && permissions.sees_check(check)
             };
             ok(selected(&mut rows(&tables.checks).filter(is_wanted).cloned())).shared()
         }
         route => {
-            let Some(node) = model.node(name).filter(|node| rights.sees("node", text(&node["Node"]))) else {
+            let Some(node) = model.node(name).filter(|node| permissions.sees("node", text(&node["Node"]))) else {
                 return Ok(ok(json!({"Node": null, "Services": null})));
             };
             let services = under(&tables.services, &on_node).map(|(_, service)| service);
-            let services = services.filter(|own| rights.sees("service", text(&own["Service"])) && passes(request, own));
+            let services =
+                services.filter(|own| permissions.sees("service", text(&own["Service"])) && passes(request, own));
             let services = match route {
                 "/v1/catalog/node/{*node}" => exact(&services.map(|own| (text(&own["ID"]), own.clone())).collect()),
                 _ => array(services),

@@ -5,8 +5,8 @@ use std::cmp::Ordering;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use super::rights::Level;
-use super::{Model, Past, Rights, Table};
+use super::permissions::Level;
+use super::{Model, Past, Permissions, Table};
 use crate::expected::{Expected, Refusable, ok, status};
 use crate::request::{Request, list, number, text};
 
@@ -51,34 +51,37 @@ fn parts(operation: &Value) -> (&str, &Value) {
     (kind.trim_start_matches("request_"), fields)
 }
 
-/// A transaction needs the rights for both of its branches, and a put those for all keys of its lease. Only a token with
-/// all rights uses the routes of leases.
-fn authorize(model: &Model, operation: &Value, rights: &Rights) -> Refusable<()> {
+/// A transaction needs the permissions for both of its branches, and a put those for all keys of its lease. Only a
+/// token with all permissions uses the routes of leases.
+fn authorize(model: &Model, operation: &Value, permissions: &Permissions) -> Refusable<()> {
     let demand = |range: &Value, level| {
         let (from, end) = bounds(range);
-        rights.demand("etcd_key", &from, level)?;
-        rights.demand_range("etcd_key", (&from, &end), level)
+        permissions.demand("etcd_key", &from, level)?;
+        permissions.demand_range("etcd_key", (&from, &end), level)
     };
     match parts(operation) {
         ("range", range) => demand(range, Level::Read),
         ("txn", txn) => {
             list(&txn["compare"]).iter().try_for_each(|compare| demand(compare, Level::Read))?;
-            list(&txn["success"]).iter().chain(list(&txn["failure"])).try_for_each(|own| authorize(model, own, rights))
+            list(&txn["success"])
+                .iter()
+                .chain(list(&txn["failure"]))
+                .try_for_each(|own| authorize(model, own, permissions))
         }
         ("put", put) if number(&put["lease"]) != 0 => {
             demand(put, Level::Write)?;
             let attached = model.leased_keys(number(&put["lease"]));
-            attached.iter().try_for_each(|(key, _)| rights.demand("etcd_key", key, Level::Write))
+            attached.iter().try_for_each(|(key, _)| permissions.demand("etcd_key", key, Level::Write))
         }
         (_, range) => demand(range, Level::Write),
     }
 }
 
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
-    authorize(model, &operation(request), rights)
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
+    authorize(model, &operation(request), permissions)
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
     let (body, tables) = (&request.body, &model.tables);
     match request.route {
         "/v3/lease/keepalive" => {
@@ -92,7 +95,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             Ok(ok(json!({"grantedTTL": ttl, "keys": Vec::from_iter(keys)})))
         }
         _ => {
-            authorize(model, &operation(request), rights)?;
+            authorize(model, &operation(request), permissions)?;
             match request.route {
                 "/v3/kv/range" => range_at(model, body, past).map(ok),
                 _ => transact(&mut model.clone(), request, past).map(ok),
@@ -289,7 +292,7 @@ fn execute(
 impl Model {
     pub fn may_watch(&self, request: &Request) -> bool {
         let range = json!({"request_range": request.body["create_request"]});
-        self.rights(request).and_then(|rights| authorize(self, &range, &rights)).is_ok()
+        self.permissions(request).and_then(|permissions| authorize(self, &range, &permissions)).is_ok()
     }
 
     /// The events that a watch gets for the entry that leads from `before` to this model, and has this revision.

@@ -23,7 +23,7 @@ pub fn check(request: &Request) -> Refusable<()> {
         "/v1/kv/{*key}" | "/v1/folder/log/{*prefix}" => {
             require(request.number("limit").is_none_or(|limit| (1..=MAX_PAGE).contains(&limit)), 400)
         }
-        // A server reads a large body only for a token with some right.
+        // A server reads a large body only for a token with some permission.
         "/v1/txn" if list(body).len() > MAX_OPERATIONS => Err(status(413).or(status(403))),
         "/v1/query" | "/v1/query/{id}" => require(body["Name"] != "" || body["Session"] != "", 500),
         "/v3/kv/txn" if is_too_long(body) || has_duplicates(&body["success"]) || has_duplicates(&body["failure"]) => {

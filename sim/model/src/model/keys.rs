@@ -3,20 +3,20 @@
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 
-use super::rights::{Level, prefix_end};
-use super::{Model, Past, Rights, modify_index, under, upsert};
+use super::permissions::{Level, prefix_end};
+use super::{Model, Past, Permissions, modify_index, under, upsert};
 use crate::expected::{Expected, Refusable, ok, require, status};
 use crate::request::{Request, millis, text};
 
 /// What a write stores: a value in base64, and flags.
 pub type Content<'a> = (&'a str, u64);
 
-pub fn read(now: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(now: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
     let (key, at) = (&request.name, request.number("at"));
     let then = at.map(|at| now.keys_at(key, at, past)).transpose()?;
     let (keys, model) = (then.as_ref().unwrap_or(&now.tables.keys), at.map_or(now, |at| past.at_revision(at)));
     if !request.has("keys") && !request.has("recurse") {
-        rights.demand("key", key, Level::Read)?;
+        permissions.demand("key", key, Level::Read)?;
         let row = keys.get(key).ok_or(status(404))?;
         let raw = || String::from_utf8(BASE64_STANDARD.decode(text(&row["Value"])).unwrap_or_default()).ok();
         let body = if request.has("raw") { json!(raw()) } else { json!([**row]) };
@@ -24,7 +24,7 @@ pub fn read(now: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> 
     }
     let separator = request.get("separator").or(request.get("seperator")).filter(|_| request.has("keys"));
     let mut found: Vec<(&str, &Value)> = Vec::new();
-    for (name, row) in under(keys, key).filter(|(name, _)| rights.allows("key", name, Level::Read)) {
+    for (name, row) in under(keys, key).filter(|(name, _)| permissions.allows("key", name, Level::Read)) {
         let cut = separator.and_then(|separator| Some(name[key.len()..].find(separator)? + separator.len()));
         let name = cut.map_or(&**name, |cut| &name[..key.len() + cut]);
         if name > request.get("start_after").unwrap_or_default() && found.last().is_none_or(|last| last.0 != name) {
@@ -38,11 +38,11 @@ pub fn read(now: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> 
     Ok(Expected { next, ..ok(Value::from_iter(shown)) })
 }
 
-pub fn admit(request: &Request, rights: &Rights) -> Refusable<()> {
+pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {
     let key = &request.name;
     match request.has("recurse") {
-        true => rights.demand_range("key", (key, &prefix_end(key)), Level::Write),
-        false => rights.demand("key", key, Level::Write),
+        true => permissions.demand_range("key", (key, &prefix_end(key)), Level::Write),
+        false => permissions.demand("key", key, Level::Write),
     }
 }
 

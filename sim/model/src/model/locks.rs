@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::keys::Content;
-use super::rights::Level;
-use super::{Model, Outcome, Rights, array, at_once, replace, rows};
+use super::permissions::Level;
+use super::{Model, Outcome, Permissions, array, at_once, replace, rows};
 use crate::expected::{Expected, Refusable, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, millis, number, text};
@@ -19,22 +19,22 @@ pub struct Waiter {
     pub until: u64,
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
     let (name, sessions) = (&*request.name, &model.tables.sessions);
     let listed = |wanted: &dyn Fn(&Value) -> bool| {
-        ok(array(rows(sessions).filter(|row| wanted(row) && rights.sees("session", text(&row["Node"])))))
+        ok(array(rows(sessions).filter(|row| wanted(row) && permissions.sees("session", text(&row["Node"])))))
     };
     match request.route {
         "/v1/session/list" => Ok(listed(&|_| true).shared()),
         "/v1/session/info/{*id}" => Ok(listed(&|row| row["ID"] == name)),
         "/v1/session/node/{*node}" => Ok(listed(&|row| text(&row["Node"]).eq_ignore_ascii_case(name))),
         "/v1/session/renew/{*id}" => {
-            model.authorize_session(name, rights)?;
+            model.authorize_session(name, permissions)?;
             let row = sessions.get(name).filter(|row| model.is_healthy(row)).ok_or(status(404))?;
             Ok(ok(json!([**row])))
         }
         _ => {
-            rights.demand("key", name, Level::Read)?;
+            permissions.demand("key", name, Level::Read)?;
             let queue = model.queue(name).iter().map(|own| json!({"Session": own.session, "Place": own.place}));
             let (holder, fence) = (model.holder(name), model.tables.fences.get(name));
             require(model.users_of(name).next().is_some(), 404)?;
@@ -49,16 +49,16 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
     }
 }
 
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
     match request.route {
         "/v1/session/create" => {
-            model.authorize_node("session", text(&request.body["Node"]), rights)?;
+            model.authorize_node("session", text(&request.body["Node"]), permissions)?;
             let ttl = millis(text(&request.body["TTL"]));
             require(ttl == 0 || (1_000..=86_400_000).contains(&ttl), 500)?;
             require(["", "release", "delete"].contains(&text(&request.body["Behavior"])), 500)
         }
-        "/v1/session/destroy/{*id}" => model.authorize_session(&request.name, rights),
-        _ => rights.demand("key", &request.name, Level::Write),
+        "/v1/session/destroy/{*id}" => model.authorize_session(&request.name, permissions),
+        _ => permissions.demand("key", &request.name, Level::Write),
     }
 }
 
@@ -323,8 +323,11 @@ impl Model {
         }
     }
 
-    /// A session that does not exist needs no right.
-    pub(super) fn authorize_session(&self, id: &str, rights: &Rights) -> Refusable<()> {
-        self.tables.sessions.get(id).map_or(Ok(()), |row| self.authorize_node("session", text(&row["Node"]), rights))
+    /// A session that does not exist needs no permission.
+    pub(super) fn authorize_session(&self, id: &str, permissions: &Permissions) -> Refusable<()> {
+        self.tables
+            .sessions
+            .get(id)
+            .map_or(Ok(()), |row| self.authorize_node("session", text(&row["Node"]), permissions))
     }
 }

@@ -14,10 +14,10 @@ mod folder;
 mod invalid;
 mod keys;
 mod locks;
+mod permissions;
 mod queries;
 mod restore;
 mod revocation;
-mod rights;
 mod semaphores;
 mod txn;
 
@@ -30,7 +30,7 @@ use serde_json::Value;
 pub use self::acl::links;
 pub use self::agent::{AGENT_MARK, Agent};
 pub use self::invalid::{MAX_KEY, MAX_OPERATIONS, MAX_PAGE};
-pub use self::rights::{ANONYMOUS, Level, Rights};
+pub use self::permissions::{ANONYMOUS, Level, Permissions};
 pub use self::semaphores::SEMAPHORE_FLAGS;
 use crate::expected::{Expected, Refusable, status};
 use crate::log::{Entry, Event, Lease, Write};
@@ -161,23 +161,26 @@ impl Model {
         }
     }
 
-    /// Answers a request that changes nothing, with the rights that its token has in `rights`.
-    pub fn read(&self, request: &Request, rights: &Model, past: Past<'_>) -> Expected {
-        let answer = invalid::check(request).and_then(|()| rights.rights(request)).and_then(|rights| {
+    /// Answers a request that changes nothing, with the permissions that its token has in `permissions`.
+    pub fn read(&self, request: &Request, permissions: &Model, past: Past<'_>) -> Expected {
+        let answer = invalid::check(request).and_then(|()| permissions.permissions(request)).and_then(|permissions| {
             let expected = match family(request) {
-                "kv" => keys::read(self, request, &rights, past),
-                "lock" | "session" => locks::read(self, request, &rights),
-                "txn" => txn::read(self, request, &rights),
-                "catalog" | "health" => discovery::read(self, request, &rights),
-                "acl" => acl::read(self, request, &rights),
-                "query" => queries::read(self, request, &rights),
-                "config" | "connect" => config::read(self, request, &rights),
-                "folder" => folder::read(self, request, &rights, past),
-                "etcd" => etcd::read(self, request, &rights, past),
+                "kv" => keys::read(self, request, &permissions, past),
+                "lock" | "session" => locks::read(self, request, &permissions),
+                "txn" => txn::read(self, request, &permissions),
+                "catalog" | "health" => discovery::read(self, request, &permissions),
+                "acl" => acl::read(self, request, &permissions),
+                "query" => queries::read(self, request, &permissions),
+                "config" | "connect" => config::read(self, request, &permissions),
+                "folder" => folder::read(self, request, &permissions, past),
+                "etcd" => etcd::read(self, request, &permissions, past),
                 // The log shows what a restore does.
                 _ => Ok(status(200)),
             }?;
-            Ok(Expected { filtered: expected.status == 200 && request.blocks && rights.has_filtered(), ..expected })
+            Ok(Expected {
+                filtered: expected.status == 200 && request.blocks && permissions.has_filtered(),
+                ..expected
+            })
         });
         answer.unwrap_or_else(|refusal| refusal)
     }
@@ -235,25 +238,26 @@ impl Model {
         self.admit_with(request, self)
     }
 
-    /// The same with the rights that its token has in `rights`.
-    pub fn admit_with(&self, request: &Request, rights: &Model) -> Refusable<Value> {
+    /// The same with the permissions that its token has in `permissions`.
+    pub fn admit_with(&self, request: &Request, permissions: &Model) -> Refusable<Value> {
         invalid::check(request)?;
-        let rights = rights.rights(request)?;
+        let permissions = permissions.permissions(request)?;
         match family(request) {
-            "kv" => keys::admit(request, &rights)?,
-            "lock" | "session" => locks::admit(self, request, &rights)?,
-            "txn" => txn::admit(self, request, &rights)?,
-            "catalog" => return catalog::admit(self, request, &rights),
-            "acl" => return acl::admit(self, request, &rights),
-            "query" => queries::admit(self, request, &rights)?,
-            "config" | "connect" => config::admit(request, &rights)?,
-            "folder" => folder::admit(self, request, &rights)?,
-            _ => etcd::admit(self, request, &rights)?,
+            "kv" => keys::admit(request, &permissions)?,
+            "lock" | "session" => locks::admit(self, request, &permissions)?,
+            "txn" => txn::admit(self, request, &permissions)?,
+            "catalog" => return catalog::admit(self, request, &permissions),
+            "acl" => return acl::admit(self, request, &permissions),
+            "query" => queries::admit(self, request, &permissions)?,
+            "config" | "connect" => config::admit(request, &permissions)?,
+            "folder" => folder::admit(self, request, &permissions)?,
+            _ => etcd::admit(self, request, &permissions)?,
         }
         self.validate_values(request).map(|()| Value::Null)
     }
 
-    /// The answer to a write that gets no entry: a refusal, or that of a write which needs no right and does nothing (A7).
+    /// The answer to a write that gets no entry: a refusal, or that of a write which needs no permission and does
+    /// nothing (A7).
     pub fn answer_without_entry(&self, request: &Request, past: Past<'_>) -> Option<Expected> {
         let resolved = match self.admit(request) {
             Ok(resolved) => resolved,

@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use super::rights::Level;
-use super::{Model, Rights, rows, upsert};
+use super::permissions::Level;
+use super::{Model, Permissions, rows, upsert};
 use crate::expected::{Expected, Refusable, ok, require, status};
 use crate::log::Write;
 use crate::request::{Request, list, text};
@@ -13,10 +13,10 @@ fn is_template(query: &Value) -> bool {
 }
 
 /// Whoever has the id of a query without a name may read it. Writing one needs any query, session or service.
-fn authorize(query: &Value, rights: &Rights, level: Level) -> Refusable<()> {
+fn authorize(query: &Value, permissions: &Permissions, level: Level) -> Refusable<()> {
     let is_open =
-        level == Level::Read || ["query", "session", "service"].iter().any(|it| rights.allows_some(it, "", level));
-    if query["Name"] == "" && is_open { Ok(()) } else { rights.demand("query", text(&query["Name"]), level) }
+        level == Level::Read || ["query", "session", "service"].iter().any(|it| permissions.allows_some(it, "", level));
+    if query["Name"] == "" && is_open { Ok(()) } else { permissions.demand("query", text(&query["Name"]), level) }
 }
 
 /// The query with this id or name, or else the template with the longest prefix of the name, filled in.
@@ -41,9 +41,9 @@ fn resolve(model: &Model, asked: &str) -> Refusable<Value> {
     Ok(query)
 }
 
-fn shown(query: &Value, rights: &Rights) -> Value {
+fn shown(query: &Value, permissions: &Permissions) -> Value {
     let mut query = query.clone();
-    if query["Token"] != "" && !rights.allows("acl", "", Level::Write) {
+    if query["Token"] != "" && !permissions.allows("acl", "", Level::Write) {
         query["Token"] = "<hidden>".into();
     }
     query
@@ -53,31 +53,31 @@ fn has_meta(row: &Value, wanted: &Value) -> bool {
     wanted.as_object().into_iter().flatten().all(|(name, value)| row["Meta"][name] == *value)
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
     match request.route {
         "/v1/query" => {
             let is_seen = |query: &&Value| match text(&query["Name"]) {
-                "" => rights.allows("acl", "", Level::Write),
-                name => rights.sees("query", name),
+                "" => permissions.allows("acl", "", Level::Write),
+                name => permissions.sees("query", name),
             };
-            Ok(ok(Value::from_iter(rows(&model.tables.queries).filter(is_seen).map(|query| shown(query, rights))))
+            Ok(ok(Value::from_iter(rows(&model.tables.queries).filter(is_seen).map(|query| shown(query, permissions))))
                 .shared())
         }
         "/v1/query/{id}" => {
             let query = model.tables.queries.get(&request.name).ok_or(status(404))?;
-            authorize(query, rights, Level::Read).map(|()| ok(json!([shown(query, rights)])))
+            authorize(query, permissions, Level::Read).map(|()| ok(json!([shown(query, permissions)])))
         }
         "/v1/query/{name}/explain" => {
             let query = resolve(model, &request.name)?;
-            authorize(&query, rights, Level::Read).map(|()| ok(json!({"Query": shown(&query, rights)})))
+            authorize(&query, permissions, Level::Read).map(|()| ok(json!({"Query": shown(&query, permissions)})))
         }
         _ => {
             let query = resolve(model, &request.name)?;
             let wanted = &query["Service"];
             // A query lends the permissions of its token.
-            let rights = match text(&query["Token"]) {
-                "" => rights,
-                token => &model.rights(&Request { token: token.into(), ..Request::default() })?,
+            let permissions = match text(&query["Token"]) {
+                "" => permissions,
+                token => &model.permissions(&Request { token: token.into(), ..Request::default() })?,
             };
             let allowed = if wanted["OnlyPassing"] == true { &["passing"][..] } else { &["passing", "warning"] };
             let is_ignored = |check: &Value| list(&wanted["IgnoreCheckIDs"]).contains(&check["CheckID"]);
@@ -88,7 +88,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
                     && has_meta(own.service, &wanted["ServiceMeta"])
                     && list(&wanted["Tags"]).iter().map(text).all(fits)
                     && own.checks.iter().all(|check| allowed.contains(&text(&check["Status"])) || is_ignored(check))
-                    && own.is_seen(rights)
+                    && own.is_seen(permissions)
             });
             let mut nodes = Vec::from_iter(found.map(|own| own.with_health()));
             // Any of them can come first.
@@ -100,10 +100,10 @@ pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expe
     }
 }
 
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
     let new = Some(&request.body).filter(|body| !body.is_null());
     let old = model.tables.queries.get(&request.name).map(|query| &**query);
-    old.into_iter().chain(new).try_for_each(|query| authorize(query, rights, Level::Write))
+    old.into_iter().chain(new).try_for_each(|query| authorize(query, permissions, Level::Write))
 }
 
 pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<Expected> {

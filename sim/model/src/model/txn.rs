@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-use super::rights::{Level, prefix_end};
-use super::{Model, Outcome, Rights, catalog, modify_index, under};
+use super::permissions::{Level, prefix_end};
+use super::{Model, Outcome, Permissions, catalog, modify_index, under};
 use crate::expected::{Expected, Refusable, ok, require, status};
 use crate::request::{Request, list, number, text};
 
@@ -23,17 +23,18 @@ fn for_all(request: &Request, mut each: impl FnMut(&Value) -> Refusable<()>) -> 
     if errors.is_empty() { Ok(()) } else { Err(Expected { body, ..status(409) }) }
 }
 
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
-    let verdict = authorize(model, request, rights);
-    let could_use = |resource| rights.allows_some(resource, "", Level::Read);
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
+    let verdict = authorize(model, request, permissions);
+    let could_use = |resource| permissions.allows_some(resource, "", Level::Read);
     if ["key", "node", "service", "session"].into_iter().any(could_use) || request.body.to_string().len() <= 16 << 10 {
         return verdict;
     }
-    // A large body is not decoded for a token without any right (docs/operate/access.md), unless the server knows an older one.
+    // A large body is not decoded for a token without any permission (docs/operate/access.md), unless the server knows
+    // an older one.
     Err(verdict.err().map_or(status(403), |refusal| status(403).or(refusal)))
 }
 
-fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+fn authorize(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
     let mut services = BTreeMap::new();
     let only_reads = |verb: &str| verb.starts_with("get") || verb.starts_with("check");
     let writes = !list(&request.body).iter().all(|operation| only_reads(parts(operation).1));
@@ -42,62 +43,62 @@ fn authorize(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
         let (key, node, row) = (text(&fields["Key"]), text(&fields["Node"]), &fields[kind]);
         match (kind, verb) {
             (_, "get" | "get-or-empty" | "get-tree") if !writes => Ok(()),
-            ("KV", "get-tree") => rights.demand_range("key", (key, &prefix_end(key)), Level::Read),
-            ("KV", "get" | "get-or-empty") => rights.demand("key", key, Level::Read),
-            (_, "get") => require(rights.allows_some("node", "", Level::Read), 403),
-            ("KV", "check-session" | "check-index" | "check-fence") => rights.demand("key", key, Level::Read),
-            ("KV", "delete-tree") => rights.demand_range("key", (key, &prefix_end(key)), Level::Write),
-            ("KV", _) => rights.demand("key", key, Level::Write),
-            ("Session", _) => model.authorize_session(text(&row["ID"]), rights),
-            ("Node", _) => model.authorize_new_node(row, rights),
+            ("KV", "get-tree") => permissions.demand_range("key", (key, &prefix_end(key)), Level::Read),
+            ("KV", "get" | "get-or-empty") => permissions.demand("key", key, Level::Read),
+            (_, "get") => require(permissions.allows_some("node", "", Level::Read), 403),
+            ("KV", "check-session" | "check-index" | "check-fence") => permissions.demand("key", key, Level::Read),
+            ("KV", "delete-tree") => permissions.demand_range("key", (key, &prefix_end(key)), Level::Write),
+            ("KV", _) => permissions.demand("key", key, Level::Write),
+            ("Session", _) => model.authorize_session(text(&row["ID"]), permissions),
+            ("Node", _) => model.authorize_new_node(row, permissions),
             ("Service", "set" | "cas") => {
                 services.insert(catalog::key(node, text(&row["ID"])), row.clone());
-                model.authorize_service(node, row, rights)
+                model.authorize_service(node, row, permissions)
             }
             ("Service", _) => {
                 let names = model.service(node, text(&row["ID"])).into_iter().chain([row]).map(|own| &own["Service"]);
-                names.into_iter().try_for_each(|name| rights.demand("service", text(name), Level::Write))
+                names.into_iter().try_for_each(|name| permissions.demand("service", text(name), Level::Write))
             }
             (_, "set" | "cas") => {
                 let beside = services.get(&catalog::key(text(&row["Node"]), text(&row["ServiceID"])));
-                model.authorize_check(text(&row["Node"]), row, beside.unwrap_or(&Value::Null), rights)
+                model.authorize_check(text(&row["Node"]), row, beside.unwrap_or(&Value::Null), permissions)
             }
-            _ => model.authorize_old_check(text(&row["Node"]), text(&row["CheckID"]), rights),
+            _ => model.authorize_old_check(text(&row["Node"]), text(&row["CheckID"]), permissions),
         }
     })
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights) -> Refusable<Expected> {
-    admit(model, request, rights)?;
-    request.get("lock").map_or(Ok(()), |lock| rights.demand("key", lock, Level::Read))?;
+pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
+    admit(model, request, permissions)?;
+    request.get("lock").map_or(Ok(()), |lock| permissions.demand("key", lock, Level::Read))?;
     model.check_fence(request)?;
-    Ok(shown(&execute(&mut model.clone(), request, Some(rights))?, Some(rights)))
+    Ok(shown(&execute(&mut model.clone(), request, Some(permissions))?, Some(permissions)))
 }
 
 pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
     let (results, request) = (execute(model, request, None)?, request.clone());
-    Ok(Box::new(move |later| Some(shown(&results, later.rights(&request).ok().as_ref()))))
+    Ok(Box::new(move |later| Some(shown(&results, later.permissions(&request).ok().as_ref()))))
 }
 
 /// A result, with the node that it belongs to.
 type Given = (Value, String);
 
-fn shown(results: &[Given], rights: Option<&Rights>) -> Expected {
+fn shown(results: &[Given], permissions: Option<&Permissions>) -> Expected {
     let is_seen = |(result, node): &&Given| {
         let (kind, _, row) = parts(result);
-        rights.is_some_and(|rights| match kind {
-            "KV" => rights.sees("key", text(&row["Key"])),
-            "Node" => rights.sees("node", text(&row["Node"])),
-            "Service" => rights.sees("node", node) && rights.sees("service", text(&row["Service"])),
-            _ => rights.sees_check(row),
+        permissions.is_some_and(|permissions| match kind {
+            "KV" => permissions.sees("key", text(&row["Key"])),
+            "Node" => permissions.sees("node", text(&row["Node"])),
+            "Service" => permissions.sees("node", node) && permissions.sees("service", text(&row["Service"])),
+            _ => permissions.sees_check(row),
         })
     };
     let results = Value::from_iter(results.iter().filter(is_seen).map(|(result, _)| result.clone()));
     ok(json!({"Results": results, "Errors": null}))
 }
 
-/// With `rights`, a read of what they hide finds nothing, and does not fail.
-fn execute(model: &mut Model, request: &Request, rights: Option<&Rights>) -> Refusable<Vec<Given>> {
+/// With `permissions`, a read of what they hide finds nothing, and does not fail.
+fn execute(model: &mut Model, request: &Request, permissions: Option<&Permissions>) -> Refusable<Vec<Given>> {
     let mut results = Vec::new();
     // Freed locks wait for the last deletion.
     let mut deletions = list(&request.body).iter().filter(|operation| parts(operation).1.starts_with("delete")).count();
@@ -105,9 +106,9 @@ fn execute(model: &mut Model, request: &Request, rights: Option<&Rights>) -> Ref
         let (kind, verb, fields) = parts(operation);
         deletions -= usize::from(verb.starts_with("delete"));
         let hides = |row: &Value| {
-            rights.filter(|_| verb.starts_with("get")).is_some_and(|rights| match kind {
-                "KV" => !rights.allows("key", text(&row["Key"]), Level::Read),
-                _ => !rights.allows_some("node", "", Level::Read),
+            permissions.filter(|_| verb.starts_with("get")).is_some_and(|permissions| match kind {
+                "KV" => !permissions.allows("key", text(&row["Key"]), Level::Read),
+                _ => !permissions.allows_some("node", "", Level::Read),
             })
         };
         let rows = match kind {

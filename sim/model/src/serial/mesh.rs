@@ -1,4 +1,5 @@
-//! Config entries that need each other, intentions with and without ids, and the rights for both (docs/guides/mesh.md).
+//! Config entries that need each other, intentions with and without ids, and the permissions for both
+//! (docs/guides/mesh.md).
 
 use std::collections::BTreeMap;
 

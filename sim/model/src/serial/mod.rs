@@ -14,9 +14,9 @@ mod erase;
 mod limits;
 mod mesh;
 mod operator;
+mod permissions;
 mod quota;
 mod request_ids;
-mod rights;
 mod rollouts;
 mod tokens;
 mod zookeeper;
@@ -85,13 +85,13 @@ impl Serial {
             Box::pin(zookeeper::limits::run(&mut self, zookeeper)).await,
         ]);
         if self.setup.management.is_some() {
-            outcomes.extend([Box::pin(rights::run(&mut self)).await, Box::pin(tokens::run(&mut self)).await]);
+            outcomes.extend([Box::pin(permissions::run(&mut self)).await, Box::pin(tokens::run(&mut self)).await]);
         }
         outcomes.extend([Box::pin(quota::run(&mut self)).await, Box::pin(limits::run(&mut self)).await]);
         outcomes.into_iter().filter_map(Result::err).collect()
     }
 
-    /// A request with all rights. `line` has its method and its target.
+    /// A request with all permissions. `line` has its method and its target.
     fn request(&self, line: &str, body: Value) -> Request {
         let (method, target) = line.split_once(' ').expect("a line has two words");
         let method = ["GET", "PUT", "POST", "DELETE"].into_iter().find(|own| *own == method).expect("it is a method");

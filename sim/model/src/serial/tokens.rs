@@ -13,7 +13,7 @@ use crate::generator::{JWT, PUBLIC_KEY};
 use crate::request::{Request, text};
 
 const LIFE: Duration = Duration::from_secs(60);
-/// A request for each right. It is refused with 403, or it changes nothing.
+/// A request for each permission. It is refused with 403, or it changes nothing.
 const PROBES: [(&str, &str, &str); 8] = [
     ("service", "DELETE /v1/config/service-defaults/t", ""),
     ("sidecar", "DELETE /v1/config/service-defaults/t-sidecar-proxy", ""),
@@ -124,9 +124,10 @@ pub async fn run(s: &mut Serial) -> Checked {
         s.expect(&if is_role { of_role.clone() } else { format!("PUT {own}") }, links.clone(), ok(links)).await?;
         allowed[usize::from(is_role)] = allows;
         let is_linked = s.call(&format!("GET {own}"), Value::Null).await?["Roles"][0].is_object();
-        for (right, line, body) in PROBES {
+        for (permission, line, body) in PROBES {
             let request = Request { token: secret.clone(), ..s.request(line, body.into()) };
-            let has = allowed[..1 + usize::from(is_linked)].iter().any(|all| all.split(' ').any(|own| own == right));
+            let has =
+                allowed[..1 + usize::from(is_linked)].iter().any(|all| all.split(' ').any(|own| own == permission));
             s.judge(&request, &if has { status(200).or(status(404)) } else { status(403) }).await?;
         }
     }

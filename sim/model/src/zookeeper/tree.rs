@@ -6,7 +6,7 @@ use quorate_node::zookeeper::wire::opcode;
 
 use super::wire::{Field, Outcome, failed, grants, multi, text, texts};
 use super::{Op, Read, Request};
-use crate::model::{Level, Rights};
+use crate::model::{Level, Permissions};
 
 pub const BAD_ARGUMENTS: i32 = -8;
 pub const NO_NODE: i32 = -101;
@@ -95,17 +95,19 @@ pub struct Who {
     pub digests: Vec<String>,
     /// `None` without access control, and `Some(None)` if its token does not exist.
     #[expect(clippy::option_option, reason = "each level has its own meaning")]
-    pub rights: Option<Option<Rights>>,
+    pub permissions: Option<Option<Permissions>>,
 }
 
 impl Who {
     pub fn is_unknown(&self) -> bool {
-        matches!(self.rights, Some(None))
+        matches!(self.permissions, Some(None))
     }
 
     pub fn authorize(&self, path: &str, writes: bool) -> Result<(), i32> {
-        let allows = |rights: &Rights| rights.allows("znode", path, if writes { Level::Write } else { Level::Read });
-        require(self.rights.as_ref().is_none_or(|rights| rights.as_ref().is_some_and(allows)), NO_AUTH)
+        let allows = |permissions: &Permissions| {
+            permissions.allows("znode", path, if writes { Level::Write } else { Level::Read })
+        };
+        require(self.permissions.as_ref().is_none_or(|permissions| permissions.as_ref().is_some_and(allows)), NO_AUTH)
     }
 
     pub fn may_hear(&self, event: &Event) -> bool {
@@ -114,8 +116,8 @@ impl Who {
 
     fn is_listed(&self, acl: &[Grant], wanted: i32) -> bool {
         let is_own = |id: &String| ["anyone", EVERYWHERE].contains(&&**id) || self.digests.contains(id);
-        matches!(&self.rights, Some(Some(rights)) if rights.allows("acl", "", Level::Write))
-            || acl.iter().any(|(permissions, _, id)| permissions & wanted != 0 && is_own(id))
+        matches!(&self.permissions, Some(Some(permissions)) if permissions.allows("acl", "", Level::Write))
+            || acl.iter().any(|(bits, _, id)| bits & wanted != 0 && is_own(id))
     }
 
     /// What a server checks before the log. Returns the access list that the operation sets.

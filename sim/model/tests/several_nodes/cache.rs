@@ -68,7 +68,7 @@ pub async fn cached_answers(t: &Testbed) -> Checked {
     answers(&agent, WEB, 1, new).await?;
     t.sleep(1.0).await;
 
-    // Other rights wake a query. A refusal is not kept, and ends a cached answer.
+    // Other permissions wake a query. A refusal is not kept, and ends a cached answer.
     let (token, delete) =
         server.create_token(r#"node_prefix "" { policy = "read" } service "web" { policy = "read" }"#).await?;
     let index = answers(&agent.with(&token), WEB, 1, None).await?.index.unwrap();
@@ -202,7 +202,7 @@ pub async fn shared_queries(t: &Testbed) -> Checked {
     ensure!(waits == idle, "a query without a client still waits")
 }
 
-/// Other rights raise no index, and the response is too large to be copied for the queries that share it.
+/// Other permissions raise no index, and the response is too large to be copied for the queries that share it.
 pub async fn shared_queries_end_with_their_rights(t: &Testbed) -> Checked {
     t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, "limits { kv_max_value_size = 2000000 }"]).await?;
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await?;

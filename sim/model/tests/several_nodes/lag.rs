@@ -20,7 +20,7 @@ pub async fn server_that_lags(t: &Testbed) -> Checked {
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let (ahead, behind) = (t.at(leader), t.at(slow));
 
-    // A new right counts at once.
+    // A new permission counts at once.
     let transaction = json!([{"KV": {"Verb": "set", "Key": "a"}}]);
     for (line, body) in [
         ("PUT /v1/kv/a", Value::Null),
@@ -94,7 +94,7 @@ pub async fn server_that_lags(t: &Testbed) -> Checked {
     Ok(())
 }
 
-/// A right comes through a token, a role and a policy. A change or a deletion of each ends it at once.
+/// A permission comes through a token, a role and a policy. A change or a deletion of each ends it at once.
 pub async fn revocations_at_a_server_that_lags(t: &Testbed) -> Checked {
     t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let [leader, _, slow] = t.roles().await?;

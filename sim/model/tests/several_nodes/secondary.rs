@@ -1,4 +1,4 @@
-//! Rights in a secondary datacenter, whose tokens and config entries are a copy (D4, D5).
+//! Permissions in a secondary datacenter, whose tokens and config entries are a copy (D4, D5).
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const WITH_TOKENS: &str = "acl { enable_token_replication = true }";
 const TTL: &str = r#"acl { token_ttl = "4s" }"#;
 const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;
 const UNKNOWN: &str = "20000000-0000-4000-8000-000000000002";
-/// It is answered 404 with the right, and 403 without.
+/// It is answered 404 with the permission, and 403 without.
 const READ: &str = "GET /v1/kv/none";
 
 pub async fn primary(t: &Testbed) -> Checked<Client<'_>> {
@@ -49,7 +49,7 @@ pub async fn down_policies(t: &Testbed) -> Checked {
     let (reader, _) = source.create_token(r#"acl = "read""#).await?;
     let copy = secondary(t, &[&REPLICATION.replace(MANAGEMENT, &reader)]).await?;
     copy.refuses("PUT /v1/acl/token", json!({"Local": true}), "token").await?;
-    for (policy, more, rights) in [
+    for (policy, more, permissions) in [
         ("deny", "", [false; 4]),
         ("extend-cache", "", [true, false, false, false]),
         ("allow", "", [true; 4]),
@@ -63,10 +63,10 @@ pub async fn down_policies(t: &Testbed) -> Checked {
         t.sleep(2.0).await;
         copy.with(&used).within(0.1, READ, Value::Null, status(404)).await?;
         t.sleep(3.0).await;
-        for (token, is_allowed) in [&used, &unused, UNKNOWN, ""].into_iter().zip(rights) {
+        for (token, is_allowed) in [&used, &unused, UNKNOWN, ""].into_iter().zip(permissions) {
             works(&copy, token, is_allowed).await.map_err(|why| format!("with {policy} {more}: {why}"))?;
         }
-        if !rights[1] {
+        if !permissions[1] {
             // An empty answer would look like the truth.
             for (line, code) in [("GET /v1/kv/?recurse", 403), ("GET /v1/catalog/nodes", 403), ("GET /v1/watch", 500)] {
                 copy.with(&unused).expect(line, Value::Null, status(code)).await?;

@@ -140,7 +140,7 @@ pub async fn first_token(t: &Testbed) -> Checked {
     admin.refuses("PUT /v1/acl/role", json!({"Name": ""}), "ame").await
 }
 
-/// A refusal says which right is missing, and no write needs more than it changes.
+/// A refusal says which permission is missing, and no write needs more than it changes.
 pub async fn least_rights(t: &Testbed) -> Checked {
     t.found(&["s1"], &[DEFAULT_DENY]).await?;
     let (admin, id) = (t.at("s1"), t.world.entropy.uuid());

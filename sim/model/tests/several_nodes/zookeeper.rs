@@ -305,7 +305,8 @@ pub async fn watches_without_the_primary(t: &Testbed) -> Checked {
     ensure!(reply.is_none(), "a watch that is not set again gets {reply:?}")
 }
 
-/// An open connection follows the default token. A watch that is set again without the right fires once that is back.
+/// An open connection follows the default token. A watch that is set again without the permission fires once that is
+/// back.
 pub async fn rights_of_open_connections(t: &Testbed) -> Checked {
     t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
     let set_default = async |token: &str| t.at("s1").put("/v1/agent/token/default", json!({"Token": token})).await;

@@ -55,7 +55,7 @@ pub struct Procedures {
     /// The datacenter that loses all its servers.
     lost: Option<&'static str>,
     from_backup: bool,
-    /// Whether the replication token of dc2 loses rights for a while.
+    /// Whether the replication token of dc2 loses permissions for a while.
     restriction: bool,
 }
 

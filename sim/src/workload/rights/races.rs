@@ -1,4 +1,5 @@
-//! Requests that race with the end of their right, in calm. Each window is a few milliseconds, which faults seldom hit.
+//! Requests that race with the end of their permission, in calm. Each window is a few milliseconds, which faults seldom
+//! hit.
 
 use std::net::SocketAddr;
 
@@ -34,8 +35,8 @@ pub(super) async fn transactions(calm: &Calm, admin: &mut Client, node: SocketAd
     }
 }
 
-/// A follower stands still while a right ends. A write that comes later reaches it together with that entry, and must be
-/// refused (A1).
+/// A follower stands still while a permission ends. A write that comes later reaches it together with that entry, and
+/// must be refused (A1).
 pub(super) async fn lagging_server(calm: &Calm, admin: &mut Client) -> Result<(), String> {
     let RaftConfiguration { servers, .. } = admin.get("/v1/operator/raft/configuration").await?;
     let find = |leads| {

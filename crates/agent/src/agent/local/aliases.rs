@@ -59,7 +59,7 @@ impl Local {
         let there = service.as_ref().is_none_or(|service| self.service(service).is_some());
         let others = self.checks_of(service.as_deref().unwrap_or_default()).filter(|other| other.id != alias.check.id);
         let others = others.filter(|other| judge::is_aliased(other, service.as_deref()));
-        // The alias of a service needs no right for the node, so it must not quote the node's checks.
+        // The alias of a service needs no permission for the node, so it must not quote the node's checks.
         let (of_node, own): (Vec<_>, Vec<_>) =
             others.partition(|other| service.is_some() && other.service_id.is_empty());
         let mut result = judge::together(there, own.into_iter());

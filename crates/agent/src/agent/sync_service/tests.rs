@@ -1,7 +1,7 @@
 //! The pure parts: which commands are taken, and how a node is cut into pages.
 
 use super::*;
-use crate::acl::{Access, Bearer, Filtered, Rights, Rules};
+use crate::acl::{Access, Bearer, Filtered, Permissions, Rules};
 use crate::state::Registration;
 use crate::state::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Weights};
 
@@ -95,9 +95,9 @@ fn pages_have_each_row_that_the_token_may_read_once() {
         (r#"node "n" { policy = "read" } service "a" { policy = "read" }"#, (1, 1, 3), true),
         (r#"service_prefix "" { policy = "read" }"#, (0, 0, 0), true),
     ] {
-        let (rights, filtered) =
-            (Rights::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny), Filtered::default());
-        let authorizer = Authorizer::new(rights, filtered.clone());
+        let (permissions, filtered) =
+            (Permissions::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny), Filtered::default());
+        let authorizer = Authorizer::new(permissions, filtered.clone());
         let (read, pages) = read_pages(&catalog, &authorizer, 1);
         let counts = read.counts();
         assert_eq!(((counts.nodes, counts.instances, counts.checks), filtered.get()), (rows, hidden), "{rules}");

@@ -121,7 +121,7 @@ struct Seen {
 }
 
 impl Seen {
-    /// Whether the content has changed. A change of rights can change it at the same index.
+    /// Whether the content has changed. A change of permissions can change it at the same index.
     fn is_news(&mut self, index: u64, json: &Bytes) -> bool {
         // If the index goes back, another server answers, or a backup was restored. Then read everything again.
         self.index = if index < self.index { 0 } else { index };

@@ -188,7 +188,7 @@ fn the_first_write_of_a_new_cluster_keeps_its_guard() {
         let id = RequestId { incarnation: Uuid::from_u128(7), born: 0, sequence: 1, acknowledged_below: 1 };
         let origin = |fingerprint| {
             let guard = Guard { token: None, fingerprint: Some(fingerprint) };
-            Origin { request: Some(id), rights: None, guard: Some(guard) }
+            Origin { request: Some(id), permissions_index: None, guard: Some(guard) }
         };
         raft.submit(origin(1), set("a", "1")).await.unwrap();
         assert_eq!(raft.submit(origin(2), set("b", "2")).await.unwrap().reply, Err(Refusal::RequestIdReused));

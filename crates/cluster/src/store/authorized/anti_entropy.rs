@@ -1,14 +1,14 @@
 //! Authorizes the requests with which agents sync their nodes.
 //!
-//! A sync has the rights of its token, like any request. Only in a cluster that does not enforce the tokens of agents,
-//! it may write its node and all services without one. The log then names each right that the token lacks.
+//! A sync has the permissions of its token, like any request. Only in a cluster that does not enforce the tokens of
+//! agents, it may write its node and all services without one. The log then names each permission that the token lacks.
 
 use std::collections::BTreeSet;
 
 use twox_hash::XxHash3_128;
 
 use super::{AccessError, AuthorizedStore, Caller, Writer};
-use crate::acl::{self, Access, Authorizer, Bearer, Denied, Resource, Rights, Rules};
+use crate::acl::{self, Access, Authorizer, Bearer, Denied, Permissions, Resource, Rules};
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
@@ -77,9 +77,11 @@ impl AuthorizedStore {
         if self.0.access.may_be_on() {
             self.wait_for_token(caller).await?;
             let authorize = |state: &State, authorizer: &Authorizer| {
-                let permit = |rights: &Rights| acl::permit_on_node(state.catalog(), rights, Resource::Node, &node);
+                let permit = |permissions: &Permissions| {
+                    acl::permit_on_node(state.catalog(), permissions, Resource::Node, &node)
+                };
                 self.warn_if_exempt(caller, state, &permit);
-                permit(authorizer.rights()).map_err(AccessError::from)
+                permit(authorizer.permissions()).map_err(AccessError::from)
             };
             self.decide(caller, true, &authorize).await?;
         }
@@ -89,7 +91,7 @@ impl AuthorizedStore {
     /// Warns if an agent may read this node only because it is exempt. Agents read their own nodes, and those that
     /// their alias checks follow.
     pub fn warn_if_read_is_exempt(&self, caller: &Caller, node: &str) {
-        let authorize = |rights: &Rights| rights.demand(Resource::Node, node, Access::Read);
+        let authorize = |permissions: &Permissions| permissions.demand(Resource::Node, node, Access::Read);
         self.0.store.here(|state| self.warn_if_exempt(caller, state, &authorize));
     }
 
@@ -99,11 +101,11 @@ impl AuthorizedStore {
     }
 
     /// Warns if a request is allowed only because it is exempt.
-    fn warn_if_exempt(&self, caller: &Caller, state: &State, authorize: &dyn Fn(&Rights) -> Result<(), Denied>) {
+    fn warn_if_exempt(&self, caller: &Caller, state: &State, authorize: &dyn Fn(&Permissions) -> Result<(), Denied>) {
         if !self.0.access.is_on() || !self.is_exempt(caller, state) {
             return;
         }
-        let why = match self.0.access.rights(state, caller.token()).map(|rights| authorize(&rights)) {
+        let why = match self.0.access.permissions(state, caller.token()).map(|permissions| authorize(&permissions)) {
             Ok(Ok(())) => return,
             Ok(Err(denied)) => denied.to_string(),
             Err(unknown) => unknown.to_string(),
@@ -125,28 +127,30 @@ impl AuthorizedStore {
         }
         // If this server's state allows it all, nothing has to be left out. The write is authorized again anyway.
         let allowed = |state: &State| {
-            let rights = self.0.access.rights(state, caller.token());
-            rights.is_ok_and(|rights| acl::permit(state, &rights, &command).is_ok())
+            let permissions = self.0.access.permissions(state, caller.token());
+            permissions.is_ok_and(|permissions| acl::permit(state, &permissions, &command).is_ok())
         };
         if self.0.store.here(allowed) {
             return Ok(Some(command));
         }
         let narrow = |state: &State, authorizer: &Authorizer| {
-            let narrow = |rights: &Rights| narrowed(state, rights, caller.agent(), &command);
-            let authorize = |rights: &Rights| narrow(rights).map_or(Ok(()), |it| acl::permit(state, rights, &it));
+            let narrow = |permissions: &Permissions| narrowed(state, permissions, caller.agent(), &command);
+            let authorize = |permissions: &Permissions| {
+                narrow(permissions).map_or(Ok(()), |it| acl::permit(state, permissions, &it))
+            };
             self.warn_if_exempt(caller, state, &authorize);
-            Ok(narrow(authorizer.rights()))
+            Ok(narrow(authorizer.permissions()))
         };
         self.decide(caller, true, &narrow).await
     }
 }
 
-/// The rights of a sync whose token does not count.
-pub(super) fn exempt_rights(agent: &str) -> Rights {
+/// The permissions of a sync whose token does not count.
+pub(super) fn exempt_permissions(agent: &str) -> Permissions {
     let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
     rules.join(&Rules::one(Resource::Node, agent, Access::Write));
     rules.join(&Rules::beginning(Resource::Service, "", Access::Write));
-    Rights::new(Bearer::Agent(agent.into()), rules, Access::Deny)
+    Permissions::new(Bearer::Agent(agent.into()), rules, Access::Deny)
 }
 
 /// If a sync only updates checks that the catalog has, or brings back a service that has left with its node, this returns
@@ -180,10 +184,11 @@ fn check_may_return(catalog: &Catalog, node: &str, check: &Check, service: &str)
     owners.all(|owner| owner.eq_ignore_ascii_case(service))
 }
 
-/// Leaves out of a sync what needs the right for the agent's node, if the token lacks it and the sync can do without.
-fn narrowed(state: &State, rights: &Rights, agent: &str, command: &Command) -> Option<Command> {
+/// Leaves out of a sync what needs the permission for the agent's node, if the token lacks it and the sync can do
+/// without.
+fn narrowed(state: &State, permissions: &Permissions, agent: &str, command: &Command) -> Option<Command> {
     let (catalog, mut command) = (state.catalog(), command.clone());
-    if rights.allows(Resource::Node, agent, Access::Write) {
+    if permissions.allows(Resource::Node, agent, Access::Write) {
         return Some(command);
     }
     match &mut command {

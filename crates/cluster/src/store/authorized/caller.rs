@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::DenialReporter;
-use crate::acl::{Filtered, Right};
+use crate::acl::{Filtered, Permission};
 use crate::budget::Host;
 use crate::secret::Secret;
 use crate::state::{Fence, State};
@@ -20,13 +20,13 @@ pub struct Caller {
     is_agent: bool,
     pub(super) may_be_user: bool,
     pub(super) common_name: Option<Arc<str>>,
-    pub(super) needs: &'static [Right],
+    pub(super) needs: &'static [Permission],
     pub(super) confirm: Confirm,
     filtered: Filtered,
     fence: Option<Arc<Fence>>,
 }
 
-/// Whether a server needs its leader to decide about rights that its own state does not give.
+/// Whether a server needs its leader to decide about permissions that its own state does not give.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Confirm {
     /// Without a leader, the request fails.
@@ -57,15 +57,15 @@ impl Caller {
         }
     }
 
-    /// An agent that syncs its own node. It can have more rights than its token, so only a request that has come from
-    /// an agent itself may become such a caller.
+    /// An agent that syncs its own node. It can have more permissions than its token, so only a request that has come
+    /// from an agent itself may become such a caller.
     pub fn syncing_agent(token: Secret, agent: Arc<str>, datacenter: Arc<str>) -> Caller {
         Caller { is_agent: true, ..Caller::client(token, None, agent, datacenter) }
     }
 
-    /// Checks these rights again in every state that the request sees, because a read can be answered from a newer
+    /// Checks these permissions again in every state that the request sees, because a read can be answered from a newer
     /// state than the one that admitted it.
-    pub fn needing(self, needs: &'static [Right]) -> Caller {
+    pub fn needing(self, needs: &'static [Permission]) -> Caller {
         Caller { needs, ..self }
     }
 

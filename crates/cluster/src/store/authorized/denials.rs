@@ -29,7 +29,7 @@ impl DenialReporter {
     }
 
     /// Call it once a protocol has refused an operation for this reason.
-    pub fn missing_right(&self, world: &World, operation: &str, denied: &Denied) {
+    pub fn missing_permission(&self, world: &World, operation: &str, denied: &Denied) {
         self.report(world, denied.bearer(), operation, format_args!("it lacks the right {}", denied.missing()));
     }
 

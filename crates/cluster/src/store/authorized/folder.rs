@@ -62,7 +62,7 @@ impl Writer<'_> {
                         | AccessError::Failed(Error::Request(_) | Error::Operator(_) | Error::Busy(_))
                 )
             }
-            Err(WriteError::RightsChanged(_) | WriteError::Modified) | Ok(Reply::FencedOff { .. }) => true,
+            Err(WriteError::PermissionsChanged(_) | WriteError::Modified) | Ok(Reply::FencedOff { .. }) => true,
             // A repeated request gets the first result, and leaves its own parts.
             Ok(_) => self.request.is_some(),
         };

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::{AuthorizedStore, Caller};
-use crate::acl::{Authorizer, Rights};
+use crate::acl::{Authorizer, Permissions};
 use crate::state::acl::TokenRow;
 use crate::state::{State, Subject};
 use crate::store::Scope;
@@ -53,7 +53,7 @@ impl CallerGroup {
     }
 
     /// Authorizes a caller in this server's state. `None` unless its permissions follow from that state alone.
-    pub fn join(&mut self, number: u64, caller: Caller) -> Option<Rights> {
+    pub fn join(&mut self, number: u64, caller: Caller) -> Option<Permissions> {
         let view = self.store.unchecked().raft().view();
         let state = &view.state;
         let authorizer = self.store.authorizer(&caller, state).ok()?;
@@ -67,9 +67,9 @@ impl CallerGroup {
             self.by_source.insert((*source, number));
             self.store.0.subscriptions.locked().groups.insert((*source, self.id), self.changes.clone());
         }
-        let rights = authorizer.rights().clone();
+        let permissions = authorizer.permissions().clone();
         self.members.insert(number, Member { caller, authorizer, sources, revision: state.revision() });
-        Some(rights)
+        Some(permissions)
     }
 
     pub fn leave(&mut self, number: u64) {
@@ -152,7 +152,7 @@ impl AuthorizedStore {
     pub fn is_authorized_since(&self, caller: &Caller, authorizer: &Authorizer, revision: u64) -> bool {
         self.0.store.here(|state| {
             state.epoch() <= revision
-                && self.authorizer(caller, state).is_ok_and(|now| now.rights() == authorizer.rights())
+                && self.authorizer(caller, state).is_ok_and(|now| now.permissions() == authorizer.permissions())
                 && !state.is_revoked_since(revision, authorizer.accessor(), &|_| false)
         })
     }

@@ -1,11 +1,12 @@
-//! The store as a client may use it: each read, wait, stream and write takes a [`Caller`], and checks its rights (A1, A2).
+//! The store as a client may use it: each read, wait, stream and write takes a [`Caller`], and checks its permissions
+//! (A1, A2).
 //!
-//! A read checks the rights in the same state that answers it. If the rights change while it waits, it is answered
-//! again. A write carries the index of the rights that allowed it, and the state refuses it if they have changed since.
-//! So a right that was taken away before a request came never counts for it.
+//! A read checks the permissions in the same state that answers it. If the permissions change while it waits, it is
+//! answered again. A write carries the index of the permissions that allowed it, and the state refuses it if they have
+//! changed since. So a permission that was taken away before a request came never counts for it.
 //!
 //! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`Writer::write`]. This file finds
-//! the rights of a caller, and decides in which state they count.
+//! the permissions of a caller, and decides in which state they count.
 
 mod anti_entropy;
 mod caller;
@@ -28,7 +29,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::{Consistency, ReadOptions, Store};
-use crate::acl::{AccessControl, Authorizer, Denied, Rights, UnknownToken};
+use crate::acl::{AccessControl, Authorizer, Denied, Permissions, UnknownToken};
 use crate::budget::Client;
 use crate::error::Error;
 use crate::limits;
@@ -48,22 +49,22 @@ pub(super) use write::attempts_exhausted;
 /// Why the request of a caller has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AccessError {
-    /// The caller lacks a right. Nothing was done.
+    /// The caller lacks a permission. Nothing was done.
     #[error(transparent)]
     Denied(#[from] Denied),
     /// The caller's token does not exist. Nothing was done.
     #[error(transparent)]
     UnknownToken(#[from] UnknownToken),
-    /// The store has failed, or could not decide about the rights.
+    /// The store has failed, or could not decide about the permissions.
     #[error(transparent)]
     Failed(#[from] Error),
 }
 
-/// Looks at a state with the caller's rights in that state. As a trait object, it lets all handlers share one copy of
-/// the code that waits.
+/// Looks at a state with the caller's permissions in that state. As a trait object, it lets all handlers share one copy
+/// of the code that waits.
 type Evaluate<'a, T, E> = &'a (dyn Fn(&State, &Authorizer) -> Result<T, E> + Sync + 'a);
 
-/// A [`Store`] that checks rights. Cloning it returns another handle.
+/// A [`Store`] that checks permissions. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct AuthorizedStore(Opaque<Inner>);
 
@@ -78,7 +79,7 @@ struct Inner {
 }
 
 impl AuthorizedStore {
-    /// Begins to serve callers. It starts one task, which follows the changes of rights.
+    /// Begins to serve callers. It starts one task, which follows the changes of permissions.
     ///
     /// `is_recovery` says whether a secret is this server's recovery token, which can be replaced at any time. All waits
     /// and the task end when `stopping` turns true or loses its sender.
@@ -104,7 +105,7 @@ impl AuthorizedStore {
         this
     }
 
-    /// The store without a check of rights: for what everybody may know, or after [`AuthorizedStore::authorize`].
+    /// The store without a check of permissions: for what everybody may know, or after [`AuthorizedStore::authorize`].
     pub fn unchecked(&self) -> &Store {
         &self.0.store
     }
@@ -116,7 +117,7 @@ impl AuthorizedStore {
     /// What the caller may see according to this server's state, however old that is.
     ///
     /// # Errors
-    /// The token is unknown or lacks a right that the caller needs, or this server has no tokens yet.
+    /// The token is unknown or lacks a permission that the caller needs, or this server has no tokens yet.
     pub fn authorizer_here(&self, caller: &Caller) -> Result<Authorizer, AccessError> {
         self.0.store.here(|state| self.authorizer(caller, state))
     }
@@ -143,11 +144,11 @@ impl AuthorizedStore {
         }
     }
 
-    /// Checks the caller's rights for a request that reads no state: one about this node, or about the cluster as a
-    /// whole.
+    /// Checks the caller's permissions for a request that reads no state: one about this node, or about the cluster as
+    /// a whole.
     ///
     /// # Errors
-    /// A right is missing, or no leader confirms the rights (see [`Confirm`]).
+    /// A permission is missing, or no leader confirms the permissions (see [`Confirm`]).
     pub async fn authorize(
         &self,
         caller: &Caller,
@@ -162,9 +163,9 @@ impl AuthorizedStore {
         let filtered = caller.filtered();
         let is_on = self.enforces(caller, state);
         let authorizer = if is_on && self.is_exempt(caller, state) {
-            Authorizer::new(anti_entropy::exempt_rights(caller.agent()), filtered.clone())
+            Authorizer::new(anti_entropy::exempt_permissions(caller.agent()), filtered.clone())
         } else if is_on && self.has_recovery_token(caller) {
-            Authorizer::new(Rights::recovery(caller.agent()), filtered.clone())
+            Authorizer::new(Permissions::recovery(caller.agent()), filtered.clone())
         } else {
             self.token_authorizer(caller, state)?
         };
@@ -180,7 +181,7 @@ impl AuthorizedStore {
     }
 
     /// Looks at this server's state, unless `newest`. If that refuses the caller, looks at the newest state, because
-    /// another server may have just added the right. The caller's [`Confirm`] says what happens without a leader.
+    /// another server may have just added the permission. The caller's [`Confirm`] says what happens without a leader.
     async fn decide<T, E: From<AccessError>>(
         &self,
         caller: &Caller,

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::watch;
 
 use super::{AccessError, AuthorizedStore, Caller, Evaluate, stopped};
-use crate::acl::{AccessControl, Authorizer, Rights, UnknownToken};
+use crate::acl::{AccessControl, Authorizer, Permissions, UnknownToken};
 use crate::error::Error;
 use crate::limits;
 use crate::state::{Key, KvTable, State};
@@ -17,8 +17,8 @@ use crate::store::{Answer, Forgotten, ReadOptions, ReadResult, Scope, Store};
 type Erased = Box<dyn Any + Send>;
 
 impl AuthorizedStore {
-    /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the rights, and can be
-    /// called several times. A wait also ends when the caller's rights change.
+    /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the permissions, and can
+    /// be called several times. A wait also ends when the caller's permissions change.
     ///
     /// # Errors
     /// What `evaluate` returns, an unknown token, or as [`Store::read`]. [`Error::Retry`] if the server stops.
@@ -61,14 +61,14 @@ impl AuthorizedStore {
         let store = &self.0.store;
         if options.index > 0 {
             let allowed = |state: &State, authorizer: &Authorizer| {
-                evaluate(state, authorizer).map(|_| self.0.access.rights(state, caller.token()))
+                evaluate(state, authorizer).map(|_| self.0.access.permissions(state, caller.token()))
             };
-            let rights = match self.0.access.may_be_on() {
+            let permissions = match self.0.access.may_be_on() {
                 // A refusal does not wait for a change.
                 true => self.decide(caller, false, &allowed).await?,
-                false => store.here(|state| self.0.access.rights(state, caller.token())),
+                false => store.here(|state| self.0.access.permissions(state, caller.token())),
             };
-            let changed = pin!(self.rights_changed(caller, rights));
+            let changed = pin!(self.permissions_changed(caller, permissions));
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
@@ -89,19 +89,19 @@ impl AuthorizedStore {
         }
     }
 
-    /// Waits until the rights of the caller's token differ from these.
-    async fn rights_changed(&self, caller: &Caller, before: Result<Rights, UnknownToken>) {
+    /// Waits until the permissions of the caller's token differ from these.
+    async fn permissions_changed(&self, caller: &Caller, before: Result<Permissions, UnknownToken>) {
         loop {
             // Before the comparison, so that no change falls between it and the wait.
             let subscriber = self.subscribe(caller);
-            if self.0.store.here(|state| self.0.access.rights(state, caller.token())) != before {
+            if self.0.store.here(|state| self.0.access.permissions(state, caller.token())) != before {
                 return;
             }
             subscriber.changed().await;
         }
     }
 
-    /// Reads one state, as fresh as `options` say. `evaluate` checks the rights.
+    /// Reads one state, as fresh as `options` say. `evaluate` checks the permissions.
     ///
     /// # Errors
     /// What `evaluate` returns, an unknown token, or as [`Store::glance`].

@@ -14,13 +14,13 @@ impl AuthorizedStore {
     /// What the caller's token allows. In a state that cannot tell yet, that is [`Error::Retry`] and no refusal.
     pub(super) fn token_authorizer(&self, caller: &Caller, state: &State) -> Result<Authorizer, AccessError> {
         let access = &self.0.access;
-        let result = match self.rights_by_users(caller, state) {
-            Some(rights) => rights.map(|rights| Authorizer::new(rights, caller.filtered().clone())),
+        let result = match self.permissions_by_users(caller, state) {
+            Some(permissions) => permissions.map(|permissions| Authorizer::new(permissions, caller.filtered().clone())),
             None => access.authorizer(state, caller.token(), caller.filtered()),
         };
         match result {
             Err(UnknownToken) if self.lacks_token_in(caller, state) => Err(self.not_ready().into()),
-            Ok(result) if result.rights().is_unconfirmed() && access.awaits_confirmation() => {
+            Ok(result) if result.permissions().is_unconfirmed() && access.awaits_confirmation() => {
                 Err(self.not_ready().into())
             }
             Err(UnknownToken) => Err(self.0.store.token_awaits_restore(state).map_or(UnknownToken.into(), Into::into)),

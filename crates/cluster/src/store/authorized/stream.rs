@@ -35,7 +35,8 @@ impl AuthorizedStore {
         let begun = self.0.store.stream(options, prefix.clone(), since).await?;
         // An unknown token gets an error, and not an empty stream.
         let view = self.look(caller, options).await?.view;
-        if self.0.access.rights(&view.state, caller.token()).is_ok_and(|rights| rights.is_unconfirmed()) {
+        if self.0.access.permissions(&view.state, caller.token()).is_ok_and(|permissions| permissions.is_unconfirmed())
+        {
             let cause =
                 "The primary datacenter does not confirm the token (see /v1/acl/replication); repeat the request";
             return Err(Error::Retry(cause.into()).into());
@@ -55,9 +56,9 @@ impl AuthorizedStream {
             if self.stream.is_over() {
                 return Some(scanned);
             }
-            // This server's state is at least as new as the event, so its rights apply.
+            // This server's state is at least as new as the event, so its permissions apply.
             let may_list = |it: &Authorizer| {
-                !it.rights().is_unconfirmed()
+                !it.permissions().is_unconfirmed()
                     && self.store.0.access.authorize_listing(it, self.prefix.as_bytes()).is_ok()
             };
             let Some(authorizer) = self.store.authorizer_here(&self.caller).ok().filter(may_list) else {
@@ -120,8 +121,8 @@ impl AuthorizedStream {
         }
     }
 
-    /// Whether the last event has come, the caller has lost the right to the stream, or this server is too stale for it.
-    /// In the last case, the caller continues at another server (R9).
+    /// Whether the last event has come, the caller has lost the permission to the stream, or this server is too stale
+    /// for it. In the last case, the caller continues at another server (R9).
     pub fn is_over(&self) -> bool {
         self.revoked || self.stream.is_over() || !self.is_fresh()
     }

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use uuid::Uuid;
 
 use super::*;
-use crate::acl::{self, Access, Resource, Right};
+use crate::acl::{self, Access, Permission, Resource};
 use crate::identity::Identity;
 use crate::leader::{self, Leader, News};
 use crate::raft::{Cluster, Member, Options, Raft};
@@ -149,7 +149,7 @@ fn a_caller_reads_and_writes_what_its_token_allows() {
         assert_eq!(answer.value, Some(answer.index));
         assert!(is_denied(server.get(&client(""), 0).await));
         assert!(is_denied(server.get(&client(""), u64::MAX).await), "a refusal does not wait");
-        assert!(is_denied(server.get(&client(TOKEN).needing(&[Right::Operator(Access::Read)]), 0).await));
+        assert!(is_denied(server.get(&client(TOKEN).needing(&[Permission::Operator(Access::Read)]), 0).await));
     });
 }
 
@@ -159,7 +159,7 @@ fn a_wait_ends_when_its_right_is_taken_away() {
         server.apply(set("app/a")).await;
         let (caller, store) = (client(TOKEN), server.store.unchecked());
         let mut waiting = pin!(server.get(&caller, server.get(&caller, 0).await.unwrap().index));
-        // The other wait is that for changes of rights.
+        // The other wait is that for changes of permissions.
         while store.figures().waiting < 2 {
             assert!(waiting.as_mut().now_or_never().is_none());
             store.world().sleep(Duration::from_millis(1)).await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{AccessError, AuthorizedStore, Caller};
-use crate::acl::{self, Access, Rights, UnknownToken};
+use crate::acl::{self, Access, Permissions, UnknownToken};
 use crate::state::State;
 use crate::state::users::{User, Users};
 use crate::store::ReadOptions;
@@ -34,18 +34,22 @@ impl AuthorizedStore {
     }
 
     /// `None` if users make no difference to this caller.
-    pub(super) fn rights_by_users(&self, caller: &Caller, state: &State) -> Option<Result<Rights, UnknownToken>> {
+    pub(super) fn permissions_by_users(
+        &self,
+        caller: &Caller,
+        state: &State,
+    ) -> Option<Result<Permissions, UnknownToken>> {
         let access = &self.0.access;
         match self.user(caller, state) {
-            Some(user) => Some(Ok(access.user_rights(state, user))),
-            None => caller.must_authenticate(state).then(|| access.rights_beside_users(state, caller.token())),
+            Some(user) => Some(Ok(access.user_permissions(state, user))),
+            None => caller.must_authenticate(state).then(|| access.permissions_beside_users(state, caller.token())),
         }
     }
 
     /// The newest users and roles. A user may read what `is_own` accepts, and the rest needs [`acl::permit_users`].
     ///
     /// # Errors
-    /// The right is missing, or there is no leader.
+    /// The permission is missing, or there is no leader.
     pub async fn read_users(
         &self,
         caller: &Caller,
@@ -53,7 +57,7 @@ impl AuthorizedStore {
     ) -> Result<Users, AccessError> {
         let state = &self.look(caller, &ReadOptions::default()).await?.view.state;
         if !self.user(caller, state).is_some_and(|user| is_own(state.users(), user)) {
-            acl::permit_users(state, self.authorizer(caller, state)?.rights(), Access::Read)?;
+            acl::permit_users(state, self.authorizer(caller, state)?.permissions(), Access::Read)?;
         }
         Ok(state.users().clone())
     }

@@ -1,7 +1,7 @@
 //! What the rules of folders demand before a write goes into the log: valid values, and an author (C1, C3).
 //!
-//! The entry carries the index of the rules that this server saw, like that of the rights. If a rule of its keys has
-//! changed since, the state refuses the entry, and the write is checked again.
+//! The entry carries the index of the rules that this server saw, like that of the permissions. If a rule of its keys
+//! has changed since, the state refuses the entry, and the write is checked again.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -223,8 +223,9 @@ impl AuthorizedStore {
 
     /// The author comes from the token, or else from the connection.
     pub fn stamp(&self, caller: &Caller, state: &State, message: &str) -> Stamp {
-        let rights = self.0.access.is_on_in(state).then(|| self.0.access.rights(state, caller.token()).ok()).flatten();
-        let accessor = rights.and_then(|rights| match rights.bearer() {
+        let permissions =
+            self.0.access.is_on_in(state).then(|| self.0.access.permissions(state, caller.token()).ok()).flatten();
+        let accessor = permissions.and_then(|permissions| match permissions.bearer() {
             Bearer::Token(accessor) => Some(*accessor),
             _ => None,
         });

@@ -1,4 +1,5 @@
-//! Writes, locks and sessions of a caller. Each entry names the token that allowed it, and the index of its rights.
+//! Writes, locks and sessions of a caller. Each entry names the token that allowed it, and the index of its
+//! permissions.
 
 use std::time::Duration;
 
@@ -7,7 +8,7 @@ use uuid::Uuid;
 use super::anti_entropy::own_sync_as_removal;
 use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
-use crate::acl::{self, Access, Authorizer, Permission, Resource, Rights};
+use crate::acl::{self, Access, Authorizer, CommandAuthorization, Permissions, Resource};
 use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::leader::guarded::{self, Guard};
@@ -24,8 +25,8 @@ use crate::{busy, limits};
 pub(super) struct Permitted {
     /// The accessor id of the token that allows it.
     token: Option<Uuid>,
-    /// The index of the rights that allow it.
-    rights: Option<u64>,
+    /// The index of the permissions that allow it.
+    permissions_index: Option<u64>,
     /// The state that answers the command, if it may not enter the log.
     unlogged: Option<Box<State>>,
 }
@@ -50,7 +51,7 @@ pub struct Writer<'a> {
 }
 
 impl AuthorizedStore {
-    /// Writes with the rights and the fence of this caller, without a request id and without options.
+    /// Writes with the permissions and the fence of this caller, without a request id and without options.
     pub fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
         static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None, etag: None };
         Writer { store: self, caller, request: None, fence: caller.fence(), options: &NO_OPTIONS }
@@ -74,13 +75,13 @@ impl<'a> Writer<'a> {
         Writer { options, ..self }
     }
 
-    /// Writes a command, if the caller has the right to.
+    /// Writes a command, if the caller has the permission to.
     ///
     /// # Errors
-    /// The state refuses it, a right is missing, or as `Raft::submit`. [`Error::Request`] if a value breaks the
+    /// The state refuses it, a permission is missing, or as `Raft::submit`. [`Error::Request`] if a value breaks the
     /// rule of its folder.
     pub async fn write(&self, command: Command) -> Result<Reply, WriteError> {
-        // The rights and the values of a stored draft are checked here, so this server must have it.
+        // The permissions and the values of a stored draft are checked here, so this server must have it.
         let newest = matches!(
             command.folder_change(),
             Some(
@@ -101,7 +102,7 @@ impl<'a> Writer<'a> {
                 None => self.store.unchecked().raft().submit_for(Some(self.caller.host()), origin, command).await?,
             };
             match response.reply.map_err(WriteError::Refused)? {
-                Reply::RightsChanged => Err(WriteError::RightsChanged(response.revision)),
+                Reply::PermissionsChanged => Err(WriteError::PermissionsChanged(response.revision)),
                 reply => Ok(reply),
             }
         };
@@ -111,7 +112,7 @@ impl<'a> Writer<'a> {
     /// `Store::acquire_lock`, if the caller may write the key. If the server stops, the session stays in the queue.
     ///
     /// # Errors
-    /// The right is missing, or as that function.
+    /// The permission is missing, or as that function.
     pub async fn lock(&self, lock: Key, session: Uuid, wait: Option<Duration>) -> Result<Option<u64>, WriteError> {
         debug_assert!(self.fence.is_none(), "G3: a request for a lock would drop its fence");
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
@@ -124,7 +125,7 @@ impl<'a> Writer<'a> {
     /// `Store::open_session`, if the caller may. A session without a node belongs to the caller's agent.
     ///
     /// # Errors
-    /// The right is missing, or as that function.
+    /// The permission is missing, or as that function.
     pub async fn create_session(&self, mut new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>, WriteError> {
         debug_assert!(self.fence.is_none(), "G3: a new session would drop its fence");
         if new.node.is_empty() {
@@ -147,7 +148,7 @@ impl<'a> Writer<'a> {
         let Writer { store, caller, options, .. } = *self;
         let fence = if matches!(command, Command::KvFenced { .. }) { None } else { self.fence };
         for _ in store.attempts() {
-            let Permitted { token, rights, mut unlogged } = store.permit(caller, command, newest).await?;
+            let Permitted { token, permissions_index, mut unlogged } = store.permit(caller, command, newest).await?;
             // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
             if let (Some(Fence { lock, .. }), Some(state)) = (fence, &unlogged) {
                 let authorizer = store.authorizer(caller, state)?;
@@ -173,11 +174,11 @@ impl<'a> Writer<'a> {
                     Validated { annotated: None, index: None }
                 }
             };
-            let rights = rights.into_iter().chain(index).min();
-            let origin = Origin::new(self.request, token, rights);
+            let permissions_index = permissions_index.into_iter().chain(index).min();
+            let origin = Origin::new(self.request, token, permissions_index);
             store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
             let revision = match submit(Attempt { origin, annotated, unlogged }).await {
-                Err(WriteError::RightsChanged(revision)) => revision,
+                Err(WriteError::PermissionsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),
             };
             Box::pin(store.unchecked().raft().reach(revision)).await?;
@@ -192,7 +193,7 @@ impl AuthorizedStore {
         let world = self.0.store.world();
         let mut deadline = None;
         (0..).take_while(move |attempt| {
-            *attempt <= limits::RIGHTS_TRIES
+            *attempt <= limits::AUTHORIZATION_TRIES
                 || world.clock.now() < *deadline.get_or_insert_with(|| world.clock.now() + limits::REAUTHORIZE_TIMEOUT)
         })
     }
@@ -206,9 +207,10 @@ impl AuthorizedStore {
     ) -> Result<Permitted, AccessError> {
         // With this index, the state refuses a write that has missed `auth enable`.
         let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(Subject::Revoked)));
-        let (must_authenticate, rights) = if caller.may_be_user { self.0.store.here(by_users) } else { (false, None) };
+        let (must_authenticate, permissions_index) =
+            if caller.may_be_user { self.0.store.here(by_users) } else { (false, None) };
         if !(must_authenticate || self.0.access.may_be_on()) {
-            return Ok(Permitted { rights, ..Permitted::default() });
+            return Ok(Permitted { permissions_index, ..Permitted::default() });
         }
         let is_on = must_authenticate || self.0.access.is_on();
         // The log does not check again what these commands replace or delete, so this server must not be behind.
@@ -216,22 +218,24 @@ impl AuthorizedStore {
         let newest = newest || self.depends_on_leased_keys(caller, command);
         let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
-            let permission = Permission::of(state, authorizer.rights(), command).or_else(|denied| {
+            let authorization = CommandAuthorization::of(state, authorizer.permissions(), command).or_else(|denied| {
                 match own_sync_as_removal(state, caller, command) {
-                    Some(removal) => Permission::of(state, authorizer.rights(), &removal).or(Err(denied)),
+                    Some(removal) => {
+                        CommandAuthorization::of(state, authorizer.permissions(), &removal).or(Err(denied))
+                    }
                     None => Err(denied),
                 }
             });
-            let unlogged = (!permission?.may_propose).then(|| state.clone().into());
+            let unlogged = (!authorization?.may_propose).then(|| state.clone().into());
             Ok::<_, AccessError>(Permitted {
                 token: authorizer.accessor(),
-                rights: Some(state.index_of(Subject::Revoked)),
+                permissions_index: Some(state.index_of(Subject::Revoked)),
                 unlogged,
             })
         };
         // No row of the catalog can deny a caller that may write all of it, so this caller needs no read index.
         let unconditional = |state: &State| {
-            let authorizer = self.authorizer(caller, state).ok().filter(|it| may_write_catalog(it.rights()))?;
+            let authorizer = self.authorizer(caller, state).ok().filter(|it| may_write_catalog(it.permissions()))?;
             permitted(state, &authorizer).ok().filter(|found| found.unlogged.is_none())
         };
         if changes_catalog
@@ -246,7 +250,7 @@ impl AuthorizedStore {
         if is_linearizable || found.unlogged.is_none() {
             return Ok(found);
         }
-        // The response depends on this state, or on a right that another server may have just added.
+        // The response depends on this state, or on a permission that another server may have just added.
         let view = Box::pin(self.look(caller, &ReadOptions::default())).await?.view;
         permitted(&view.state, &self.authorizer(caller, &view.state)?)
     }
@@ -258,12 +262,13 @@ impl AuthorizedStore {
         let etcd::Change::Txn(txn) = &**change else { return false };
         let attaches = |operation: &etcd::Op| matches!(operation, etcd::Op::Put(put) if put.lease.unwrap_or(0) != 0);
         let may_write_all = |state: &State| {
-            self.authorizer(caller, state).is_ok_and(|it| it.rights().allows_all(Resource::EtcdKey, "", Access::Write))
+            self.authorizer(caller, state)
+                .is_ok_and(|it| it.permissions().allows_all(Resource::EtcdKey, "", Access::Write))
         };
         txn.operations().any(attaches) && !self.0.store.here(may_write_all)
     }
 
-    /// The operations of a transaction that the caller may not do. If it only reads, the rights are as fresh as
+    /// The operations of a transaction that the caller may not do. If it only reads, the permissions are as fresh as
     /// `options` say.
     ///
     /// # Errors
@@ -275,7 +280,7 @@ impl AuthorizedStore {
         parts: &[Operation],
     ) -> Result<Vec<txn::Failure>, AccessError> {
         let refused = |state: &State, authorizer: &Authorizer| {
-            Ok::<_, AccessError>(acl::refused_parts(state, authorizer.rights(), parts))
+            Ok::<_, AccessError>(acl::refused_parts(state, authorizer.permissions(), parts))
         };
         match self.0.access.may_be_on() {
             false => Ok(Vec::new()),
@@ -290,12 +295,13 @@ impl AuthorizedStore {
     /// [`Store::renew_session`](crate::store::Store::renew_session), if the caller may destroy the session.
     ///
     /// # Errors
-    /// The right is missing, or as that function.
+    /// The permission is missing, or as that function.
     pub async fn renew_session(&self, caller: &Caller, id: Uuid) -> Result<Option<Alive>, AccessError> {
         let store = &self.0.store;
         for _ in self.attempts() {
-            let Permitted { token, rights, .. } = self.permit(caller, &Command::SessionDestroy { id }, false).await?;
-            let guard = rights.map(|rights| Guard { token, rights });
+            let Permitted { token, permissions_index, .. } =
+                self.permit(caller, &Command::SessionDestroy { id }, false).await?;
+            let guard = permissions_index.map(|permissions_index| Guard { token, permissions_index });
             if let Some(renewed) = guarded::send(store.raft(), guard, requests::RenewSession(id)).await? {
                 return Ok(Alive::after(id, renewed));
             }
@@ -306,7 +312,7 @@ impl AuthorizedStore {
     /// The guard of a request that this state has authorized.
     pub(in crate::store) fn guard(&self, caller: &Caller, state: &State) -> Result<Guard, AccessError> {
         let token = if self.enforces(caller, state) { self.authorizer(caller, state)?.accessor() } else { None };
-        Ok(Guard { token, rights: state.index_of(Subject::Revoked) })
+        Ok(Guard { token, permissions_index: state.index_of(Subject::Revoked) })
     }
 }
 
@@ -315,8 +321,8 @@ pub(in crate::store) fn attempts_exhausted(world: &World) -> Error {
     busy::overload(world, "changes of permissions", "Nothing was written: rights change too often; repeat the request")
 }
 
-/// Whether the right for a command depends on rows outside the catalog that can be different in a newer state. A session
-/// never changes, but ending one that this server does not know yet would need no right.
+/// Whether the permission for a command depends on rows outside the catalog that can be different in a newer state. A
+/// session never changes, but ending one that this server does not know yet would need no permission.
 fn needs_newest(state: &State, command: &Command) -> bool {
     let is_unknown = |session: &Uuid| state.sessions().get(*session).is_none();
     match command {
@@ -342,6 +348,6 @@ fn changes_catalog(command: &Command) -> bool {
     }
 }
 
-fn may_write_catalog(rights: &Rights) -> bool {
-    [Resource::Node, Resource::Service].into_iter().all(|resource| rights.allows_all(resource, "", Access::Write))
+fn may_write_catalog(permissions: &Permissions) -> bool {
+    [Resource::Node, Resource::Service].into_iter().all(|resource| permissions.allows_all(resource, "", Access::Write))
 }

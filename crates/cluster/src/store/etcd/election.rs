@@ -65,7 +65,7 @@ impl EtcdStore {
     /// goes on with the present.
     ///
     /// # Errors
-    /// The caller has lost its right, or too many reads are waiting.
+    /// The caller has lost its permission, or too many reads are waiting.
     pub async fn next_leader(&self, caller: &Caller, observer: &mut Observer) -> Result<Leader, EtcdError> {
         loop {
             let range = observer.leader.as_ref().map_or_else(|| observer.queue.clone(), |(key, _)| single(key));
@@ -108,7 +108,7 @@ impl EtcdStore {
         let (mut watch, _) = Box::pin(self.watch(caller, range, Some(after + 1))).await?;
         let (store, mut wakes) = (self.store(), pin!(watch.wakes()));
         loop {
-            store.world().timeout(limits::ETCD_RIGHTS_CHECK, wakes.next()).await;
+            store.world().timeout(limits::ETCD_PERMISSIONS_CHECK, wakes.next()).await;
             // Other tasks run while it goes through a long history.
             let pause = || store.world().sleep(Duration::from_millis(1));
             match store.here(|state| self.changes(caller, &mut watch, state))? {

@@ -48,7 +48,9 @@ impl EtcdStore {
             let is_newest = attempt > 0;
             let view = if is_newest { raft.linearizable().await? } else { raft.view() };
             let keys = view.state.etcd();
-            match self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(keys, rights, id, Access::Write)) {
+            match self.permit(caller, &view.state, |permissions| {
+                acl::etcd::permit_lease(keys, permissions, id, Access::Write)
+            }) {
                 Err(_) if !is_newest => continue,
                 permitted => permitted?,
             }
@@ -89,7 +91,9 @@ impl EtcdStore {
         let space = view.state.etcd();
         // Only the keys of a lease are secret.
         let shown = if with_keys { id } else { NO_LEASE };
-        self.permit(caller, &view.state, |rights| acl::etcd::permit_lease(space, rights, shown, Access::Read))?;
+        self.permit(caller, &view.state, |permissions| {
+            acl::etcd::permit_lease(space, permissions, shown, Access::Read)
+        })?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
         if check_lease_not_copied(&view.state, id).is_err() {
             // The source can end it at any moment.
@@ -108,9 +112,9 @@ impl EtcdStore {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         let ids = etcd_leases(keys).map(|lease| lease.id);
-        if !authorizer.rights().allows_all(Resource::EtcdKey, "", Access::Read) {
+        if !authorizer.permissions().allows_all(Resource::EtcdKey, "", Access::Read) {
             for (seen, id) in (1_usize..).zip(std::iter::once(NO_LEASE).chain(ids.clone())) {
-                acl::etcd::permit_lease(keys, authorizer.rights(), id, Access::Read)?;
+                acl::etcd::permit_lease(keys, authorizer.permissions(), id, Access::Read)?;
                 if seen.is_multiple_of(limits::ETCD_AUTHORIZED_LEASES) {
                     tokio::task::yield_now().await;
                 }

@@ -17,7 +17,7 @@ use quorate_base::probe;
 
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore, Transacted};
-use crate::acl::{Access, Resource, Rights};
+use crate::acl::{Access, Permissions, Resource};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{
@@ -118,7 +118,7 @@ impl EtcdWriter<'_> {
     /// Waits until a candidate is the first, or its key is gone.
     ///
     /// # Errors
-    /// The caller has lost a right, there is no leader, or too many reads are waiting.
+    /// The caller has lost a permission, there is no leader, or too many reads are waiting.
     pub async fn wait_for_turn(&self, candidate: &Candidate) -> Result<Turn, WriteError<EtcdError>> {
         Ok(match self.wait_until_first(candidate).await {
             Ok(Some(revision)) => Turn::Granted(revision),
@@ -168,16 +168,19 @@ impl EtcdWriter<'_> {
         store.world().stall_point(FaultPoint::EtcdLockWait).await;
         let wait = |key: &Key| store.inner.watch.wait(Scope::Key(Subject::Etcd, key.clone()));
         let (own, other) = (wait(key)?, wait(&ahead.0)?);
-        let may = |rights: &Rights| {
-            rights.demand_range(queue, Access::Read)?;
-            rights.demand(Resource::EtcdKey, key.as_bytes(), Access::Write)
+        let may = |permissions: &Permissions| {
+            permissions.demand_range(queue, Access::Read)?;
+            permissions.demand(Resource::EtcdKey, key.as_bytes(), Access::Write)
         };
         let both_exist = |state: &State| {
             let exists = |key, created| state.etcd().get(key).is_some_and(|row| row.create_revision == created);
             self.keys.permit(self.caller, state, may).map(|()| exists(key, *created) && exists(&ahead.0, ahead.1))
         };
         while store.here(both_exist)? {
-            store.world().timeout(limits::ETCD_RIGHTS_CHECK, select(pin!(own.changed()), pin!(other.changed()))).await;
+            store
+                .world()
+                .timeout(limits::ETCD_PERMISSIONS_CHECK, select(pin!(own.changed()), pin!(other.changed())))
+                .await;
         }
         Ok(())
     }
@@ -206,8 +209,8 @@ impl EtcdWriter<'_> {
 }
 
 impl EtcdStore {
-    /// Takes a candidate out of its queue whose client was not granted the lock. It needs no right, because the client
-    /// may just have lost its own. It can be repeated.
+    /// Takes a candidate out of its queue whose client was not granted the lock. It needs no permission, because the
+    /// client may just have lost its own. It can be repeated.
     ///
     /// # Errors
     /// As [`Store::submit`](crate::store::Store::submit).

@@ -1,4 +1,5 @@
-//! etcd's key space as a client may use it: transactions, leases, watches and locks, with the caller's rights (E1 to E5).
+//! etcd's key space as a client may use it: transactions, leases, watches and locks, with the caller's permissions (E1
+//! to E5).
 //!
 //! It knows neither gRPC nor JSON. Start with `EtcdWriter::transact` in `writer.rs`.
 
@@ -104,7 +105,7 @@ impl EtcdStore {
                 return Ok(());
             }
             // The refusal tells how many keys a range has.
-            self.permit(caller, state, |rights| acl::etcd::permit_txn(state.etcd(), rights, txn))?;
+            self.permit(caller, state, |permissions| acl::etcd::permit_txn(state.etcd(), permissions, txn))?;
             Err(Error::Request(COMPARES_TOO_MUCH.into()).into())
         })
     }
@@ -134,7 +135,7 @@ impl EtcdStore {
     /// The caller may not read all keys, or the revision is compacted or in the future.
     pub async fn hash(&self, caller: &Caller, revision: Option<u64>) -> Result<Hashed, EtcdError> {
         let view = self.store().inner.raft.view();
-        self.permit(caller, &view.state, |rights| rights.demand_range(&KeyRange::prefix(b""), Access::Read))?;
+        self.permit(caller, &view.state, |permissions| permissions.demand_range(&KeyRange::prefix(b""), Access::Read))?;
         let keys = view.state.etcd();
         let (revision, compacted) = (revision.unwrap_or(keys.revision()), keys.compacted());
         let digest = match revision {
@@ -152,7 +153,7 @@ impl EtcdStore {
     /// Begins a read that [`Scan::supports`], and returns the newest revision with it.
     ///
     /// # Errors
-    /// It is invalid or refused, a right is missing, or there is no leader for this consistency.
+    /// It is invalid or refused, a permission is missing, or there is no leader for this consistency.
     pub async fn scan(
         &self,
         caller: &Caller,
@@ -163,7 +164,7 @@ impl EtcdStore {
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
-        self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, &txn))?;
+        self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, &txn))?;
         let newest = keys.revision();
         let snapshot = match query.revision.filter(|revision| *revision != newest) {
             Some(revision) => Box::pin(self.earlier(caller, keys, &query.range, revision)).await?,
@@ -200,7 +201,7 @@ impl EtcdStore {
     ) -> Result<Charged<Transacted>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
-        self.permit(caller, &view.state, |rights| acl::etcd::permit_txn(keys, rights, txn))?;
+        self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
         let near = |revision| self.snapshots.get(keys, revision, limits::ETCD_NEAR_PAST);
         if cost::compared_rows(keys, txn) <= limits::ETCD_INLINE_COMPARED
             && let Executed { revision, results: Some(results), .. } =
@@ -254,15 +255,15 @@ impl EtcdStore {
         world.blocking(work).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 
-    /// Checks the rights that the caller has in a state.
+    /// Checks the permissions that the caller has in a state.
     fn permit(
         &self,
         caller: &Caller,
         state: &crate::state::State,
-        may: impl FnOnce(&acl::Rights) -> Result<(), Denied>,
+        may: impl FnOnce(&acl::Permissions) -> Result<(), Denied>,
     ) -> Result<(), AccessError> {
         if self.authorized.enforces(caller, state) {
-            may(self.authorized.authorizer(caller, state)?.rights())?;
+            may(self.authorized.authorizer(caller, state)?.permissions())?;
         }
         Ok(())
     }

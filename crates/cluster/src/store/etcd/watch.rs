@@ -80,7 +80,7 @@ impl EtcdStore {
     /// # Errors
     /// The caller may not read the whole range, or too many reads are waiting.
     pub async fn watch(&self, caller: &Caller, range: KeyRange, start: Option<u64>) -> Result<(Watch, u64), EtcdError> {
-        let may = |authorizer: &Authorizer| authorizer.rights().demand_range(&range, Access::Read);
+        let may = |authorizer: &Authorizer| authorizer.permissions().demand_range(&range, Access::Read);
         let revision = self.store().here(|state| state.etcd().revision());
         if self.authorized.may_enforce(caller) {
             self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
@@ -94,9 +94,9 @@ impl EtcdStore {
     /// The next changes of a watch in a state of this server. No state may be older than the one before.
     ///
     /// # Errors
-    /// The caller has lost the right to the range.
+    /// The caller has lost the permission to the range.
     pub fn changes(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Changes, AccessError> {
-        self.permit(caller, state, |rights| rights.demand_range(&watch.range, Access::Read))?;
+        self.permit(caller, state, |permissions| permissions.demand_range(&watch.range, Access::Read))?;
         let delivered = watch.position;
         let changes = watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN));
         expensive_check(|| watch.assert_complete(state.etcd(), delivered, &changes));

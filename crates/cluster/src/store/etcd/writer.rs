@@ -83,7 +83,7 @@ impl EtcdWriter<'_> {
 }
 
 impl EtcdStore {
-    /// Writes with the rights of this caller.
+    /// Writes with the permissions of this caller.
     pub fn writer<'a>(&'a self, caller: &'a Caller) -> EtcdWriter<'a> {
         EtcdWriter { keys: self, caller }
     }

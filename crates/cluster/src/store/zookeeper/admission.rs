@@ -108,7 +108,7 @@ impl ZooKeeperStore {
     fn has_permission(&self, caller: &Caller) -> bool {
         self.authorized
             .authorizer_here(caller)
-            .is_ok_and(|it| it.rights().allows_some(Resource::Znode, "", Access::Read))
+            .is_ok_and(|it| it.permissions().allows_some(Resource::Znode, "", Access::Read))
     }
 
     /// Proposes a batch whose operations are authorized. If none of them writes, a read answers them, and only the end of
@@ -125,7 +125,7 @@ impl ZooKeeperStore {
             let view = Box::pin(self.store().inner.raft.linearizable()).await?;
             match unlogged::respond(&view.state, origin, command(batch))?.reply? {
                 Reply::ZooKeeper(Outcome::Written(results)) => written = results,
-                Reply::RightsChanged => return Ok(None),
+                Reply::PermissionsChanged => return Ok(None),
                 ended => return outcome(ended).map(Some),
             }
         }

@@ -30,7 +30,7 @@ impl ZooKeeperStore {
 
     /// Whether a client may know of a path: it is valid, and the client may list the nearest ancestor that exists.
     pub fn may_see(&self, client: &Client, state: &State, path: &str) -> bool {
-        let Ok(rights) = self.rights(&client.caller, state) else { return false };
+        let Ok(permissions) = self.permissions(&client.caller, state) else { return false };
         // A client can watch any text, of any length and with line breaks.
         if !path::is_valid(path) {
             return false;
@@ -40,8 +40,8 @@ impl ZooKeeperStore {
         let existing = ancestors.partition_point(|own| state.zookeeper().get(own).is_some());
         let Some(nearest) = ancestors[..existing].last().copied() else { return false };
         let node = state.zookeeper().get(nearest);
-        rights.demand(nearest.as_bytes(), Access::Read).is_ok()
-            && node.is_some_and(|node| rights.is_listed(&node.acl, &client.credentials, Permission::Read))
+        permissions.demand(nearest.as_bytes(), Access::Read).is_ok()
+            && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, Permission::Read))
     }
 }
 
@@ -62,11 +62,11 @@ impl ZooKeeperStore {
         state: &State,
         session: i64,
     ) -> Result<impl Iterator<Item = String>> {
-        let rights = self.rights(&client.caller, state)?;
+        let permissions = self.permissions(&client.caller, state)?;
         let may_list = move |parent: &str| {
             let node = state.zookeeper().get(parent);
-            rights.demand(parent.as_bytes(), Access::Read).is_ok()
-                && node.is_some_and(|node| rights.is_listed(&node.acl, &client.credentials, Permission::Read))
+            permissions.demand(parent.as_bytes(), Access::Read).is_ok()
+                && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, Permission::Read))
         };
         Ok(state.zookeeper().ephemerals(session).filter(move |own| path::parent(own).is_some_and(&may_list)))
     }

@@ -220,7 +220,7 @@ impl Lease {
         // While the primary datacenter is away, the down policy decides below.
         let resolved = self.world().timeout(self.timeout / 12, authorized.wait_for_token(&caller)).await;
         let permits = |state: &State| {
-            self.store.rights(&caller, state)?.permits_renewal(state.zookeeper().ephemerals(self.session))
+            self.store.permissions(&caller, state)?.permits_renewal(state.zookeeper().ephemerals(self.session))
         };
         if store.here(permits) == Ok(true) {
             return Ok(true);

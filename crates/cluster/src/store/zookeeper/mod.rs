@@ -1,4 +1,5 @@
-//! ZooKeeper's nodes as a client may use them: sessions, writes, reads and watches, with the caller's rights (Z1 to Z4).
+//! ZooKeeper's nodes as a client may use them: sessions, writes, reads and watches, with the caller's permissions (Z1
+//! to Z4).
 //!
 //! It knows no frames. Start with [`ZooKeeperStore::connect`], and then read `session.rs`. `lease.rs` says when a server
 //! may send anything to a client, and `watches.rs` finds the events for it.
@@ -6,8 +7,8 @@
 mod admission;
 pub(crate) mod inspect;
 mod lease;
+mod permissions;
 mod read;
-mod rights;
 pub(crate) mod session;
 mod watches;
 
@@ -30,8 +31,8 @@ use crate::world::retry::Retry;
 use crate::{busy, limits};
 
 pub use lease::{Ended, Lease};
+pub use permissions::Permissions;
 pub use read::{Query, Read, Resumed, ZnodeReadResult};
-pub use rights::Rights;
 pub use session::Session;
 pub use watches::Watches;
 
@@ -74,13 +75,13 @@ impl ZooKeeperStore {
     }
 
     /// Fails before the first tokens exist. The client then connects again, and keeps its watches.
-    fn rights(&self, caller: &Caller, state: &State) -> Result<Rights> {
+    fn permissions(&self, caller: &Caller, state: &State) -> Result<Permissions> {
         if !self.authorized.access().is_on_in(state) {
-            return Ok(Rights::without_tokens());
+            return Ok(Permissions::without_tokens());
         }
         match self.authorized.authorizer(caller, state) {
             Err(AccessError::Failed(error)) => Err(error),
-            result => Ok(Rights::of(result.ok().as_ref())),
+            result => Ok(Permissions::of(result.ok().as_ref())),
         }
     }
 
@@ -122,8 +123,8 @@ impl ZooKeeperStore {
         Ok(Some((Session::new(self.clone(), row, client, watcher), lease)))
     }
 
-    /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the rights
-    /// of its origin have changed.
+    /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the
+    /// permissions of its origin have changed.
     async fn propose(&self, origin: impl Into<Origin>, command: &Command) -> Result<Option<Outcome>> {
         self.propose_for(None, origin.into(), command).await
     }
@@ -136,7 +137,7 @@ impl ZooKeeperStore {
         // The protocol has no status for a refused command, so every refusal ends the connection.
         match response.reply? {
             Reply::ZooKeeper(outcome) => Ok(Some(outcome)),
-            Reply::RightsChanged => Ok(None),
+            Reply::PermissionsChanged => Ok(None),
             other => Err(Error::Unknown(format!("the change may or may not be done: {other:?}"))),
         }
     }

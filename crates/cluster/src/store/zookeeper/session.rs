@@ -7,10 +7,10 @@
 
 use std::sync::Arc;
 
+use super::permissions::Need;
 use super::read::Reader;
-use super::rights::Need;
 use super::watches::{Locked, Watcher};
-use super::{Client, Read, Resumed, Rights, Watches, ZnodeReadResult, ZooKeeperStore};
+use super::{Client, Permissions, Read, Resumed, Watches, ZnodeReadResult, ZooKeeperStore};
 use crate::acl::Access;
 use crate::budget::{Permit, Resource};
 use crate::error::{Error, Result};
@@ -93,32 +93,32 @@ impl Session {
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
-            let (rights, index) =
-                store.here(|state| (self.store.rights(caller, state), state.index_of(Subject::Revoked)));
-            let rights = match rights {
-                Err(_) if !is_newest => Rights::of(None),
-                rights => rights?,
+            let (permissions, index) =
+                store.here(|state| (self.store.permissions(caller, state), state.index_of(Subject::Revoked)));
+            let permissions = match permissions {
+                Err(_) if !is_newest => Permissions::of(None),
+                permissions => permissions?,
             };
             let mut permitted = requests.to_vec();
             let is_refused = ops(&mut permitted)
-                .filter_map(|op| rights.permit(op).err().map(|code| *op = Op::Refused(code)))
+                .filter_map(|op| permissions.permit(op).err().map(|code| *op = Op::Refused(code)))
                 .count()
                 > 0;
-            // Another server may have just added the right, or turned access control on.
+            // Another server may have just added the permission, or turned access control on.
             if !is_newest && (is_refused || access.may_be_on() != access.is_on()) {
                 is_newest = Box::pin(self.refresh()).await.map(|()| true)?;
                 continue;
             }
-            // A client without any right must not fill the log.
+            // A client without any permission must not fill the log.
             if is_newest && let Some(failures) = permitted.iter().map(refusal).collect::<Option<Vec<Failure>>>() {
                 let zxid = store.here(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
                 return Ok(failures.into_iter().map(|failure| Written { zxid, result: Err(failure) }).collect());
             }
-            let is_superuser = credentials.is_superuser || rights.is_superuser();
+            let is_superuser = credentials.is_superuser || permissions.is_superuser();
             let credentials = Credentials { is_superuser, ..credentials.clone() };
             let batch =
                 Batch { timer: self.row.timer(), time: store.world().clock.wall().0, credentials, requests: permitted };
-            let origin = Origin::new(None, rights.accessor, access.may_be_on().then_some(index));
+            let origin = Origin::new(None, permissions.accessor, access.may_be_on().then_some(index));
             match self.store.propose_batch(self.client.caller.host(), origin, batch).await? {
                 Some(Outcome::Written(written)) => return Ok(written),
                 Some(_) => return Err(ended()),
@@ -154,7 +154,7 @@ impl Session {
     /// Sets a watch that stays.
     pub fn add_watch(&mut self, path: &str, watches: Watches) -> Result<(u64, Result<(), Code>)> {
         let (zxid, status) = self.watching(|reader, table| {
-            reader.rights.demand(path.as_bytes(), Access::Read).and_then(|()| table.add(path, watches))
+            reader.permissions.demand(path.as_bytes(), Access::Read).and_then(|()| table.add(path, watches))
         })?;
         self.report_denial((status == Err(Code::NoAuth)).then(|| Need::to_read(path)));
         Ok((zxid, status))
@@ -165,17 +165,17 @@ impl Session {
         let Some(need) = need else { return };
         let (store, Client { caller, credentials, .. }) = (self.store.store(), &self.client);
         let view = store.inner.raft.view();
-        if let Ok(rights) = self.store.rights(caller, &view.state) {
-            rights.report_denial(store.world(), (caller, credentials), view.state.zookeeper(), &need);
+        if let Ok(permissions) = self.store.permissions(caller, &view.state) {
+            permissions.report_denial(store.world(), (caller, credentials), view.state.zookeeper(), &need);
         }
     }
 
     /// Checks that the connection has one of these watches, and removes them if it is told to.
     pub fn find_watch(&mut self, path: &str, watches: Watches, remove: bool) -> Result<(u64, Result<(), Code>)> {
         self.watching(|reader, table| {
-            // Whether a watch has fired tells of a change, so a client without the right finds none.
+            // Whether a watch has fired tells of a change, so a client without the permission finds none.
             let is_found = table.find(path, watches, remove);
-            reader.rights.demand(path.as_bytes(), Access::Read).ok().filter(|()| is_found).ok_or(Code::NoWatcher)
+            reader.permissions.demand(path.as_bytes(), Access::Read).ok().filter(|()| is_found).ok_or(Code::NoWatcher)
         })
     }
 
@@ -207,11 +207,11 @@ impl Session {
 
     fn set_watches(&self, resumed: &Resumed) -> Result<u64> {
         let (zxid, result) = self.watching(|reader, table| {
-            reader.rights.confirmed()?;
-            let has_token = !self.client.caller.token().is_empty() && !reader.rights.is_unknown();
+            reader.permissions.confirmed()?;
+            let has_token = !self.client.caller.token().is_empty() && !reader.permissions.is_unknown();
             let added = resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
-                // The right of a token can come back before the next event. A client without one gets no memory.
-                _ if reader.rights.demand(path.as_bytes(), Access::Read).is_err() => {
+                // The permission of a token can come back before the next event. A client without one gets no memory.
+                _ if reader.permissions.demand(path.as_bytes(), Access::Read).is_err() => {
                     if has_token {
                         table.add(path, watches)
                     } else {
@@ -234,7 +234,7 @@ impl Session {
         let Some(mut events) = self.watcher.take(zxid)? else { return Ok(None) };
         let view = self.store.store().inner.raft.view();
         let reader = self.reader_after_end(&view.state)?;
-        reader.rights.confirmed()?;
+        reader.permissions.confirmed()?;
         events.retain(|event| reader.may_hear(event));
         Ok(Some(events))
     }
@@ -258,8 +258,8 @@ impl Session {
 
     fn reader_after_end<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
         let Client { caller, credentials, .. } = &self.client;
-        let rights = self.store.rights(caller, state)?;
-        Ok(Reader { namespace: state.zookeeper(), session: self.row.id, rights, credentials })
+        let permissions = self.store.permissions(caller, state)?;
+        Ok(Reader { namespace: state.zookeeper(), session: self.row.id, permissions, credentials })
     }
 
     async fn wait_for_token(&self, caller: &Caller) -> Result<()> {

@@ -20,7 +20,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use super::messages::{Position, Update};
 use super::rows::{self, Delta, Rows};
 use super::{ListQuery, NOT_SELECTING, Part, target};
-use crate::acl::{Authorizer, Filtered, Rights, Visibility};
+use crate::acl::{Authorizer, Filtered, Permissions, Visibility};
 use crate::api::json::Style;
 use crate::budget::Resource;
 use crate::error::Error;
@@ -142,13 +142,15 @@ impl ListQuery {
         let (revision, index) = (state.revision(), state.index_of(self.table.scope().subject()));
         // An empty response stands for `None`. It takes no room.
         let response = || async {
-            let Ok(mut locked) = self.lock(call, authorizer.rights()).await else { return Ok(Response::default()) };
+            let Ok(mut locked) = self.lock(call, authorizer.permissions()).await else {
+                return Ok(Response::default());
+            };
             let list = &mut *locked.list;
             let position = match list.position {
                 // All requests that have waited for one body share the next, however fast the rows change.
                 Some(position) if list.revision >= revision => position,
                 None if *list.first_index.get_or_insert(index) >= index => return Ok(Response::default()),
-                _ => match list.advance(call, self, authorizer.rights()).await {
+                _ => match list.advance(call, self, authorizer.permissions()).await {
                     Ok(position) => position,
                     Err(NoRows::TooLarge | NoRows::NoRoom) => return Ok(Response::default()),
                     Err(NoRows::Failed(failure)) => return Err(failure),
@@ -172,12 +174,12 @@ impl ListQuery {
     pub(super) async fn update(
         self: &Arc<Self>,
         call: &ServerCall,
-        rights: &Rights,
+        permissions: &Permissions,
         digest: Option<u64>,
     ) -> Result<Update, Failure> {
-        let mut locked = self.lock(call, rights).await?;
+        let mut locked = self.lock(call, permissions).await?;
         let list = &mut *locked.list;
-        let position = list.advance(call, self, rights).await.map_err(|why| match why {
+        let position = list.advance(call, self, permissions).await.map_err(|why| match why {
             NoRows::TooLarge => too_large(),
             NoRows::NoRoom => call.account.refuse(Resource::Answers).into(),
             NoRows::Failed(failure) => failure,
@@ -192,8 +194,8 @@ impl ListQuery {
         Ok(Update { position, is_snapshot, deltas, digest: list.rows.digest() })
     }
 
-    async fn lock<'a>(&self, call: &'a ServerCall, rights: &Rights) -> Result<Locked<'a>, Error> {
-        let key = (target(&call.head.uri, NOT_SELECTING), self.table.visibility(rights));
+    async fn lock<'a>(&self, call: &'a ServerCall, permissions: &Permissions) -> Result<Locked<'a>, Error> {
+        let key = (target(&call.head.uri, NOT_SELECTING), self.table.visibility(permissions));
         call.edge.world.stall_point(FaultPoint::SharedList).await;
         call.edge.world.timeout(limits::OFFLOAD_WAIT * 2, call.edge.lists.lock(key)).await.ok_or_else(offload::busy)
     }
@@ -201,12 +203,12 @@ impl ListQuery {
     /// Stops as soon as the rows have more than `most` bytes, or the reservation cannot grow.
     fn encode_rows(
         &self,
-        (state, rights, style): (&State, Rights, Style),
+        (state, permissions, style): (&State, Permissions, Style),
         keys: BTreeSet<Key>,
         (reservation, most): (&mut Reservation, usize),
     ) -> Result<Vec<EncodedRow>, NoRows> {
         let filtered = Filtered::default();
-        let authorizer = Authorizer::new(rights, filtered.clone());
+        let authorizer = Authorizer::new(permissions, filtered.clone());
         let (mut encoded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
         for key in keys {
             let document = (self.select)(state, &authorizer, Part(Some(&String::from_utf8_lossy(key.as_bytes()))));
@@ -233,23 +235,23 @@ impl List {
         &mut self,
         call: &ServerCall,
         query: &Arc<ListQuery>,
-        rights: &Rights,
+        permissions: &Permissions,
     ) -> Result<Position, NoRows> {
         let clock = &call.edge.world.clock;
         if self.overflowed.is_some_and(|at| clock.now().since(at) < limits::VIEW_RETRY) {
             return Err(NoRows::TooLarge);
         }
-        let position = self.apply_changes(call, query, rights).await;
+        let position = self.apply_changes(call, query, permissions).await;
         if matches!(position, Err(NoRows::TooLarge)) || self.rows.bytes() > call.edge.max_whole_body {
             *self = List { overflowed: Some(clock.now()), ..List::default() };
             return Err(NoRows::TooLarge);
         }
-        expensive_check(|| position.iter().for_each(|position| self.assert_fresh(call, query, rights, position)));
+        expensive_check(|| position.iter().for_each(|position| self.assert_fresh(call, query, permissions, position)));
         position
     }
 
     /// Panics unless the handler selects the same rows at once.
-    fn assert_fresh(&self, call: &ServerCall, query: &ListQuery, rights: &Rights, position: &Position) {
+    fn assert_fresh(&self, call: &ServerCall, query: &ListQuery, permissions: &Permissions, position: &Position) {
         debug_assert_eq!(
             self.delta_bytes,
             self.deltas.iter().map(|(_, delta)| delta.size()).sum::<usize>(),
@@ -268,7 +270,7 @@ impl List {
         );
         debug_assert_eq!(position.epoch, view.state.epoch(), "a list has missed a restore");
         let filtered = Filtered::default();
-        let fresh = (query.select)(&view.state, &Authorizer::new(rights.clone(), filtered.clone()), Part::ALL);
+        let fresh = (query.select)(&view.state, &Authorizer::new(permissions.clone(), filtered.clone()), Part::ALL);
         self.rows.assert_content(&Vec::from_iter(fresh.chunks(call.style(), limits::LIST_CHUNK)).concat());
         debug_assert_eq!(position.is_filtered, filtered.get(), "a list is wrong about its hidden rows");
     }
@@ -277,7 +279,7 @@ impl List {
         &mut self,
         call: &ServerCall,
         query: &Arc<ListQuery>,
-        rights: &Rights,
+        permissions: &Permissions,
     ) -> Result<Position, NoRows> {
         let store = call.store.unchecked();
         let view = store.raft().view();
@@ -306,13 +308,13 @@ impl List {
         };
         let is_long = call.is_long(keys.len() + if is_rebuilt { query.table.count(view.state.catalog()) } else { 0 });
         let query = query.clone();
-        let rights = rights.clone();
+        let permissions = permissions.clone();
         let (style, most) = (call.style(), call.edge.max_whole_body);
         let mut reservation = Reservation::new(&call.account, Resource::Answers);
         let encode = move || {
             let mut keys = keys;
             keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });
-            let rows = query.encode_rows((&view.state, rights, style), keys, (&mut reservation, most));
+            let rows = query.encode_rows((&view.state, permissions, style), keys, (&mut reservation, most));
             rows.map(|rows| (rows, reservation))
         };
         let (rows, _reservation) = call.offload().run_if(is_long, encode).await??;

@@ -29,7 +29,7 @@ pub(super) use self::cache::ListCache;
 pub(super) use self::messages::{POLL, is_poll};
 pub(super) use self::subscription::{Subscriptions, poll};
 pub(super) use self::view::{ViewRequest, Views};
-use crate::acl::{Authorizer, Rights, Visibility};
+use crate::acl::{Authorizer, Permissions, Visibility};
 use crate::http::server::document::Document;
 use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
 use crate::state::{Catalog, Key, State, Subject};
@@ -74,13 +74,13 @@ impl Table {
         }
     }
 
-    pub fn visibility(&self, rights: &Rights) -> Visibility {
+    pub fn visibility(&self, permissions: &Permissions) -> Visibility {
         let service = match self {
             Table::Nodes(_) => Some(""),
             // The proxies of a service have any names.
             Table::Instances(name) => Some(name.as_str()).filter(|name| !name.contains('\0')),
         };
-        Visibility::new(rights, service)
+        Visibility::new(permissions, service)
     }
 
     fn prefix(&self) -> Key {

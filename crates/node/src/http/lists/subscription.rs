@@ -20,7 +20,7 @@ use super::cache::too_large;
 use super::messages::{self, Class, Grant, NewSubscription, POLL, PollRequest, PollResponse};
 use super::rows::Delta;
 use super::{ListQuery, Table};
-use crate::acl::Rights;
+use crate::acl::Permissions;
 use crate::budget::Resource;
 use crate::error::Error;
 use crate::http::server::held::Reservation;
@@ -46,7 +46,7 @@ struct Subscription {
     group: CallerGroup,
     grants: BTreeMap<u64, Grant>,
     /// The permissions of any member, and the number of members.
-    classes: BTreeMap<Class, (Rights, usize)>,
+    classes: BTreeMap<Class, (Permissions, usize)>,
     evicted: BTreeSet<u64>,
     /// A join with no higher number is a copy.
     last_join: u64,
@@ -109,8 +109,8 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     call.edge.subscriptions.insert(key, shared.clone(), subscription.members(), call.edge.world.clock.now());
     let mut updates = BTreeMap::new();
     let (mut reservation, mut bytes) = (Reservation::new(&call.account, Resource::Answers), 0);
-    for (class, (rights, _)) in &subscription.classes {
-        let update = Box::pin(query.update(call, rights, request.digests.get(class).copied())).await?;
+    for (class, (permissions, _)) in &subscription.classes {
+        let update = Box::pin(query.update(call, permissions, request.digests.get(class).copied())).await?;
         bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
         if bytes > call.edge.max_whole_body {
             return Err(too_large());
@@ -184,9 +184,9 @@ impl Subscription {
             return;
         }
         self.last_join = number;
-        let Some(rights) = self.group.join(number, caller) else { return };
-        let grant = Grant { class: hash(&table.visibility(&rights)), permissions: hash(&rights) };
-        self.classes.entry(grant.class).or_insert((rights, 0)).1 += 1;
+        let Some(permissions) = self.group.join(number, caller) else { return };
+        let grant = Grant { class: hash(&table.visibility(&permissions)), permissions: hash(&permissions) };
+        self.classes.entry(grant.class).or_insert((permissions, 0)).1 += 1;
         self.grants.insert(number, grant);
         if self.classes.len() > limits::VIEW_CLASSES {
             self.remove(number);

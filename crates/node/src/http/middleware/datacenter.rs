@@ -1,7 +1,8 @@
 //! Sends a request to the datacenter that must answer it (D1).
 //!
 //! That is the one in the body's `Datacenter`, or else in `?dc=`. Else the rule of its route can name the primary
-//! datacenter. A client agent leaves the way to its server. The other datacenter checks the rights, with its own policies.
+//! datacenter. A client agent leaves the way to its server. The other datacenter checks the permissions, with its own
+//! policies.
 //!
 //! Start with [`serve`].
 
@@ -20,7 +21,7 @@ use crate::context::Backend;
 use crate::error::Error;
 use crate::forward::{self, AGENT, ELSEWHERE, ORIGIN, OtherDatacenter};
 use crate::http::extract;
-use crate::http::routes::{Access, By, Content, Handler, Owner, Right};
+use crate::http::routes::{Access, By, Content, Handler, Owner, Permission};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
 use crate::http::{BodyPermits, Edge, Incoming, Outcome};
@@ -55,7 +56,7 @@ impl InSecondary<'_> {
 pub(in crate::http) fn may_leave(edge: &Edge, incoming: &Incoming) -> bool {
     let route = incoming.route;
     // Of the endpoints about one node, only events can be for another datacenter.
-    if route.by == By::Node && route.needs != [Right::Event(Access::Write)] {
+    if route.by == By::Node && route.needs != [Permission::Event(Access::Write)] {
         return false;
     }
     let is_server = matches!(edge.backend, Backend::Server(_));

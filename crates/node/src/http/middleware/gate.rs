@@ -66,7 +66,7 @@ impl Bound {
     }
 }
 
-/// Keeps a foreign web page from the rights of the anonymous token, and from creating the first token.
+/// Keeps a foreign web page from the permissions of the anonymous token, and from creating the first token.
 pub(in crate::http) fn check_page(edge: &Edge, incoming: &Incoming, check: HostCheck) -> Result<(), Failure> {
     let Incoming { route, head, query, .. } = incoming;
     let Some(why) = foreign_page(&head.headers, check, &edge.config.allowed_hosts) else { return Ok(()) };
@@ -175,7 +175,7 @@ pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
     }
 }
 
-/// The token in the headers. Any bytes are a token: otherwise a damaged one would get the default token's rights.
+/// The token in the headers. Any bytes are a token: otherwise a damaged one would get the default token's permissions.
 fn borne(headers: &HeaderMap) -> Option<String> {
     let bytes = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
     let bearer = || {

@@ -8,7 +8,7 @@ use http::Method;
 
 use super::super::parameters::Parameter;
 use super::super::{Call, ServerCall};
-pub use crate::acl::{Access, Right};
+pub use crate::acl::{Access, Permission};
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::server::reply::{Failure, Response};
 
@@ -31,7 +31,7 @@ pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, Fai
 /// The datacenter that answers a request which names none.
 pub(in crate::http) enum Owner {
     Here,
-    /// With `awaits_copy`, the client can use here at once the tokens and rights that it has written.
+    /// With `awaits_copy`, the client can use here at once the tokens and permissions that it has written.
     Primary {
         awaits_copy: bool,
     },
@@ -52,8 +52,8 @@ pub struct Route {
     /// ignores them, as in Consul, unless they select a target.
     pub parameters: &'static [&'static [Parameter]],
     pub body: Content,
-    /// The rights that a client needs, all of them. If there are none, everybody may ask.
-    pub needs: &'static [Right],
+    /// The permissions that a client needs, all of them. If there are none, everybody may ask.
+    pub needs: &'static [Permission],
     /// Who may answer.
     pub by: By,
     pub(in crate::http) handler: Handler,
@@ -65,7 +65,7 @@ impl Route {
         path: &'static str,
         docs: &'static str,
         parameters: &'static [&'static [Parameter]],
-        needs: &'static [Right],
+        needs: &'static [Permission],
         handler: ServerHandler,
     ) -> Route {
         let handler = Handler::Server(handler);
@@ -93,7 +93,7 @@ impl Route {
 
     /// Whether it reads or replaces etcd's keys, so that `auth enable` protects it like etcd's port.
     pub(in crate::http) fn has_etcd_keys(&self) -> bool {
-        self.path == "/v1/snapshot" || matches!(self.needs, [Right::EtcdKey(_)])
+        self.path == "/v1/snapshot" || matches!(self.needs, [Permission::EtcdKey(_)])
     }
 
     /// Whether the endpoint has this parameter.

@@ -1,8 +1,9 @@
 //! Keeps the bodies of lists until their rows change.
 //!
 //! Many clients ask for the same list, and one change wakes all its watchers. Writing and compressing the JSON is
-//! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own rights
-//! first (R1, A1). It takes a kept body only if that body was made from the same rows for the same audience.
+//! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own
+//! permissions first (R1, A1). It takes a kept body only if that body was made from the same rows for the same
+//! audience.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -45,7 +46,8 @@ pub enum Audience {
 impl Audience {
     pub fn of(authorizer: &Authorizer) -> Audience {
         // Cryptographic, so that nobody can write a policy with the hash of another.
-        let encoded = || postcard::to_vec(&authorizer.rights().permissions()).expect("every map has a length");
+        let encoded =
+            || postcard::to_vec(&authorizer.permissions().rules_and_default()).expect("every map has a length");
         Audience::Any((!authorizer.is_open()).then(|| Sha256::digest(encoded()).into()))
     }
 }
@@ -153,7 +155,7 @@ mod tests {
     use http::{HeaderMap, Request};
 
     use super::*;
-    use crate::acl::{Access, Bearer, Rights, Rules};
+    use crate::acl::{Access, Bearer, Permissions, Rules};
 
     fn question(uri: &str, coding: &str) -> Question {
         let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
@@ -161,7 +163,7 @@ mod tests {
     }
 
     /// Whether a read has to make its body, which has this size.
-    fn renders(bodies: &Bodies, uri: &str, index: u64, rights: &Rights, size: usize) -> bool {
+    fn renders(bodies: &Bodies, uri: &str, index: u64, permissions: &Permissions, size: usize) -> bool {
         let mut rendered = false;
         let render = async {
             rendered = true;
@@ -170,7 +172,8 @@ mod tests {
         };
         // The rows change at index 6.
         let unchanged = |from, to| !(from + 1..=to).contains(&6);
-        let question = Question { audience: Audience::Catalog(Visibility::new(rights, None)), ..question(uri, "") };
+        let question =
+            Question { audience: Audience::Catalog(Visibility::new(permissions, None)), ..question(uri, "") };
         assert!(bodies.get(&question, (index, &unchanged), render).now_or_never().unwrap().is_ok());
         rendered
     }
@@ -186,18 +189,18 @@ mod tests {
 
     #[test]
     fn a_body_serves_only_the_same_rows_and_rights() {
-        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Rights::everything());
+        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
         let at = |index| renders(&bodies, "/web", index, &all, 1);
         assert_eq!([4, 5, 6, 5, 9, 7].map(at), [true, false, true, true, false, false]);
-        let none = Rights::new(Bearer::Agent("n".into()), Rules::default(), Access::Deny);
+        let none = Permissions::new(Bearer::Agent("n".into()), Rules::default(), Access::Deny);
         assert!(renders(&bodies, "/web", 6, &none, 1));
     }
 
     #[test]
     fn tokens_are_one_audience_only_with_equal_permissions() {
         let of = |name: &str, rules: &str, otherwise| {
-            let rights = Rights::new(Bearer::Agent(name.into()), Rules::parse(rules).unwrap(), otherwise);
-            Audience::of(&Authorizer::new(rights, Default::default()))
+            let permissions = Permissions::new(Bearer::Agent(name.into()), Rules::parse(rules).unwrap(), otherwise);
+            Audience::of(&Authorizer::new(permissions, Default::default()))
         };
         let read = "session \"n\" { policy = \"read\" }";
         assert_eq!(of("a", read, Access::Deny), of("b", read, Access::Deny));
@@ -208,7 +211,7 @@ mod tests {
 
     #[test]
     fn a_cleared_body_is_made_again() {
-        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Rights::everything());
+        let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
         assert!(renders(&bodies, "/web", 1, &all, 1) && !renders(&bodies, "/web", 1, &all, 1));
         bodies.clear();
         assert!(renders(&bodies, "/web", 1, &all, 1));
@@ -217,7 +220,7 @@ mod tests {
     #[test]
     fn many_questions_take_no_more_room() {
         for (count, size) in [(limits::RENDERED_BODIES, 1), (4, limits::RENDERED_BYTES / 4)] {
-            let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Rights::everything());
+            let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
             assert!((0..=count).chain([0]).all(|number| renders(&bodies, &format!("/{number}"), 1, &all, size)));
         }
     }

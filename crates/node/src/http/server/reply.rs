@@ -127,7 +127,7 @@ impl Failure {
         Failure { oldest: Some(oldest), ..Failure::new(StatusCode::GONE, text) }
     }
 
-    /// Whether the client lacks a right, or its token is unknown.
+    /// Whether the client lacks a permission, or its token is unknown.
     pub fn is_forbidden(&self) -> bool {
         self.status == StatusCode::FORBIDDEN
     }
@@ -155,7 +155,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// The client lacks a right.
+/// The client lacks a permission.
 impl From<Denied> for Failure {
     fn from(denied: Denied) -> Self {
         AccessError::from(denied).into()

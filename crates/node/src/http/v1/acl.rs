@@ -26,7 +26,7 @@ use crate::api::decode::Unknown;
 use crate::api::login::Extended;
 use crate::api::{acl as api, json, phrase};
 use crate::http::parameters::{ETAG, FRESH, Parameter, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Right, Route, ServerHandler, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
                 text("authmethod", "Only tokens issued by this auth method."),
             ],
         ],
-        &[Right::Acl(Access::Read)],
+        &[Permission::Acl(Access::Read)],
         |call, _| boxed(tokens(call)),
     )
     .in_primary(primary::token_read),
@@ -90,7 +90,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/token/{*accessor}",
         "Shows a token by its accessor, the token's public id (blocking).",
         &[FRESH, WAIT, &[flag("expanded", "Adds the token's policies and roles in full.")]],
-        &[Right::Acl(Access::Read)],
+        &[Permission::Acl(Access::Read)],
         |call, _| boxed(token(call)),
     )
     .in_primary(primary::token_read),
@@ -107,7 +107,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/policies",
         "Lists the policies, without their rules (blocking).",
         &[FRESH, WAIT],
-        &[Right::Acl(Access::Read)],
+        &[Permission::Acl(Access::Read)],
         |call, _| boxed(policies(call)),
     ),
     write_route(
@@ -121,7 +121,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/policy/{*id}",
         "Shows a policy by its id, or by its name at `/v1/acl/policy/name/NAME` (blocking).",
         &[FRESH, WAIT],
-        &[Right::Acl(Access::Read)],
+        &[Permission::Acl(Access::Read)],
         |call, _| boxed(policy(call)),
     ),
     conditional(write_route(
@@ -137,7 +137,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/roles",
         "Lists the roles (blocking).",
         &[FRESH, WAIT, &[WITH_POLICY]],
-        &[Right::Acl(Access::Read)],
+        &[Permission::Acl(Access::Read)],
         |call, _| boxed(roles(call)),
     ),
     write_route("/v1/acl/role", "Creates a role.", Content::Json("The role's `Name` and policies."), |call, body| {
@@ -148,7 +148,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/role/{*id}",
         "Shows a role by its id, or by its name at `/v1/acl/role/name/NAME` (blocking).",
         &[FRESH, WAIT],
-        &[Right::Acl(Access::Read)],
+        &[Permission::Acl(Access::Read)],
         |call, _| boxed(role(call)),
     ),
     conditional(write_route(
@@ -166,7 +166,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets an ACL token of this agent, such as `default`, which applies to requests without a token.",
         parameters: &[],
         body: Content::Json("The secret, as `Token`. An empty string removes the token."),
-        needs: &[Right::Agent(Access::Write)],
+        needs: &[Permission::Agent(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(agent_token(call, body))),
     },
@@ -176,7 +176,7 @@ const fn read_route(
     path: &'static str,
     docs: &'static str,
     parameters: &'static [&'static [Parameter]],
-    needs: &'static [Right],
+    needs: &'static [Permission],
     handler: ServerHandler,
 ) -> Route {
     Route {
@@ -198,7 +198,7 @@ const fn write_route(path: &'static str, docs: &'static str, body: Content, hand
         docs,
         parameters: &[],
         body,
-        needs: &[Right::Acl(Access::Write)],
+        needs: &[Permission::Acl(Access::Write)],
         by: By::Server,
         handler: Handler::Server(handler),
     }
@@ -218,7 +218,7 @@ const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHan
         docs,
         parameters: &[],
         body,
-        needs: &[Right::Acl(Access::Write)],
+        needs: &[Permission::Acl(Access::Write)],
         by: By::Server,
         handler: Handler::Server(handler),
     }
@@ -254,7 +254,7 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
     let reset = tokens::reset(world, dir).await;
     let change = Change::Bootstrap { accessor, token: token.clone(), reset };
-    // Nobody has a token yet, so no right is checked.
+    // Nobody has a token yet, so no permission is checked.
     let origin = Origin::new(request, None, None);
     let Response { revision, reply } =
         call.store.unchecked().write_if_effective(origin, Command::Acl(Box::new(change))).await?;
@@ -607,7 +607,7 @@ fn everything() -> Scope {
 }
 
 fn may_write(authorizer: &Authorizer) -> bool {
-    authorizer.rights().allows(Resource::Acl, "", Access::Write)
+    authorizer.permissions().allows(Resource::Acl, "", Access::Write)
 }
 
 fn no_token() -> Failure {
@@ -697,7 +697,7 @@ fn accessor(text: &str) -> Result<Uuid, Failure> {
 }
 
 /// Refuses the placeholder that a client has read instead of a secret, and now writes back. The stored secret cannot
-/// stand in for it: the client could then use rights that it does not have.
+/// stand in for it: the client could then use permissions that it does not have.
 pub(crate) fn check_not_hidden(secret: &str) -> Result<(), Failure> {
     if secret != HIDDEN {
         return Ok(());

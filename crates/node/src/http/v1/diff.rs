@@ -8,7 +8,7 @@ use similar::ChangeTag;
 use crate::acl::{Access, Resource};
 use crate::api::decode::Unknown;
 use crate::api::diff::{DiffRequest, DiffRun};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
@@ -24,7 +24,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Compares two texts line by line, for a token that may read some key, some service or the tokens.",
     parameters: &[],
     body: Content::Json("The two texts."),
-    needs: &[Right::Key(Access::Read), Right::Service(Access::Read)],
+    needs: &[Permission::Key(Access::Read), Permission::Service(Access::Read)],
     by: By::Server,
     handler: Handler::Server(|call, body| boxed(compare(call, body))),
 }];
@@ -32,10 +32,10 @@ pub static ROUTES: &[Route] = &[Route {
 async fn compare(call: ServerCall, body: Body) -> Outcome {
     // The work is for those who can read something that people edit.
     let authorizer = call.store.authorizer_here(&call.caller)?;
-    let may_read = |resource| authorizer.rights().allows_some(resource, "", Access::Read);
+    let may_read = |resource| authorizer.permissions().allows_some(resource, "", Access::Read);
     if !(may_read(Resource::Key)
         || may_read(Resource::Service)
-        || authorizer.rights().allows(Resource::Acl, "", Access::Read))
+        || authorizer.permissions().allows(Resource::Acl, "", Access::Read))
     {
         authorizer.demand(Resource::Key, "", Access::Read)?;
     }

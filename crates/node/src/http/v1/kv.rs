@@ -12,7 +12,7 @@ use crate::api::json::{self, Writer};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, UNDER, WAIT, duration, flag, number, text};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[Right::Key(Access::Read)],
+        needs: &[Permission::Key(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -60,7 +60,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Bytes("The value."),
-        needs: &[Right::Key(Access::Write)],
+        needs: &[Permission::Key(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(put(call, body))),
     },
@@ -76,7 +76,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[Right::Key(Access::Write)],
+        needs: &[Permission::Key(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -299,10 +299,10 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 
     let max_value = call.edge.config.max_value;
     let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
-    // Releasing a lock for a session that cannot exist needs no right.
+    // Releasing a lock for a session that cannot exist needs no permission.
     let may = |authorizer: &Authorizer| match lock {
         Some(Lock::ReleaseNothing) => Ok(()),
-        _ => authorizer.rights().demand(Resource::Key, key.as_bytes(), Access::Write),
+        _ => authorizer.permissions().demand(Resource::Key, key.as_bytes(), Access::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
     let is_delayed = cas.is_some() && call.store.unchecked().here(|state| state.is_delayed_semaphore(&key));
@@ -376,7 +376,7 @@ pub fn done(reply: Reply) -> Outcome {
         | Reply::Etcd(_)
         | Reply::Folder(_)
         | Reply::ZooKeeper(_)
-        | Reply::RightsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
+        | Reply::PermissionsChanged => Err(Failure::internal("bug: the answer to another kind of write")),
         Reply::Forgotten => Err(Failure::new(
             StatusCode::GATEWAY_TIMEOUT,
             "Unknown outcome: the request id is too old to be remembered. An earlier attempt may have been applied; this \

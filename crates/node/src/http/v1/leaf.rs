@@ -1,7 +1,7 @@
 //! `/v1/agent/connect/ca/leaf`: the certificate of a service. This agent creates its private key, and sends it to no server.
 //!
 //! The agent caches one for each service. Requests renew it: when about two thirds of its life are over, or when the root has
-//! changed. Every request needs the right to the service, also if the certificate is in the cache.
+//! changed. Every request needs the permission to the service, also if the certificate is in the cache.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +17,7 @@ use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
 use crate::api::json;
 use crate::context::Backend;
 use crate::http::parameters::{CACHED, FRESH, WAIT};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
 use crate::limits;
@@ -35,7 +35,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Shows a service's mesh certificate and private key, or waits for their renewal (blocking).",
     parameters: &[FRESH, WAIT, &[CACHED]],
     body: Content::Nothing,
-    needs: &[Right::Service(Access::Write)],
+    needs: &[Permission::Service(Access::Write)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(leaf(call))),
 }];

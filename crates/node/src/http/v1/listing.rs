@@ -87,10 +87,10 @@ impl Selection {
         now.as_of_between(revision, self.prefix.as_bytes(), after.unwrap_or_default(), before)
     }
 
-    /// Whether the client lacks the right to some key that could be in it.
+    /// Whether the client lacks the permission to some key that could be in it.
     pub fn may_hide(&self) -> bool {
         !self.authorizer.is_open()
-            && !self.authorizer.rights().allows_all(Resource::Key, self.prefix.as_bytes(), Access::Read)
+            && !self.authorizer.permissions().allows_all(Resource::Key, self.prefix.as_bytes(), Access::Read)
     }
 
     /// The most keys that a page looks at. Hidden keys do not count towards its limit.

@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method, StatusCode};
 use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
-use super::local_rights::{LocalAuthorizer, Owner};
+use super::local_permissions::{LocalAuthorizer, Owner};
 use crate::acl::{Access, Authorizer, Denied, Resource};
 use crate::agent::Agent;
 use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
@@ -21,7 +21,7 @@ use crate::api::{catalog as api, json};
 use crate::budget::admission::admit_work;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the services of this node.",
         parameters: &[&[FILTER]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Read)],
+        needs: &[Permission::Service(Access::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(services(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
             FILTER,
         ]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Read)],
+        needs: &[Permission::Service(Access::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(checks(call))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
             "Removes the old checks of the service that the body does not contain.",
         )]],
         body: Content::Json("A service, with its `Check` or `Checks`, and its `Connect.SidecarService`."),
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(register(call, body))),
     },
@@ -72,7 +72,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes a service of this node with its checks.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(deregister(call))),
     },
@@ -82,7 +82,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Starts or ends maintenance mode, which marks a service instance as critical.",
         parameters: &[MAINTENANCE],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(service_maintenance(call))),
     },
@@ -92,7 +92,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a service of this node, or waits until it changes.",
         parameters: &[FRESH, WAIT, &[text("hash", "Waits until the service's `ContentHash` differs from this value.")]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Read)],
+        needs: &[Permission::Service(Access::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(service(call))),
     },
@@ -102,7 +102,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Starts or ends maintenance mode, which marks this node as critical.",
         parameters: &[MAINTENANCE],
         body: Content::Nothing,
-        needs: &[Right::Node(Access::Write)],
+        needs: &[Permission::Node(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(node_maintenance(call))),
     },
@@ -112,7 +112,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Registers a check of this node, or of a service on it.",
         parameters: &[],
         body: Content::Json("The definition of the check."),
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(register_check(call, body))),
     },
@@ -122,7 +122,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes a check.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(deregister_check(call))),
     },
@@ -132,7 +132,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status of a TTL check to `passing`.",
         parameters: &[&[NOTE]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(pass(call))),
     },
@@ -142,7 +142,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status of a TTL check to `warning`.",
         parameters: &[&[NOTE]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(warn(call))),
     },
@@ -152,7 +152,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status of a TTL check to `critical`.",
         parameters: &[&[NOTE]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(fail(call))),
     },
@@ -162,7 +162,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status and the output of a TTL check.",
         parameters: &[],
         body: Content::Json("`Status` and `Output`."),
-        needs: &[Right::Service(Access::Write)],
+        needs: &[Permission::Service(Access::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(update(call, body))),
     },
@@ -172,7 +172,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the health of a local service instance: status 200 if passing, 429 if warning, 503 if critical.",
         parameters: &[&[FORMAT]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Read)],
+        needs: &[Permission::Service(Access::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(health_by_id(call))),
     },
@@ -182,7 +182,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the combined health of a service's instances on this node.",
         parameters: &[&[FORMAT]],
         body: Content::Nothing,
-        needs: &[Right::Service(Access::Read)],
+        needs: &[Permission::Service(Access::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(health_by_name(call))),
     },
@@ -458,12 +458,12 @@ fn service_of(edge: &Edge, own: &OwnService) -> AgentService {
     }
 }
 
-/// Checks the client's right to something of this node. If that does not exist, the handler says so.
+/// Checks the client's permission to something of this node. If that does not exist, the handler says so.
 async fn demand(call: &Call, owner: Owner) -> Result<Guarded, Failure> {
     authorize(call, move |authorizer| authorizer.item(&owner, Access::Write)).await
 }
 
-/// Checks the client's rights for a change. The result checks them again when it makes the change, because another
+/// Checks the client's permissions for a change. The result checks them again when it makes the change, because another
 /// client can register the same id meanwhile.
 async fn authorize(
     call: &Call,
@@ -471,7 +471,7 @@ async fn authorize(
 ) -> Result<Guarded, Failure> {
     let edge = call.edge.clone();
     let check = move |authorizer: &Authorizer, local: &Local| {
-        check(&LocalAuthorizer { rights: authorizer.rights(), node: &edge.identity, local })
+        check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &edge.identity, local })
     };
     let authorizer = call.demand(&|authorizer| call.edge.node.agent.look(|local| check(authorizer, local))).await?;
     let denied = Arc::new(OnceLock::new());
@@ -495,7 +495,7 @@ impl Guarded {
     }
 }
 
-/// Reads a service of this node with the client's right to it. Also returns the number of the agent's changes.
+/// Reads a service of this node with the client's permission to it. Also returns the number of the agent's changes.
 async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T) -> Result<(Option<T>, u64), Failure> {
     let (name, service, changes) = call.edge.node.agent.look(|local| {
         let own = local.service(id);

@@ -15,7 +15,7 @@ use crate::api::lock::{Granted, Lock, NotGranted, Waiting};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows who holds a lock and who waits for it (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[Right::Key(Access::Read)],
+        needs: &[Permission::Key(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Acquires a lock, waiting in a first-come, first-served queue.",
         parameters: &[&[SESSION, duration("wait", "How long to wait in the queue.")]],
         body: Content::Nothing,
-        needs: &[Right::Key(Access::Write), Right::Session(Access::Write)],
+        needs: &[Permission::Key(Access::Write), Permission::Session(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(put(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Releases a lock and keeps its value.",
         parameters: &[&[SESSION, number("fence", "Releases the lock only if it is held with this fencing token.")]],
         body: Content::Nothing,
-        needs: &[Right::Key(Access::Write), Right::Session(Access::Write)],
+        needs: &[Permission::Key(Access::Write), Permission::Session(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -90,7 +90,7 @@ pub async fn put(call: ServerCall) -> Outcome {
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
     let look = call.store.unchecked().glance(&Default::default(), |state| shown(state, &key)).await?;
-    // The client can have lost its right while it waited.
+    // The client can have lost its permission while it waited.
     let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
     let lock = match look.value.flatten() {
         Some(Lock { key, session, queue, revoked_session, .. }) if may_read => {

@@ -9,7 +9,7 @@ use crate::acl::{Authorizer, Denied, Resource};
 use crate::api::json;
 use crate::error::Error;
 use crate::http::parameters::{Parameter, text};
-use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the imports from etcd that are under way, with their positions.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Right::EtcdKey(Access::Read)],
+        needs: &[Permission::EtcdKey(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call, Etcd))),
     },
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Begins, continues or ends an import from etcd.",
         parameters: &[],
         body: STEP,
-        needs: &[Right::EtcdKey(Access::Write)],
+        needs: &[Permission::EtcdKey(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, Etcd, body))),
     },
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Tries the step that begins an import from etcd, and changes nothing.",
         parameters: &[],
         body: STEP,
-        needs: &[Right::EtcdKey(Access::Write)],
+        needs: &[Permission::EtcdKey(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(check(call, Etcd, body))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads a page of etcd's keys, in the encoding of this release's import command.",
         parameters: &[PAGE],
         body: Content::Nothing,
-        needs: &[Right::EtcdKey(Access::Read)],
+        needs: &[Permission::EtcdKey(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(records(call, Etcd))),
     },
@@ -72,7 +72,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the imports from ZooKeeper that are under way, with their positions.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call, ZooKeeper))),
     },
@@ -82,7 +82,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Begins, continues or ends an import from ZooKeeper.",
         parameters: &[],
         body: STEP,
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, ZooKeeper, body))),
     },
@@ -92,7 +92,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Tries the step that begins an import from ZooKeeper, and changes nothing.",
         parameters: &[],
         body: STEP,
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(check(call, ZooKeeper, body))),
     },
@@ -102,7 +102,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads a page of ZooKeeper's nodes, in the encoding of this release's import command.",
         parameters: &[PAGE],
         body: Content::Nothing,
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(records(call, ZooKeeper))),
     },
@@ -111,8 +111,8 @@ pub static ROUTES: &[Route] = &[
 /// The records of nodes ignore their access lists, as a backup does.
 fn authorize(authorizer: &Authorizer, protocol: Protocol, access: Access) -> Result<(), Denied> {
     match protocol {
-        Etcd => authorizer.rights().demand_range(&KeyRange::prefix(b""), access),
-        ZooKeeper => authorizer.rights().demand(Resource::Acl, "", Access::Write),
+        Etcd => authorizer.permissions().demand_range(&KeyRange::prefix(b""), access),
+        ZooKeeper => authorizer.permissions().demand(Resource::Acl, "", Access::Write),
     }
 }
 

@@ -23,7 +23,7 @@ pub(super) mod kv;
 pub(super) mod leaf;
 pub(super) mod listing;
 pub(super) mod local;
-pub(super) mod local_rights;
+pub(super) mod local_permissions;
 pub(super) mod lock;
 pub(super) mod members;
 pub(super) mod metrics;

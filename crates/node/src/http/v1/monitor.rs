@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use tokio::sync::oneshot;
 
 use crate::http::parameters::{flag, text};
-use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Outcome};
 use crate::limits;
@@ -25,7 +25,7 @@ pub static ROUTES: &[Route] = &[Route {
         flag("logjson", "Formats each line as JSON."),
     ]],
     body: Content::Nothing,
-    needs: &[Right::Agent(Access::Read)],
+    needs: &[Permission::Agent(Access::Read)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];
@@ -62,7 +62,8 @@ pub async fn get(call: Call) -> Outcome {
     Ok(reply::endless(headers, Body::from_stream(lines)))
 }
 
-/// Waits until the client has lost its right. Other failures do not count, because an outage is when the log is needed.
+/// Waits until the client has lost its permission. Other failures do not count, because an outage is when the log is
+/// needed.
 async fn revoked(call: &Call) {
     while !call.admit().await.is_err_and(|failure| failure.is_forbidden()) {
         call.edge.world.sleep(limits::MONITOR_AUTHORIZATION).await;

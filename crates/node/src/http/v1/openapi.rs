@@ -95,7 +95,7 @@ fn operation(route: &Route, mut generated: Value) -> Value {
         "summary": route.docs,
         "parameters": parameters,
         "responses": generated["responses"].take(),
-        "x-needs": route.needs.iter().map(|right| format!("{right:?}")).collect::<Vec<_>>(),
+        "x-needs": route.needs.iter().map(|permission| format!("{permission:?}")).collect::<Vec<_>>(),
         "x-answered-by": format!("{:?}", route.by),
     });
     if let Content::Json(docs) | Content::Bytes(docs) = route.body {

@@ -11,7 +11,7 @@ use crate::api::decode::Unknown;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::api::{json, phrase};
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -31,7 +31,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the prepared queries (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[Right::Query(Access::Read)],
+        needs: &[Permission::Query(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(all(call))),
     },
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Creates a prepared query, which is a stored service lookup, and returns its id.",
         parameters: &[],
         body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
-        needs: &[Right::Query(Access::Write)],
+        needs: &[Permission::Query(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
@@ -51,7 +51,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a prepared query (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[Right::Query(Access::Read)],
+        needs: &[Permission::Query(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -61,7 +61,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Replaces a prepared query.",
         parameters: &[],
         body: Content::Json("The whole query."),
-        needs: &[Right::Query(Access::Write)],
+        needs: &[Permission::Query(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
@@ -71,7 +71,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Deletes a prepared query.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Right::Query(Access::Write)],
+        needs: &[Permission::Query(Access::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -89,7 +89,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[Right::Query(Access::Read), Right::Node(Access::Read), Right::Service(Access::Read)],
+        needs: &[Permission::Query(Access::Read), Permission::Node(Access::Read), Permission::Service(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(execute(call))),
     },
@@ -99,7 +99,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the prepared query that matches a name, with its template variables filled in.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[Right::Query(Access::Read)],
+        needs: &[Permission::Query(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(explain(call))),
     },
@@ -252,7 +252,8 @@ pub fn origin<T>(answer: &Answer<T>) -> Origin {
     }
 }
 
-/// Checks the right to read a query. A query without a name needs none, because only those who have its id know it.
+/// Checks the permission to read a query. A query without a name needs none, because only those who have its id know
+/// it.
 fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
     let named = !name.is_empty() || template;
     if named {
@@ -269,7 +270,7 @@ fn shown_to(authorizer: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
 
 /// The token of a query. Only clients that may see all tokens get it.
 fn hidden(authorizer: &Authorizer, token: String) -> String {
-    let shown = token.is_empty() || authorizer.rights().allows(Resource::Acl, "", Access::Write);
+    let shown = token.is_empty() || authorizer.permissions().allows(Resource::Acl, "", Access::Write);
     if shown { token } else { acl::HIDDEN.into() }
 }
 

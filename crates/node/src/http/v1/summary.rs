@@ -23,7 +23,7 @@ use crate::budget::Account;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
-use crate::http::routes::{Right, Route, boxed};
+use crate::http::routes::{Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/versions/{*key}",
         "Lists the versions of a key that are still stored, newest first (blocking).",
         &[FRESH, WAIT, PART],
-        &[Right::Key(Access::Read)],
+        &[Permission::Key(Access::Read)],
         |call, _| boxed(versions(call)),
     ),
     Route::summary(
@@ -47,10 +47,10 @@ pub static ROUTES: &[Route] = &[
         "Counts services, nodes, checks, keys and locks, and lists the checks that are not passing, newest first (blocking).",
         &[FRESH, WAIT, &[number("limit", "The largest number of checks. The default is 100.")]],
         &[
-            Right::Node(Access::Read),
-            Right::Service(Access::Read),
-            Right::Key(Access::Read),
-            Right::Session(Access::Read),
+            Permission::Node(Access::Read),
+            Permission::Service(Access::Read),
+            Permission::Key(Access::Read),
+            Permission::Session(Access::Read),
         ],
         |call, _| boxed(overview(call)),
     ),
@@ -58,14 +58,14 @@ pub static ROUTES: &[Route] = &[
         "/v1/summary/services",
         "Counts services and lists one page of them, with the health of their instances (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
-        &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        &[Permission::Node(Access::Read), Permission::Service(Access::Read)],
         |call, _| boxed(services(call)),
     ),
     Route::summary(
         "/v1/summary/nodes",
         "Counts nodes and lists one page of them, with the health of each node and its services (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
-        &[Right::Node(Access::Read), Right::Service(Access::Read)],
+        &[Permission::Node(Access::Read), Permission::Service(Access::Read)],
         |call, _| boxed(nodes(call)),
     ),
     Route::summary(
@@ -77,21 +77,21 @@ pub static ROUTES: &[Route] = &[
             PART,
             &[BELOW, text("separator", "Groups names up to this string. `/` lists one folder level.")],
         ],
-        &[Right::Key(Access::Read)],
+        &[Permission::Key(Access::Read)],
         |call, _| boxed(keys(call)),
     ),
     Route::summary(
         "/v1/summary/locks",
         "Counts locks and lists one page of them, with their holders and queues (blocking).",
         &[FRESH, WAIT, PART, &[BELOW]],
-        &[Right::Key(Access::Read), Right::Session(Access::Read)],
+        &[Permission::Key(Access::Read), Permission::Session(Access::Read)],
         |call, _| boxed(locks(call)),
     ),
     Route::summary(
         "/v1/summary/sessions",
         "Counts sessions and lists one page of them, with their locks and leases (blocking).",
         &[FRESH, WAIT, PART],
-        &[Right::Key(Access::Read), Right::Session(Access::Read)],
+        &[Permission::Key(Access::Read), Permission::Session(Access::Read)],
         |call, _| boxed(sessions(call)),
     ),
 ];
@@ -415,7 +415,7 @@ impl KeyListing {
     }
 
     fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {
-        let may_list = || authorizer.rights().allows(Resource::Key, key.as_bytes(), Access::List);
+        let may_list = || authorizer.permissions().allows(Resource::Key, key.as_bytes(), Access::List);
         authorizer.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
     }
 }

@@ -21,7 +21,7 @@ use crate::budget::Resource;
 use crate::convert::{to_api, to_state};
 use crate::http::middleware::fence;
 use crate::http::parameters::{FRESH, UNDER};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::{Chunked, Document};
 use crate::http::server::reply::{self, Failure};
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Executes several operations as one atomic transaction.",
     parameters: &[FRESH, UNDER],
     body: Content::Json("A list of operations."),
-    needs: &[Right::EachOperation],
+    needs: &[Permission::EachOperation],
     by: By::Server,
     handler: Handler::Server(|call, body| boxed(put(call, body))),
 }];
@@ -116,7 +116,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let _reserved = call.account.acquire(Resource::Answers, memory).await?;
     let command = Command::Txn(operations.clone());
     match call.writer()?.with_options(&call.write_options()?).write(command).await {
-        // The write has seen a newer state, in which a right is gone.
+        // The write has seen a newer state, in which a permission is gone.
         Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
             let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
             if refused.is_empty() { Err(denied.into()) } else { Ok(answer(&call, Err(refused))) }
@@ -140,9 +140,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 /// A refused transaction is no [`Failure`], because its response lists the operations.
 fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
     let Ok(authorizer) = call.store.authorizer_here(&call.caller) else { return };
-    let permit = |state: &State| acl::permit(state, authorizer.rights(), &Command::Txn(operations));
+    let permit = |state: &State| acl::permit(state, authorizer.permissions(), &Command::Txn(operations));
     if let Err(denied) = call.store.unchecked().here(permit) {
-        DenialReporter::new(&call.caller).missing_right(&call.edge.world, "PUT /v1/txn", &denied);
+        DenialReporter::new(&call.caller).missing_permission(&call.edge.world, "PUT /v1/txn", &denied);
     }
 }
 
@@ -160,7 +160,7 @@ impl Plan {
 }
 
 fn plan(call: &Call, state: &State, authorizer: &Authorizer, operations: &[Operation]) -> Plan {
-    let restricted = acl::restricted_reads(authorizer.rights(), operations);
+    let restricted = acl::restricted_reads(authorizer.permissions(), operations);
     call.caller.filtered().set(restricted.is_some());
     let operations = restricted.unwrap_or_else(|| operations.to_vec());
     Plan { size: authorizer.returned_bytes(state, &operations, limits::LIST_CHUNK), operations }

@@ -53,7 +53,7 @@ impl<'a> Visible<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::{Access, Bearer, Filtered, Rights, Rules};
+    use crate::acl::{Access, Bearer, Filtered, Permissions, Rules};
     use crate::state::catalog::{Check, Service};
 
     #[test]
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn any_two_rows_are_authorized_as_each_is_alone() {
         let rules = Rules::parse("node \"a\" { policy = \"read\" }\nservice \"b\" { policy = \"read\" }").unwrap();
-        let rights = Rights::new(Bearer::Anonymous, rules, Access::Deny);
+        let permissions = Permissions::new(Bearer::Anonymous, rules, Access::Deny);
         let mut rows = Vec::new();
         for node in ["a", "A", "b"] {
             for name in ["", "a", "b", "B"] {
@@ -87,8 +87,8 @@ mod tests {
         for first in &rows {
             for second in &rows {
                 let (filtered, expected) = (Filtered::default(), Filtered::default());
-                let authorizer = Authorizer::new(rights.clone(), filtered.clone());
-                let alone = Authorizer::new(rights.clone(), expected.clone());
+                let authorizer = Authorizer::new(permissions.clone(), filtered.clone());
+                let alone = Authorizer::new(permissions.clone(), expected.clone());
                 let mut visible = Visible::new(&authorizer);
                 for (instance, check) in [first, second] {
                     assert_eq!((visible.check(check), filtered.get()), (alone.check(check), expected.get()));

@@ -9,16 +9,16 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::zookeeper::{self as api, Import, Listing, Node};
 use crate::http::parameters::{FRESH, WAIT, number, text};
-use crate::http::routes::{Access, By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, seen};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
-use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Permission, Znode, path};
+use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Znode, path};
 use crate::state::{Command, Reply, State, Subject};
-use crate::store::zookeeper::Rights;
+use crate::store::zookeeper::Permissions;
 use crate::store::{ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
             FRESH,
         ],
         body: Content::Nothing,
-        needs: &[Right::Znode(Access::Read)],
+        needs: &[Permission::Znode(Access::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
@@ -46,7 +46,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Imports znodes with their `Stat`, and raises the key space's zxid above the imported zxids.",
         parameters: &[],
         body: Content::Json("`Zxid`, and `Nodes` as `/v1/zookeeper/nodes` returns them, parents first."),
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(import(call, body))),
     },
@@ -80,11 +80,11 @@ async fn nodes(call: ServerCall) -> Outcome {
 
 /// A node, and what the client may see of its access list.
 fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result<Option<(&'a Znode, Acl)>, Failure> {
-    authorizer.rights().demand(Resource::Znode, path.as_bytes(), Access::Read)?;
+    authorizer.permissions().demand(Resource::Znode, path.as_bytes(), Access::Read)?;
     let Some(node) = state.zookeeper().get(path) else { return Ok(None) };
-    let rights = Rights::of(Some(authorizer));
-    let is_listed = |wanted| rights.is_listed(&node.acl, &Credentials::default(), wanted);
-    if !is_listed(Permission::Read) {
+    let permissions = Permissions::of(Some(authorizer));
+    let is_listed = |wanted| permissions.is_listed(&node.acl, &Credentials::default(), wanted);
+    if !is_listed(zookeeper::Permission::Read) {
         let why = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
         return Err(Failure::new(StatusCode::FORBIDDEN, why));
     }

@@ -95,7 +95,7 @@ impl State {
         Ok(())
     }
 
-    /// Gives the instances and checks of a node its name in another case. Rights and filters compare it exactly.
+    /// Gives the instances and checks of a node its name in another case. Permissions and filters compare it exactly.
     fn respell_node(&mut self, name: &str, step: &mut Step<'_>) {
         let (Catalog { services, checks, .. }, modify_index) = (self.catalog.clone(), step.revision);
         for (key, row) in services.under(inner_key(name, "")) {

@@ -1,8 +1,8 @@
 //! How the text of a stored policy is read. This reading is a stored format: never change it.
 //!
 //! The first formats stored any text, and skipped the parts of it that they did not understand. Applying those parts could
-//! give a token rights that it never had, and refusing the text would lose its deny rules. So all stored texts are read in
-//! that first way, and `acl/stored.rs` adds only what is safe.
+//! give a token permissions that it never had, and refusing the text would lose its deny rules. So all stored texts are
+//! read in that first way, and `acl/stored.rs` adds only what is safe.
 
 use quorate_api::text::portable;
 use serde_json::{Map, Value};

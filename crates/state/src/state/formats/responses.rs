@@ -45,7 +45,7 @@ enum StoredReply {
     FencedOff(Option<u64>),
     Queued(u64),
     Query(Uuid),
-    RightsChanged,
+    PermissionsChanged,
     Etcd(etcd::Outcome),
     Folder(StoredOutcome),
     ZooKeeper(zookeeper::Outcome),
@@ -119,7 +119,7 @@ impl From<Reply> for StoredReply {
             Reply::FencedOff { current } => StoredReply::FencedOff(current),
             Reply::Queued { place } => StoredReply::Queued(place),
             Reply::Query(id) => StoredReply::Query(id),
-            Reply::RightsChanged => StoredReply::RightsChanged,
+            Reply::PermissionsChanged => StoredReply::PermissionsChanged,
             Reply::Etcd(outcome) => StoredReply::Etcd(outcome),
             Reply::Folder(folder::Outcome::Written(revision)) => StoredReply::Folder(StoredOutcome::Written(revision)),
             Reply::Folder(folder::Outcome::WrittenInPart(revision, skipped)) => {
@@ -153,7 +153,7 @@ impl StoredReply {
             StoredReply::FencedOff(current) => Ok(Reply::FencedOff { current }),
             StoredReply::Queued(place) => Ok(Reply::Queued { place }),
             StoredReply::Query(id) => Ok(Reply::Query(id)),
-            StoredReply::RightsChanged => Ok(Reply::RightsChanged),
+            StoredReply::PermissionsChanged => Ok(Reply::PermissionsChanged),
             StoredReply::Etcd(outcome) => Ok(Reply::Etcd(outcome)),
             StoredReply::Folder(StoredOutcome::Written(revision)) => {
                 Ok(Reply::Folder(folder::Outcome::Written(revision)))

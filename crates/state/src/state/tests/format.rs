@@ -58,7 +58,7 @@ fn entries_keep_their_format() {
     let request = RequestId { incarnation: id(), born: 300, sequence: 7, acknowledged_below: 5 };
     let set = Command::KvSet { key: "web/a".into(), value: Bytes::from_static(b"v"), flags: 42, cas: Some(0) };
     since_the_first(
-        Entry { time: LogTime(1000), request: Some(request), command: set, rights: None, guard: None },
+        Entry { time: LogTime(1000), request: Some(request), command: set, permissions_index: None, guard: None },
         "01f500e39efbe80301100102030405060708090a0b0c0d0e0f10fb2c01070500057765622f6101762a0100",
     );
     let delete = Command::KvDelete { key: "web/a".into(), cas: Some(9) };
@@ -271,7 +271,13 @@ fn digests_keep_their_meaning() {
     let request = RequestId { incarnation: id(), born: 0, sequence: 1, acknowledged_below: 1 };
     state.apply(
         1,
-        &Entry { time: LogTime(9), request: Some(request), command: set("a", "1"), rights: None, guard: None },
+        &Entry {
+            time: LogTime(9),
+            request: Some(request),
+            command: set("a", "1"),
+            permissions_index: None,
+            guard: None,
+        },
         &mut Vec::new(),
     );
     state.apply(1, &entry(set("b", "1")), &mut Vec::new());
@@ -303,7 +309,7 @@ fn tokens_policies_and_roles_keep_their_format() {
         RoleRow { role, create_index: 1, modify_index: 2 },
         "014026e6f10172017401100102030405060708090a0b0c0d0e0f100001017701016401016e01640102",
     );
-    let entry = |change| Entry { rights: Some(8), ..entry(Command::Acl(Box::new(change))) };
+    let entry = |change| Entry { permissions_index: Some(8), ..entry(Command::Acl(Box::new(change))) };
     check(
         entry(Change::Bootstrap { accessor: id(), token, reset: Some(3) }),
         "041fc0941900001501100102030405060708090a0b0c0d0e0f100173017401100102030405060708090a0b0c0d0e0f100001017701016401016e016401fb2c01010901030108",

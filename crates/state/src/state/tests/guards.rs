@@ -55,9 +55,9 @@ fn cluster(version: u8) -> State {
 
 /// Whether a write of [`TOKEN`] is refused if these commands overtake it.
 fn is_outdated(mut state: State, write: Command, overtaking: impl IntoIterator<Item = Command>) -> bool {
-    let write = Entry { rights: Some(state.index_of(Subject::Revoked)), guard: Some(GUARD), ..entry(write) };
+    let write = Entry { permissions_index: Some(state.index_of(Subject::Revoked)), guard: Some(GUARD), ..entry(write) };
     apply_all(&mut state, overtaking);
-    load(rows(&state)).unwrap().apply(1, &write, &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+    load(rows(&state)).unwrap().apply(1, &write, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
 }
 
 #[test]

@@ -534,7 +534,7 @@ fn compare(draws: Vec<Draw>, reload: usize) {
             time: LogTime(model.time.0 + draw.elapsed),
             request,
             command: draw.command,
-            rights: None,
+            permissions_index: None,
             guard: None,
         };
         let before = indexes(&state);

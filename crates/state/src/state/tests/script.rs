@@ -278,11 +278,11 @@ impl Runner {
         let mut touched = Vec::new();
         let response = self.state.apply(
             self.term.max(1),
-            &Entry { time: self.time, request, command, rights: None, guard: None },
+            &Entry { time: self.time, request, command, permissions_index: None, guard: None },
             &mut touched,
         );
         let mut output = match response.reply {
-            Ok(Reply::RightsChanged) => "rights changed".into(),
+            Ok(Reply::PermissionsChanged) => "rights changed".into(),
             Ok(Reply::Session(_) | Reply::Query(_)) => "true".into(),
             Ok(Reply::Granted { fence }) => format!("granted under fence {fence}"),
             Ok(Reply::Committed(given)) => format!("{}committed", show_given(&given)),

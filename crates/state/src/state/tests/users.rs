@@ -45,12 +45,12 @@ fn revocations(name: &str) -> [Change; 5] {
 #[test]
 fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
     let state = changed(empty(), [add("shop", SHOP), add(ROOT, ADMIN)].concat());
-    let write = Entry { rights: Some(state.index_of(Subject::Revoked)), ..entry(set("k", "")) };
+    let write = Entry { permissions_index: Some(state.index_of(Subject::Revoked)), ..entry(set("k", "")) };
     let is_outdated = |change: &Change, token| {
         let mut state = changed(state.clone(), [change.clone()]);
         assert!(state == load(rows(&state)).unwrap(), "{change:?}");
         let guard = Some(Guard { token, fingerprint: None });
-        state.apply(1, &Entry { guard, ..write.clone() }, &mut Vec::new()).reply == Ok(Reply::RightsChanged)
+        state.apply(1, &Entry { guard, ..write.clone() }, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
     };
     for change in revocations("shop") {
         assert!(is_outdated(&change, Some(SHOP)) && !is_outdated(&change, Some(ADMIN)), "{change:?}");

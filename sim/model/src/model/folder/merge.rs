@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::routes::edits;
 use crate::expected::{Expected, Refusable, ok, require, status};
-use crate::model::rights::Level;
-use crate::model::{Model, Rights};
+use crate::model::permissions::Level;
+use crate::model::{Model, Permissions};
 use crate::request::{number, text};
 
 /// A key as drafts compare it. Null if it does not exist.
@@ -71,8 +71,8 @@ impl Model {
         merge(draft["Bases"].get(key)?, &self.published(key), &side(row)).filter(Value::is_object)
     }
 
-    pub(super) fn preview(&self, prefix: &str, draft: &Value, rights: &Rights) -> Refusable<Expected> {
-        require(rights.allows_some("key", prefix, Level::Read), 403)?;
+    pub(super) fn preview(&self, prefix: &str, draft: &Value, permissions: &Permissions) -> Refusable<Expected> {
+        require(permissions.allows_some("key", prefix, Level::Read), 403)?;
         let shown = |(key, row): (&str, &Value)| {
             let merged = self.merged(draft, key, row);
             let is_merged = merged.is_some() && self.has_diverged(draft, key, row);
@@ -82,8 +82,8 @@ impl Model {
             (key.to_owned(), shown)
         };
         let keys =
-            BTreeMap::from_iter(edits(draft).filter(|(key, _)| rights.allows("key", key, Level::Read)).map(shown));
-        if draft.is_null() || keys.is_empty() && !rights.allows("key", prefix, Level::Read) {
+            BTreeMap::from_iter(edits(draft).filter(|(key, _)| permissions.allows("key", key, Level::Read)).map(shown));
+        if draft.is_null() || keys.is_empty() && !permissions.allows("key", prefix, Level::Read) {
             return Err(status(404));
         }
         Ok(ok(json!({"DraftRevision": draft["Revision"], "Keys": Value::from_iter(keys.into_values())})))

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use super::routes::edits;
 use crate::expected::{Expected, Refusable, ok, require, status};
-use crate::model::rights::Level;
-use crate::model::{Model, Past, Rights, rows};
+use crate::model::permissions::Level;
+use crate::model::{Model, Past, Permissions, rows};
 use crate::request::{Request, number, text};
 
 const OPT_IN: &str = "Meta.QuorateCanary == yes and ";
@@ -169,9 +169,9 @@ impl Model {
 }
 
 /// `GET /v1/folder/rollout`, with a revision or a draft.
-pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
     let prefix = &*request.name;
-    rights.demand("key", prefix, Level::Read)?;
+    permissions.demand("key", prefix, Level::Read)?;
     let (revision, mut hosts) = if let Some(revision) = request.number("revision") {
         require(revision <= past.last().revision.max(1), 400)?;
         (revision, model.hosts(prefix, revision, past))
@@ -180,7 +180,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
         require(!draft.is_null(), 404)?;
         (number(&draft["Revision"]), model.canaries(draft))
     };
-    hosts.retain(|(folder, _), _| prefix.starts_with(folder) || rights.allows("key", folder, Level::Read));
+    hosts.retain(|(folder, _), _| prefix.starts_with(folder) || permissions.allows("key", folder, Level::Read));
     let hosts = hosts
         .into_iter()
         .map(|((folder, host), state)| state.map(|state| json!({"Prefix": folder, "Host": host, "State": state})));

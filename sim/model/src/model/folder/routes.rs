@@ -10,8 +10,8 @@ use super::rollouts::is_unlimited;
 use super::{ADDS_UP_SINCE, protects};
 use crate::expected::{Expected, Refusable, at_least, ok, require, status};
 use crate::log::Write;
-use crate::model::rights::{Level, prefix_end};
-use crate::model::{Model, Past, Rights, rows, under};
+use crate::model::permissions::{Level, prefix_end};
+use crate::model::{Model, Past, Permissions, rows, under};
 use crate::request::{Request, list, number, text};
 
 /// In milliseconds.
@@ -96,18 +96,18 @@ impl Model {
     }
 }
 
-pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
     // The entry that raises the cluster version has followed the old rules, and reads follow the new ones.
     if model.version != past.last().version {
-        return read(&Model { version: past.last().version, ..model.clone() }, request, rights, past);
+        return read(&Model { version: past.last().version, ..model.clone() }, request, permissions, past);
     }
     let (prefix, folders) = (&*request.name, &model.tables.folders);
-    let sees = |key: &str| rights.allows("key", key, Level::Read);
-    let is_operator = rights.allows("operator", "", Level::Read);
-    let is_seen = |rule: &&Value| is_operator || rights.allows_some("key", text(&rule["Prefix"]), Level::Read);
+    let sees = |key: &str| permissions.allows("key", key, Level::Read);
+    let is_operator = permissions.allows("operator", "", Level::Read);
+    let is_seen = |rule: &&Value| is_operator || permissions.allows_some("key", text(&rule["Prefix"]), Level::Read);
     match (request.method, kind(request)) {
         ("PUT", _) => {
-            admit(model, request, rights)?;
+            admit(model, request, permissions)?;
             model.check_fence(request)?;
             let mut copy = Model { revision: past.last().revision.max(1) + 1, ..model.clone() };
             let checked = push(&mut copy, request, &Write::default()).map_or_else(|refusal| refusal, |_| status(200));
@@ -118,9 +118,9 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             let shown = |rule: &Value| if request.has("extended") { model.extended(rule) } else { released(rule) };
             Ok(ok(Value::from_iter(rows(&folders.rules).filter(is_seen).map(shown))).shared())
         }
-        (_, "content") => read_content(model, request, rights, past),
-        (_, "rollout") => super::rollouts::read(model, request, rights, past),
-        (_, "draft") => model.preview(prefix, model.draft(request), rights),
+        (_, "content") => read_content(model, request, permissions, past),
+        (_, "rollout") => super::rollouts::read(model, request, permissions, past),
+        (_, "draft") => model.preview(prefix, model.draft(request), permissions),
         (_, "log") => {
             let mut log: BTreeMap<u64, Value> = BTreeMap::new();
             for (key, versions) in folders.versions.iter().filter(|(key, _)| key.starts_with(prefix) && sees(key)) {
@@ -155,7 +155,7 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
             Ok(ok(Value::from_iter(under(&folders.drafts, prefix).filter_map(shown))))
         }
         _ => {
-            rights.demand("key", prefix, Level::Read)?;
+            permissions.demand("key", prefix, Level::Read)?;
             let (own, last) = (format!("{prefix}\0"), model.last_change(prefix));
             // A host that has missed no change is shown at the revision of the folder.
             let shown = |(_, report): (_, &Value)| {
@@ -172,10 +172,10 @@ pub fn read(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -
     }
 }
 
-fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_>) -> Refusable<Expected> {
+fn read_content(model: &Model, request: &Request, permissions: &Permissions, past: Past<'_>) -> Refusable<Expected> {
     let (prefix, tables) = (&*request.name, &model.tables);
-    let sees = |key: &str| rights.allows("key", key, Level::Read);
-    require(if request.has("host") { sees(prefix) } else { rights.allows_some("key", prefix, Level::Read) }, 403)?;
+    let sees = |key: &str| permissions.allows("key", key, Level::Read);
+    require(if request.has("host") { sees(prefix) } else { permissions.allows_some("key", prefix, Level::Read) }, 403)?;
     let mut keys =
         request.number("at").map_or_else(|| Ok(tables.keys.clone()), |at| model.keys_at(prefix, at, past))?;
     let draft = if request.has("draft") { model.draft(request) } else { model.canary_draft(request) };
@@ -233,18 +233,18 @@ fn read_content(model: &Model, request: &Request, rights: &Rights, past: Past<'_
     Ok(answer(all.iter().filter(|row| number(&row["ModifyIndex"]) > since).collect(), deleted, false).or(complete))
 }
 
-pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()> {
+pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {
     let (prefix, draft) = (&*request.name, model.draft(request));
     let authorize = |change: &Value| match edits(change).count() {
-        0 => rights.demand("key", prefix, Level::Write),
-        _ => edits(change).try_for_each(|(key, _)| rights.demand("key", key, Level::Write)),
+        0 => permissions.demand("key", prefix, Level::Write),
+        _ => edits(change).try_for_each(|(key, _)| permissions.demand("key", key, Level::Write)),
     };
     match (request.method, kind(request)) {
         (_, "rule") => {
-            rights.demand("operator", "", Level::Write)?;
-            rights.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)
+            permissions.demand("operator", "", Level::Write)?;
+            permissions.demand_range("key", (prefix, &prefix_end(prefix)), Level::Write)
         }
-        (_, "report") => rights.demand("key", prefix, Level::Read),
+        (_, "report") => permissions.demand("key", prefix, Level::Read),
         ("DELETE", _) => authorize(draft),
         (_, "draft") => {
             authorize(draft)?;
@@ -259,7 +259,7 @@ pub fn admit(model: &Model, request: &Request, rights: &Rights) -> Refusable<()>
             let mut rules =
                 under(&model.tables.folders.rules, prefix).map(|(_, rule)| rule).chain(model.protecting(prefix));
             if is_unlimited(text(&request.body["Canary"])) && rules.any(|rule| rule["Review"] == true) {
-                allowed = allowed.and(rights.demand("operator", "", Level::Write));
+                allowed = allowed.and(permissions.demand("operator", "", Level::Write));
             }
             // A push in parts ends with the first part that is refused.
             match (allowed, validate(model, &request.body)) {

@@ -21,7 +21,7 @@ impl Session {
         Session { hello, connection: None }
     }
 
-    /// Logs in with all rights. Returns whether the server knows the session, or `None` if the connection breaks.
+    /// Logs in with all permissions. Returns whether the server knows the session, or `None` if the connection breaks.
     pub async fn connect(&mut self, s: &Serial, server: SocketAddr) -> Option<bool> {
         let connecting = async { Client::connect(s.world.net.connect(server).await?, 0, &self.hello).await };
         let (connection, hello) = s.world.timeout(TIMEOUT, connecting).await?.ok()?;

@@ -17,7 +17,7 @@ use crate::acl::{Access, Authorizer};
 use crate::api::login as api;
 use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure, Response};
 use crate::http::server_call::Reuse;
@@ -35,7 +35,7 @@ use crate::state::{Acl, Command, Reply, State};
 
 const METHOD: &str = "/v1/acl/auth-method/";
 const RULE: &str = "/v1/acl/binding-rule/";
-const READ: &[Right] = &[Right::Acl(Access::Read)];
+const READ: &[Permission] = &[Permission::Acl(Access::Read)];
 const A_METHOD: Content = Content::Json("The auth method's `Name`, `Type` and `Config`.");
 const A_RULE: Content = Content::Json("The rule's `AuthMethod`, `Selector`, `BindType` and `BindName`.");
 
@@ -146,7 +146,8 @@ pub(super) async fn usable_method(call: &ServerCall, name: &str) -> Result<Arc<I
     Ok(row)
 }
 
-/// Ends a login with a token that has the rights of the method's binding rules. `None` if the method has changed since `row`.
+/// Ends a login with a token that has the permissions of the method's binding rules. `None` if the method has changed
+/// since `row`.
 pub(super) async fn issue_token(
     call: &ServerCall,
     row: &Indexed<AuthMethod>,
@@ -226,8 +227,8 @@ async fn logout(call: ServerCall) -> Outcome {
     }
 }
 
-/// The credential or the token itself is the right. A repeated login must not return another client's token, so there is
-/// no request id.
+/// The credential or the token itself is the permission. A repeated login must not return another client's token, so
+/// there is no request id.
 async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
     let response = call.store.unchecked().submit(None, Command::Acl(Box::new(change))).await?;
     match response.reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {

@@ -17,7 +17,7 @@ pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> R
     Ok(response.value.ok_or_else(empty_read)?)
 }
 
-/// Looks at the newest tokens, policies and roles, without a check of rights.
+/// Looks at the newest tokens, policies and roles, without a check of permissions.
 pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
     let response = call.store.unchecked().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
     response.value.ok_or_else(empty_read)

@@ -96,7 +96,7 @@ pub async fn preview(call: ServerCall) -> Outcome {
     let seen = snapshot(&call, &ReadOptions::default()).await?;
     let (state, authorizer) = &*seen;
     call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
-    if !authorizer.rights().allows_some(Resource::Key, prefix.as_bytes(), Access::Read) {
+    if !authorizer.permissions().allows_some(Resource::Key, prefix.as_bytes(), Access::Read) {
         authorizer.demand(Resource::Key, prefix.as_bytes(), Access::Read)?;
     }
     let is_listed =
@@ -171,7 +171,7 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
     let Some(draft) = state.draft(&prefix, name).filter(|draft| draft.revision == revision) else {
         return written(call, call.write(unmerged).await?, name);
     };
-    crate::acl::permit(state, authorizer.rights(), &unmerged)?;
+    crate::acl::permit(state, authorizer.permissions(), &unmerged)?;
     let merges = merge(call, seen.clone(), draft.clone(), State::skips).await?;
     let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
     let edits = resolved(merges, name)?;

@@ -37,7 +37,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let command = |erasure| Command::from(FolderChange::Erase { prefix: prefix.clone(), recurse, erasure });
     // Before the search, whose result tells of values.
     let permitted = |state: &State, authorizer: &Authorizer| {
-        acl::permit(state, authorizer.rights(), &command(Erasure::default()))?;
+        acl::permit(state, authorizer.permissions(), &command(Erasure::default()))?;
         fence::check(&call.caller, state)?;
         Ok(Box::new(state.clone()))
     };

@@ -16,7 +16,7 @@ use http::{Method, StatusCode};
 
 use crate::api::time;
 use crate::http::parameters::{ETAG, FRESH, Parameter, UNDER, WAIT, flag, number, text, texts};
-use crate::http::routes::{Access, By, Content, Handler, Right, Route, ServerHandler, boxed};
+use crate::http::routes::{Access, By, Content, Handler, Permission, Route, ServerHandler, boxed};
 use crate::http::server::reply::Failure;
 use crate::http::{ServerCall, extract};
 use crate::state::Key;
@@ -24,9 +24,9 @@ use crate::state::folder::Unreachable;
 
 pub(crate) use canaries::Canaries;
 
-const READ: &[Right] = &[Right::Key(Access::Read)];
-const WRITE: &[Right] = &[Right::Key(Access::Write)];
-const OPERATE: &[Right] = &[Right::Key(Access::Write), Right::Operator(Access::Write)];
+const READ: &[Permission] = &[Permission::Key(Access::Read)];
+const WRITE: &[Permission] = &[Permission::Key(Access::Write)];
+const OPERATE: &[Permission] = &[Permission::Key(Access::Write), Permission::Operator(Access::Write)];
 const PARTIAL: Parameter = flag("partial", "Skips a file whose lock is in use, instead of refusing the whole change.");
 const DRAFT: Parameter = text("name", "The name of the draft.");
 
@@ -238,7 +238,7 @@ pub static ROUTES: &[Route] = &[
 
 const fn change(
     method: Method,
-    (path, needs): (&'static str, &'static [Right]),
+    (path, needs): (&'static str, &'static [Permission]),
     docs: &'static str,
     (parameters, body): (&'static [&'static [Parameter]], Content),
     handler: ServerHandler,

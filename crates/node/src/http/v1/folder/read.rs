@@ -48,7 +48,7 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
         call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
-        // With the revocations, because a change of rights changes what the client sees.
+        // With the revocations, because a change of permissions changes what the client sees.
         let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
         let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
         Ok(ReadResult { value: Some(seen(state, authorizer)), index })
@@ -100,8 +100,8 @@ fn extend_rule(shown: &mut api::ExtendedRule, extension: RuleExtension) {
 
 /// Whoever reads a part of a folder must know that it is secret, or needs a review.
 pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
-    authorizer.rights().allows(Resource::Operator, "", Access::Read)
-        || authorizer.rights().allows_some(Resource::Key, prefix.as_bytes(), Access::Read)
+    authorizer.permissions().allows(Resource::Operator, "", Access::Read)
+        || authorizer.permissions().allows_some(Resource::Key, prefix.as_bytes(), Access::Read)
         || authorizer.key(prefix.as_bytes())
 }
 
@@ -207,9 +207,9 @@ pub async fn content(call: ServerCall) -> Outcome {
 }
 
 impl Selection {
-    /// The client's revision, unless new rights can show it old keys, or a new rule can make them secret.
+    /// The client's revision, unless new permissions can show it old keys, or a new rule can make them secret.
     fn since(&self, state: &State, authorizer: &Authorizer) -> Option<u64> {
-        let rights = match authorizer.rights().bearer() {
+        let permissions = match authorizer.permissions().bearer() {
             _ if authorizer.is_open() => Some(0),
             Bearer::Token(accessor) => state.acl().changed_at(*accessor),
             _ => None,
@@ -219,7 +219,7 @@ impl Selection {
         let folder = self.prefix.as_bytes();
         let overlaps = |rule: &[u8]| rule.starts_with(folder) || folder.starts_with(rule);
         // The indexes reach further back than the revocations, but do not tell one folder from another.
-        let is_current = rights.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder)) <= seen
+        let is_current = permissions.unwrap_or(u64::MAX).max(state.index_of(Subject::Folder)) <= seen
             || !state.is_revoked_since(seen, authorizer.accessor(), &overlaps);
         is_current.then_some(since)
     }
@@ -239,7 +239,7 @@ impl Selection {
     fn content(&self, state: &State, authorizer: &Authorizer) -> Result<Document, Failure> {
         let prefix = self.prefix.as_bytes();
         // A part of the folder in place of a refusal would make a host delete its other files.
-        if self.host.is_some() || !authorizer.rights().allows_some(Resource::Key, prefix, Access::Read) {
+        if self.host.is_some() || !authorizer.permissions().allows_some(Resource::Key, prefix, Access::Read) {
             authorizer.demand(Resource::Key, prefix, Access::Read)?;
         }
         let table = match self.at {
@@ -269,7 +269,7 @@ impl Selection {
         // The keys of locks are no files. A search still finds them.
         let is_left_out = |row: &KvRow| self.contains.is_none() && state.is_lock_key(row);
         // Unlike `Authorizer::key`, this does not say that a file is hidden.
-        let may_read = |key: &Key| authorizer.rights().allows(Resource::Key, key.as_bytes(), Access::Read);
+        let may_read = |key: &Key| authorizer.permissions().allows(Resource::Key, key.as_bytes(), Access::Read);
         let mut locks = Vec::new();
         let stored = stored.filter_map(|(key, row)| {
             if !is_left_out(row) {

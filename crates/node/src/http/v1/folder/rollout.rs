@@ -49,7 +49,7 @@ pub async fn get(call: ServerCall) -> Outcome {
 }
 
 fn may_read(authorizer: &Authorizer, prefix: &Key) -> bool {
-    authorizer.rights().allows(Resource::Key, prefix.as_bytes(), Access::Read)
+    authorizer.permissions().allows(Resource::Key, prefix.as_bytes(), Access::Read)
 }
 
 fn encode(expected: ExpectedHost<'_>, authorizer: &Authorizer) -> RolloutHost {
@@ -84,7 +84,7 @@ pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Resu
         let canaries = state.draft_rollout(draft, &|_| false);
         let Some(failed) = canaries.into_iter().find(|host| host.state == HostState::Failed) else { return Ok(()) };
         let publish = FolderChange::Publish { prefix, name: name.clone(), revision: draft.revision };
-        acl::permit(&state, authorizer.rights(), &publish.into())?;
+        acl::permit(&state, authorizer.permissions(), &publish.into())?;
         let RolloutHost { host, error, .. } = encode(failed, &authorizer);
         let cure = "Correct the draft, or publish it with -force (?force)";
         Err(Failure::new(

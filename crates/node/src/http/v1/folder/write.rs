@@ -93,7 +93,7 @@ fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<It
     // Anybody else gets the refusal of the write, and learns nothing about the key.
     let may_write = |edit: &Edit| {
         let authorizer = call.store.authorizer_here(&call.caller);
-        authorizer.is_ok_and(|it| it.rights().allows(Resource::Key, edit.key.as_bytes(), Access::Write))
+        authorizer.is_ok_and(|it| it.permissions().allows(Resource::Key, edit.key.as_bytes(), Access::Write))
     };
     match edits.find(|edit| !call.query.has("partial") && state.meets_locked_file(edit) && may_write(edit)) {
         None => Ok(()),
@@ -209,7 +209,7 @@ pub async fn publish(call: ServerCall) -> Outcome {
         let Some(draft) = state.draft(&prefix, &name) else { return Ok(Ok(0)) };
         let needs_review = |edit: &Edit| {
             let key = edit.key.as_bytes();
-            state.rules().review_of(key).is_some() && authorizer.rights().allows(Resource::Key, key, Access::Write)
+            state.rules().review_of(key).is_some() && authorizer.permissions().allows(Resource::Key, key, Access::Write)
         };
         if named.is_none() && state.edits_of(draft).any(needs_review) {
             let why =

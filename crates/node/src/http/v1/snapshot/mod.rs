@@ -18,7 +18,7 @@ use crate::backup::{Decoder, Encoder};
 use crate::budget::admission::RunningRestore;
 use crate::error::Error;
 use crate::http::parameters::{FRESH, flag};
-use crate::http::routes::{By, Content, Handler, Right, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::{body, reply};
 use crate::http::{Outcome, ServerCall};
 use crate::import::{Decoded, Note};
@@ -33,7 +33,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Returns a backup of the whole cluster, as one file.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(save(call))),
     },
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
             flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
         body: Content::Bytes("A backup, or a snapshot of Consul."),
-        needs: &[Right::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(restore(call, body))),
     },
@@ -73,7 +73,7 @@ pub async fn save(call: ServerCall) -> Outcome {
     // The state is read after the wait, so it is not older than needed.
     let permit = permits.acquire(store.world()).await?;
     let answer = store.backup(&options).await?;
-    // Rights can have been removed during the wait.
+    // Permissions can have been removed during the wait.
     call.store.authorizer_here(&call.caller)?;
     let mut headers = reply::indexed(&answer);
     let backup = answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;

@@ -12,7 +12,7 @@ use rustix::fs::{Mode, statvfs};
 
 use crate::world::{FileType, Space};
 
-/// The rights of all users but the owner.
+/// The permissions of all users but the owner.
 const OTHERS: u32 = 0o077;
 /// The sticky bit, which shared directories such as `/tmp` have.
 const SHARED: u32 = 0o1000;
@@ -49,7 +49,7 @@ pub fn create_private_files() {
     rustix::process::umask(Mode::RWXG | Mode::RWXO);
 }
 
-/// Takes the rights of other users away, unless the path is a shared directory. Returns whether they had any.
+/// Takes the permissions of other users away, unless the path is a shared directory. Returns whether they had any.
 pub fn make_private(path: &Path) -> io::Result<bool> {
     let mode = fs::metadata(path)?.mode();
     if mode & OTHERS == 0 || mode & SHARED != 0 {

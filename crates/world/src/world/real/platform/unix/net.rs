@@ -32,7 +32,7 @@ pub async fn listen_path(path: &Path, owner: &SocketOwner) -> io::Result<BoxList
     }
     let user = id(&owner.user, |name| Ok(User::from_name(name)?.map(|user| user.uid.as_raw())))?;
     let group = id(&owner.group, |name| Ok(Group::from_name(name)?.map(|group| group.gid.as_raw())))?;
-    // Nobody can connect before it listens, and by then it has its rights.
+    // Nobody can connect before it listens, and by then it has its permissions.
     let socket = tokio::net::UnixSocket::new_stream()?;
     socket.bind(path)?;
     let bound = Bound(path.into());

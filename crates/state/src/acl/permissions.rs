@@ -1,7 +1,7 @@
-//! The rights of a token, and the error message for a missing right.
+//! The permissions of a token, and the error message for a missing permission.
 //!
-//! A token has policies, which `policy.rs` parses. [`Rights`] combines them, with the default access for everything
-//! else.
+//! A token has policies, which `policy.rs` parses. [`Permissions`] combines them, with the default access for
+//! everything else.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use super::users::Ranges;
 use super::visibility::Readable;
 use crate::state::etcd::{End, KeyRange};
 
-/// What a right applies to.
+/// What a permission applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names say it")]
 pub enum Resource {
@@ -109,7 +109,7 @@ impl Access {
     }
 }
 
-/// Who has the rights.
+/// Who has the permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Bearer {
     /// A request without a token.
@@ -127,9 +127,9 @@ impl Bearer {
     pub(super) const PRIMARY_DOWN: Bearer = Bearer::Token(Uuid::nil());
 }
 
-/// The rights of a token. Cloning copies a pointer.
+/// The permissions of a token. Cloning copies a pointer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rights(Arc<Held>);
+pub struct Permissions(Arc<Held>);
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Held {
@@ -141,18 +141,18 @@ struct Held {
     ranges: Option<Ranges>,
 }
 
-impl Rights {
+impl Permissions {
     /// Combines rules with the default access `otherwise`.
-    pub fn new(bearer: Bearer, rules: Rules, otherwise: Access) -> Rights {
-        Rights::sharing(bearer, rules.into(), otherwise)
+    pub fn new(bearer: Bearer, rules: Rules, otherwise: Access) -> Permissions {
+        Permissions::sharing(bearer, rules.into(), otherwise)
     }
 
-    pub(super) fn sharing(bearer: Bearer, rules: Layers, otherwise: Access) -> Rights {
-        Rights(Arc::new(Held { bearer, rules, otherwise, ranges: None }))
+    pub(super) fn sharing(bearer: Bearer, rules: Layers, otherwise: Access) -> Permissions {
+        Permissions(Arc::new(Held { bearer, rules, otherwise, ranges: None }))
     }
 
-    pub(super) fn with_ranges(bearer: Bearer, rules: Rules, ranges: Ranges) -> Rights {
-        Rights(Arc::new(Held { bearer, rules: rules.into(), otherwise: Access::Deny, ranges: Some(ranges) }))
+    pub(super) fn with_ranges(bearer: Bearer, rules: Rules, ranges: Ranges) -> Permissions {
+        Permissions(Arc::new(Held { bearer, rules: rules.into(), otherwise: Access::Deny, ranges: Some(ranges) }))
     }
 
     fn ranges(&self, resource: Resource) -> Option<&Ranges> {
@@ -165,20 +165,20 @@ impl Rights {
     }
 
     /// The same rules with another default.
-    pub(super) fn with_default(&self, otherwise: Access) -> Rights {
-        Rights::sharing(self.0.bearer.clone(), self.0.rules.clone(), otherwise)
+    pub(super) fn with_default(&self, otherwise: Access) -> Permissions {
+        Permissions::sharing(self.0.bearer.clone(), self.0.rules.clone(), otherwise)
     }
 
-    /// All rights, as without access control.
-    pub fn everything() -> Rights {
-        Rights::new(Bearer::Anonymous, Rules::one(Resource::Acl, "", Access::Write), Access::Write)
+    /// All permissions, as without access control.
+    pub fn everything() -> Permissions {
+        Permissions::new(Bearer::Anonymous, Rules::one(Resource::Acl, "", Access::Write), Access::Write)
     }
 
-    /// The rights of the recovery token of an agent.
-    pub fn recovery(agent: &str) -> Rights {
+    /// The permissions of the recovery token of an agent.
+    pub fn recovery(agent: &str) -> Permissions {
         let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
         rules.join(&Rules::one(Resource::Agent, agent, Access::Write));
-        Rights::new(Bearer::Recovery(agent.into()), rules, Access::Deny)
+        Permissions::new(Bearer::Recovery(agent.into()), rules, Access::Deny)
     }
 
     pub fn bearer(&self) -> &Bearer {
@@ -223,28 +223,28 @@ impl Rights {
         self.0.rules.below(resource, beginning.as_ref(), self.otherwise(resource)).any(|access| access >= wanted)
     }
 
-    /// Checks the right to read all config entries.
+    /// Checks the permission to read all config entries.
     ///
     /// # Errors
-    /// The right is missing for one service.
+    /// The permission is missing for one service.
     pub fn demand_config(&self) -> Result<(), Denied> {
         self.demand_all(Resource::Service, "", Access::Read)?;
         let allowed = self.0.rules.least_below(Resource::Intention, b"", Access::Read) >= Access::Read;
         if allowed { Ok(()) } else { Err(self.denied(Resource::Intention, "", Access::Read)) }
     }
 
-    /// Checks a right.
+    /// Checks a permission.
     ///
     /// # Errors
-    /// The right is missing.
+    /// The permission is missing.
     pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
         if self.allows(resource, name.as_ref(), wanted) { Ok(()) } else { Err(self.denied(resource, name, wanted)) }
     }
 
-    /// Like [`Rights::demand`], for all possible names with a prefix.
+    /// Like [`Permissions::demand`], for all possible names with a prefix.
     ///
     /// # Errors
-    /// The right is missing.
+    /// The permission is missing.
     pub fn demand_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
         let allowed = self.allows_all(resource, beginning.as_ref(), wanted);
         if allowed {
@@ -254,10 +254,10 @@ impl Rights {
         }
     }
 
-    /// Checks the right to all possible keys of a range of etcd's API.
+    /// Checks the permission to all possible keys of a range of etcd's API.
     ///
     /// # Errors
-    /// The right is missing for one of them.
+    /// The permission is missing for one of them.
     pub fn demand_range(&self, range: &KeyRange, wanted: Access) -> Result<(), Denied> {
         let first = self.demand(Resource::EtcdKey, range.from.as_bytes(), wanted);
         if range.end == End::Single {
@@ -278,7 +278,7 @@ impl Rights {
         inside.try_for_each(|key| self.demand(Resource::EtcdKey, key, wanted))
     }
 
-    /// Checks the right to at least one name.
+    /// Checks the permission to at least one name.
     ///
     /// # Errors
     /// There is no such name.
@@ -316,10 +316,10 @@ impl Rights {
     }
 }
 
-impl Rights {
-    /// All that decides what an [`Authorizer`](super::Authorizer) with these rights shows of Consul's data. It leaves out the
-    /// bearer, so tokens with the same policies have equal ones.
-    pub fn permissions(&self) -> (&[Arc<Rules>], Access) {
+impl Permissions {
+    /// All that decides what an [`Authorizer`](super::Authorizer) with these permissions shows of Consul's data. It
+    /// leaves out the bearer, so tokens with the same policies have equal ones.
+    pub fn rules_and_default(&self) -> (&[Arc<Rules>], Access) {
         (&self.0.rules.0, self.0.otherwise)
     }
 
@@ -329,7 +329,7 @@ impl Rights {
     }
 }
 
-/// A right that somebody lacks. Clients look for the words "Permission denied".
+/// A permission that somebody lacks. Clients look for the words "Permission denied".
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Denied {
     bearer: Bearer,
@@ -339,7 +339,7 @@ pub struct Denied {
     extent: Extent,
 }
 
-/// The names for which a request needs a right.
+/// The names for which a request needs a permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Extent {
     Name,
@@ -351,8 +351,8 @@ enum Extent {
 }
 
 impl Denied {
-    /// The right, such as `key:write on "a"`.
-    fn right(&self) -> String {
+    /// The permission, such as `key:write on "a"`.
+    fn permission(&self) -> String {
         let name = self.name.as_ref().map(|name| format!(" on {name:?}")).unwrap_or_default();
         format!("{}:{}{name}", self.resource.name(), self.wanted.name())
     }
@@ -368,14 +368,14 @@ impl Denied {
         &self.bearer
     }
 
-    /// The right, and the kind of rule that gives it if that is not obvious.
+    /// The permission, and the kind of rule that gives it if that is not obvious.
     pub fn missing(&self) -> String {
-        let (right, word) = (self.right(), self.resource.name());
+        let (permission, word) = (self.permission(), self.resource.name());
         match self.extent {
-            Extent::Prefix if self.name.is_some() => format!("{right} and all below it ({word}_prefix)"),
-            Extent::Range => format!("{right} and the rest of the requested range ({word}_prefix)"),
+            Extent::Prefix if self.name.is_some() => format!("{permission} and all below it ({word}_prefix)"),
+            Extent::Range => format!("{permission} and the rest of the requested range ({word}_prefix)"),
             Extent::Any if self.name.is_some() => format!("{word}:{} on at least one name", self.wanted.name()),
-            _ => right,
+            _ => permission,
         }
     }
 }
@@ -393,7 +393,7 @@ impl fmt::Display for Denied {
             Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,
             Bearer::Agent(agent) => write!(f, "the agent {agent:?} itself")?,
         }
-        write!(f, " lacks the right {}", self.right())
+        write!(f, " lacks the right {}", self.permission())
     }
 }
 

@@ -25,8 +25,8 @@ struct Rule {
     level: Level,
 }
 
-pub struct Rights {
-    /// `None` for all rights.
+pub struct Permissions {
+    /// `None` for all permissions.
     rules: Option<Vec<Rule>>,
     refusal: Expected,
     /// `None` for a request without a token, which is not told what it misses.
@@ -74,7 +74,7 @@ impl Model {
     }
 
     /// What authorizes and validates the writes of a token. The generated folders overlap, so every rule counts.
-    pub fn permissions(&self, secret: &str) -> (Vec<&Value>, u64, u64) {
+    pub fn permission_sources(&self, secret: &str) -> (Vec<&Value>, u64, u64) {
         let tables = &self.tables;
         let mut found = Vec::from_iter(self.token_with(secret));
         for (field, table) in [("Roles", &tables.roles), ("Policies", &tables.policies)] {
@@ -85,24 +85,24 @@ impl Model {
     }
 
     /// `None` if no token has this secret.
-    pub fn rights_of(&self, secret: &str) -> Option<Rights> {
-        self.rights(&Request { token: secret.into(), ..Request::default() }).ok()
+    pub fn permissions_of(&self, secret: &str) -> Option<Permissions> {
+        self.permissions(&Request { token: secret.into(), ..Request::default() }).ok()
     }
 
-    pub(super) fn rights(&self, request: &Request) -> Refusable<Rights> {
+    pub(super) fn permissions(&self, request: &Request) -> Refusable<Permissions> {
         let etcd = |status, code| Expected { status, body: Some(json!({"code": code})), ..Expected::default() };
         let (unknown, refusal) =
             if request.is_etcd() { (etcd(401, 16), etcd(403, 7)) } else { (status(403), status(403)) };
         let filtered = (request.token != ANONYMOUS).then(|| Cell::new(false));
-        let mut rights = Rights { rules: None, refusal, filtered };
+        let mut permissions = Permissions { rules: None, refusal, filtered };
         if self.setup.management.as_ref().is_none_or(|secret| *secret == request.token) {
-            return Ok(rights);
+            return Ok(permissions);
         }
-        // Nobody gives the anonymous token a right.
+        // Nobody gives the anonymous token a permission.
         let anonymous = (request.token == ANONYMOUS).then_some(&Value::Null);
         let own = &self.token_with(&request.token).or(anonymous).ok_or(unknown)?["Links"];
         let roles = list(&own["Roles"]).iter().filter_map(|id| self.tables.roles.get(text(id)));
-        let rules = rights.rules.insert(Vec::new());
+        let rules = permissions.rules.insert(Vec::new());
         for links in roles.map(|role| &role["Links"]).chain([own]) {
             let policies = list(&links["Policies"]).iter().filter_map(|id| self.tables.policies.get(text(id)));
             rules.extend(policies.filter(|it| applies(it)).flat_map(|it| text(&it["Rules"]).lines()).map(rule));
@@ -115,11 +115,11 @@ impl Model {
                 services.chain(nodes).chain(others).flat_map(|(template, name)| templated(template, text(name))),
             );
         }
-        Ok(rights)
+        Ok(permissions)
     }
 }
 
-impl Rights {
+impl Permissions {
     /// An exact rule wins, otherwise the longest prefix. Among equal rules `deny` wins, otherwise the highest level.
     fn level(&self, resource: &str, name: &str) -> Level {
         let Some(rules) = &self.rules else { return Level::Write };
@@ -140,17 +140,17 @@ impl Rights {
         if self.allows(resource, name, level) { Ok(()) } else { Err(self.refusal.clone()) }
     }
 
-    /// The right for every possible name from `from` on, and before `end`.
+    /// The permission for every possible name from `from` on, and before `end`.
     pub fn demand_range(&self, resource: &str, range: (&str, &str), level: Level) -> Refusable<()> {
         self.edges(resource, range).iter().try_for_each(|name| self.demand(resource, name, level))
     }
 
-    /// Whether any possible name with a prefix has the right.
+    /// Whether any possible name with a prefix has the permission.
     pub fn allows_some(&self, resource: &str, prefix: &str, level: Level) -> bool {
         self.edges(resource, (prefix, &prefix_end(prefix))).iter().any(|name| self.allows(resource, name, level))
     }
 
-    /// The names of a range at which a right can change, because a rule begins or ends.
+    /// The names of a range at which a permission can change, because a rule begins or ends.
     fn edges(&self, resource: &str, (from, end): (&str, &str)) -> Vec<String> {
         let names = self.rules.iter().flatten().filter(|rule| rule.resource == resource).map(|rule| &*rule.name);
         let edges = names.chain([from]).flat_map(|name| [name.into(), format!("{name}\0"), prefix_end(name)]);

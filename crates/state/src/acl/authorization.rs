@@ -5,56 +5,56 @@
 
 use std::cell::Cell;
 
-use super::{Access, Denied, Resource, Rights, authorize};
+use super::{Access, Denied, Permissions, Resource, authorize};
 use crate::state::{Command, State};
 
 /// How to execute a command that its caller may send.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Permission {
+pub struct CommandAuthorization {
     /// Whether the caller has exercised a write permission. If not, a read of the same state answers the command.
     pub may_propose: bool,
 }
 
-impl Permission {
+impl CommandAuthorization {
     /// Authorizes a command.
     ///
     /// # Errors
-    /// A right is missing.
-    pub fn of(state: &State, rights: &Rights, command: &Command) -> Result<Permission, Denied> {
-        let demands = Demands::new(rights);
+    /// A permission is missing.
+    pub fn of(state: &State, permissions: &Permissions, command: &Command) -> Result<CommandAuthorization, Denied> {
+        let demands = Demands::new(permissions);
         authorize::on_command(state, &demands, command)?;
-        Ok(Permission { may_propose: demands.is_exercised.get() })
+        Ok(CommandAuthorization { may_propose: demands.is_exercised.get() })
     }
 }
 
-/// Checks the rights for one command, and notes whether a write permission was among them.
+/// Checks the permissions for one command, and notes whether a write permission was among them.
 pub(super) struct Demands<'a> {
-    pub rights: &'a Rights,
+    pub permissions: &'a Permissions,
     is_exercised: Cell<bool>,
 }
 
 impl<'a> Demands<'a> {
-    pub fn new(rights: &'a Rights) -> Self {
-        Demands { rights, is_exercised: Cell::new(false) }
+    pub fn new(permissions: &'a Permissions) -> Self {
+        Demands { permissions, is_exercised: Cell::new(false) }
     }
 
     /// Runs a check whose success permits an entry.
-    pub fn exercise(&self, check: impl FnOnce(&Rights) -> Result<(), Denied>) -> Result<(), Denied> {
-        check(self.rights).inspect(|()| self.is_exercised.set(true))
+    pub fn exercise(&self, check: impl FnOnce(&Permissions) -> Result<(), Denied>) -> Result<(), Denied> {
+        check(self.permissions).inspect(|()| self.is_exercised.set(true))
     }
 
     pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
-        self.rights.demand(resource, name, wanted).inspect(|()| self.note(wanted))
+        self.permissions.demand(resource, name, wanted).inspect(|()| self.note(wanted))
     }
 
     pub fn demand_all(&self, resource: Resource, prefix: &[u8], wanted: Access) -> Result<(), Denied> {
-        self.rights.demand_all(resource, prefix, wanted).inspect(|()| self.note(wanted))
+        self.permissions.demand_all(resource, prefix, wanted).inspect(|()| self.note(wanted))
     }
 
     /// For a command that may do nothing now, but could write this resource in a later state. If the caller may write
     /// any of its names, the command gets an entry, so that a late copy of it counts as a repeat (R3).
     pub fn offer(&self, resource: Resource) {
-        if self.rights.allows_some(resource, "", Access::Write) {
+        if self.permissions.allows_some(resource, "", Access::Write) {
             self.is_exercised.set(true);
         }
     }

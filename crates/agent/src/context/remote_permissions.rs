@@ -1,4 +1,5 @@
-//! The calls with which a client agent asks a server for the rights of a token. `token_cache.rs` caches the answers.
+//! The calls with which a client agent asks a server for the permissions of a token. `token_cache.rs` caches the
+//! answers.
 
 use std::time::Duration;
 
@@ -6,7 +7,7 @@ use bytes::Bytes;
 use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
-use crate::acl::{Resolution, Rights};
+use crate::acl::{Permissions, Resolution};
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
@@ -41,9 +42,9 @@ struct PermissionsRequest(Secret);
 
 stored!(PermissionsRequest, "question for the rights of a token", version 1);
 
-/// The rights, or `None` if no token has the secret.
+/// The permissions, or `None` if no token has the secret.
 #[derive(Debug, Serialize, Deserialize)]
-struct PermissionsResponse(Option<Rights>);
+struct PermissionsResponse(Option<Permissions>);
 
 stored!(PermissionsResponse, "rights of a token", version 1);
 
@@ -55,7 +56,7 @@ struct ResolveTokenRequest {
     /// Always true, because a server of 0.5.0 otherwise leaves out [`ResolveTokenResponse::life`] and rules about znodes.
     #[serde(default)]
     life: bool,
-    /// The secondary datacenter that asks, and in which the rights are to count.
+    /// The secondary datacenter that asks, and in which the permissions are to count.
     #[serde(default)]
     datacenter: Option<String>,
 }
@@ -70,7 +71,7 @@ impl Stored for ResolveTokenRequest {
 #[derive(Debug, Serialize, Deserialize)]
 struct ResolveTokenResponse {
     /// `None` if no token has the secret.
-    rights: Option<Rights>,
+    permissions: Option<Permissions>,
     /// Whether the cluster has access control, and applies it to its agents.
     enforced: bool,
     #[serde(default)]
@@ -84,28 +85,28 @@ impl Stored for ResolveTokenResponse {
     const GROWN: &'static [Grown] = &[Grown { name: "ResolveTokenResponse", until: 1, fields: 2 }];
 }
 
-/// The rights of a token, or `None` if no token has the secret. A server without a leader is believed only if no other
-/// one has a leader, because it may be cut off and have missed a revocation.
+/// The permissions of a token, or `None` if no token has the secret. A server without a leader is believed only if no
+/// other one has a leader, because it may be cut off and have missed a revocation.
 pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution> {
     for stale in [false, true] {
         let request = ResolveTokenRequest { secret: secret.clone(), stale, life: true, datacenter: None };
-        if let Ok(ResolveTokenResponse { rights, life, .. }) = call(&forwarder, request).await {
+        if let Ok(ResolveTokenResponse { permissions, life, .. }) = call(&forwarder, request).await {
             probe!(stale, "a server without a leader resolves a token for an agent");
-            return Ok(Resolution { rights, life });
+            return Ok(Resolution { permissions, life });
         }
     }
     // The servers are slow, or still starting. Without one call that waits for them, the down policy would decide.
-    let PermissionsResponse(rights) =
+    let PermissionsResponse(permissions) =
         forwarder.invoke::<RightsCall>(&PermissionsRequest(secret), limits::LEADER_WAIT, Retry::EachServerOnce).await?;
-    Ok(rights.into())
+    Ok(permissions.into())
 }
 
-/// The rights that a token of the primary datacenter has in this one.
+/// The permissions that a token of the primary datacenter has in this one.
 pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: Secret) -> Result<Resolution> {
     let request = ResolveTokenRequest { secret, stale: false, life: true, datacenter: Some(datacenter) };
-    let ResolveTokenResponse { rights, life, .. } =
+    let ResolveTokenResponse { permissions, life, .. } =
         primary.invoke::<ResolveToken>(&request, limits::LEADER_WAIT, Retry::EachServerOnce).await?;
-    Ok(Resolution { rights, life })
+    Ok(Resolution { permissions, life })
 }
 
 /// Whether the cluster has access control, and applies it to its agents.
@@ -121,7 +122,7 @@ async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<Res
 /// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.
 async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result<()> {
     let is_unknown = store.unchecked().awaits_restore()
-        && store.unchecked().here(|state| store.access().rights(state, secret).is_err());
+        && store.unchecked().here(|state| store.access().permissions(state, secret).is_err());
     if is_unknown { store.unchecked().require_data().await } else { Ok(()) }
 }
 
@@ -129,10 +130,10 @@ async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result
 pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let PermissionsRequest(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;
-    let rights = |state: &State| store.access().rights(state, &secret).ok();
+    let permissions = |state: &State| store.access().permissions(state, &secret).ok();
     require_restored_token(store, &secret).await?;
-    let rights = store.unchecked().glance(&ReadOptions::default(), rights).await?;
-    RightsCall::encode_response(&PermissionsResponse(rights.value.flatten()))
+    let permissions = store.unchecked().glance(&ReadOptions::default(), permissions).await?;
+    RightsCall::encode_response(&PermissionsResponse(permissions.value.flatten()))
 }
 
 /// Answers [`CallType::ResolveToken`].
@@ -154,14 +155,14 @@ pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Byt
         store.require_acl_state()?;
     }
     require_restored_token(store, &secret).await?;
-    // It would give everybody all rights.
+    // It would give everybody all permissions.
     if access.may_be_on() && !access.is_on() && stale {
         return Err(Error::Retry("This server does not know yet whether its cluster has access control".into()));
     }
     let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
-        rights: match &datacenter {
-            Some(datacenter) => access.rights_in(datacenter, state, &secret),
-            None => access.rights(state, &secret).ok(),
+        permissions: match &datacenter {
+            Some(datacenter) => access.permissions_in(datacenter, state, &secret),
+            None => access.permissions(state, &secret).ok(),
         },
         enforced: access.is_on_in(state) && state.enforces_agent_tokens(),
         life: access.life(state, &secret),

@@ -1,9 +1,9 @@
-//! The rights that a registration with this agent needs: for what it creates, for what it replaces, and for what its
-//! alias checks read. A server authorizes the sync again, against the catalog.
+//! The permissions that a registration with this agent needs: for what it creates, for what it replaces, and for what
+//! its alias checks read. A server authorizes the sync again, against the catalog.
 
 use crate::acl::Access::{self, Read, Write};
 use crate::acl::{self, PROXY};
-use crate::acl::{Denied, Resource, Rights};
+use crate::acl::{Denied, Permissions, Resource};
 use crate::agent::local::{self, Local};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::SUFFIX;
@@ -13,12 +13,12 @@ use crate::identity::Identity;
 const SERVERS: &str = "consul";
 
 pub(crate) struct LocalAuthorizer<'a> {
-    pub rights: &'a Rights,
+    pub permissions: &'a Permissions,
     pub node: &'a Identity,
     pub local: &'a Local,
 }
 
-/// Whose right a client needs to change something of this node.
+/// Whose permission a client needs to change something of this node.
 pub(crate) enum Owner {
     /// That of the node.
     Node,
@@ -29,7 +29,7 @@ pub(crate) enum Owner {
 }
 
 impl LocalAuthorizer<'_> {
-    /// What does not exist needs no right.
+    /// What does not exist needs no permission.
     pub fn item(&self, owner: &Owner, wanted: Access) -> Result<(), Denied> {
         let service = match owner {
             Owner::Node => Some(""),
@@ -40,12 +40,12 @@ impl LocalAuthorizer<'_> {
     }
 
     pub fn service(&self, service: &ServiceDefinition) -> Result<(), Denied> {
-        self.rights.demand(Resource::Service, &service.name, Write)?;
+        self.permissions.demand(Resource::Service, &service.name, Write)?;
         if let Some(replaced) = self.name_of(service.own_id(), None) {
-            self.rights.demand(Resource::Service, replaced, Write)?;
+            self.permissions.demand(Resource::Service, replaced, Write)?;
         }
         if service.kind == PROXY {
-            self.rights.demand(Resource::Service, &service.proxy.destination_service_name, Write)?;
+            self.permissions.demand(Resource::Service, &service.proxy.destination_service_name, Write)?;
         }
         local::take_checks(&mut service.clone()).iter().try_for_each(|check| self.check(check, Some(service)))
     }
@@ -67,7 +67,7 @@ impl LocalAuthorizer<'_> {
             ("", "") => Ok(()),
             // Only the servers know the services there. They check the token on each read.
             (node, _) if !node.is_empty() && !node.eq_ignore_ascii_case(&self.node.name) => {
-                self.rights.demand(Resource::Node, node, Read)
+                self.permissions.demand(Resource::Node, node, Read)
             }
             (_, "") => self.owner(None, Read),
             // The same request registers that service.
@@ -79,11 +79,11 @@ impl LocalAuthorizer<'_> {
         }
     }
 
-    /// Checks the right for a service, or else for this node.
+    /// Checks the permission for a service, or else for this node.
     fn owner(&self, service: Option<&str>, wanted: Access) -> Result<(), Denied> {
         match service {
-            Some(name) => self.rights.demand(Resource::Service, name, wanted),
-            None => self.rights.demand(Resource::Node, &self.node.name, wanted),
+            Some(name) => self.permissions.demand(Resource::Service, name, wanted),
+            None => self.permissions.demand(Resource::Node, &self.node.name, wanted),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Commands that run for long, while their token loses its rights or is replaced.
+//! Commands that run for long, while their token loses its permissions or is replaced.
 
 use serde_json::json;
 
@@ -66,7 +66,8 @@ fn a_watch_sees_its_keys_again_when_its_rights_return() {
     let _watch = Process::spawn(&mut watch);
     let shows = |text: &str| std::fs::read_to_string(&out).unwrap().contains(text);
     wait_until("the empty list", || shows("null"));
-    // A change of rights wakes only a query that waits already, and the same rights in other words are no change.
+    // A change of permissions wakes only a query that waits already, and the same permissions in other words are no
+    // change.
     let mut rules = [KEYS, SESSIONS].into_iter().cycle();
     wait_until("the key", || {
         set_rules(&cluster, rules.next().unwrap());

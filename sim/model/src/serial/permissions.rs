@@ -1,6 +1,6 @@
-//! Rights are exact: a request succeeds with the rules of its row, and is refused if any one of them is weaker.
+//! Permissions are exact: a request succeeds with the rules of its row, and is refused if any one of them is weaker.
 //!
-//! These are the requests that need several rights, or that are not generated.
+//! These are the requests that need several permissions, or that are not generated.
 
 use serde_json::Value;
 

@@ -9,7 +9,7 @@ use crate::store::Caller;
 use crate::store::authorized::DenialReporter;
 use crate::world::World;
 
-pub struct Rights {
+pub struct Permissions {
     token: Token,
     /// See [`Authorizer::accessor`].
     pub(super) accessor: Option<uuid::Uuid>,
@@ -18,7 +18,7 @@ pub struct Rights {
 enum Token {
     /// Access control is off.
     Unneeded,
-    Known(acl::Rights),
+    Known(acl::Permissions),
     Unknown,
 }
 
@@ -53,19 +53,19 @@ impl<'a> Need<'a> {
     }
 }
 
-impl Rights {
+impl Permissions {
     /// `None` stands for a token that does not exist.
-    pub fn of(authorizer: Option<&Authorizer>) -> Rights {
+    pub fn of(authorizer: Option<&Authorizer>) -> Permissions {
         let token = match authorizer {
             Some(authorizer) if authorizer.is_open() => Token::Unneeded,
-            Some(authorizer) => Token::Known(authorizer.rights().clone()),
+            Some(authorizer) => Token::Known(authorizer.permissions().clone()),
             None => Token::Unknown,
         };
-        Rights { token, accessor: authorizer.and_then(Authorizer::accessor) }
+        Permissions { token, accessor: authorizer.and_then(Authorizer::accessor) }
     }
 
-    pub(super) fn without_tokens() -> Rights {
-        Rights { token: Token::Unneeded, accessor: None }
+    pub(super) fn without_tokens() -> Permissions {
+        Permissions { token: Token::Unneeded, accessor: None }
     }
 
     pub(super) fn is_unknown(&self) -> bool {
@@ -75,7 +75,7 @@ impl Rights {
     /// Fails while the primary datacenter is away. A watch that a passing denial took would never be set again.
     pub(super) fn confirmed(&self) -> crate::error::Result<()> {
         match &self.token {
-            Token::Known(rights) if rights.is_unconfirmed() => {
+            Token::Known(permissions) if permissions.is_unconfirmed() => {
                 Err(Error::Retry("the primary datacenter does not confirm the token".into()))
             }
             _ => Ok(()),
@@ -84,15 +84,15 @@ impl Rights {
 
     /// A renewal needs a token that exists, and that may write all ephemeral nodes of the session (G1.10).
     pub(super) fn permits_renewal(&self, mut owned: impl Iterator<Item = String>) -> crate::error::Result<bool> {
-        let Token::Known(rights) = &self.token else { return Ok(!self.is_unknown()) };
-        let is_permitted = rights.allows_all(Resource::Znode, path::ROOT, Access::Write)
-            || owned.all(|path| rights.allows(Resource::Znode, path, Access::Write));
+        let Token::Known(permissions) = &self.token else { return Ok(!self.is_unknown()) };
+        let is_permitted = permissions.allows_all(Resource::Znode, path::ROOT, Access::Write)
+            || owned.all(|path| permissions.allows(Resource::Znode, path, Access::Write));
         if is_permitted { Ok(true) } else { self.confirmed().map(|()| false) }
     }
 
     /// Whoever can change tokens can also save a backup, so no access list applies to them.
     pub fn is_superuser(&self) -> bool {
-        matches!(&self.token, Token::Known(rights) if rights.allows(Resource::Acl, "", Access::Write))
+        matches!(&self.token, Token::Known(permissions) if permissions.allows(Resource::Acl, "", Access::Write))
     }
 
     /// Whether a node's access list gives a permission.
@@ -106,7 +106,7 @@ impl Rights {
             Token::Unneeded => true,
             // Every client of Curator reads it, and it is empty.
             _ if wanted == Access::Read && path == path::CONFIG.as_bytes() => true,
-            Token::Known(rights) => rights.allows(Resource::Znode, path, wanted),
+            Token::Known(permissions) => permissions.allows(Resource::Znode, path, wanted),
             Token::Unknown => false,
         };
         if is_allowed { Ok(()) } else { Err(Code::NoAuth) }
@@ -130,9 +130,9 @@ impl Rights {
         let reporter = DenialReporter::new(caller);
         let bearer = match &self.token {
             Token::Unknown => return reporter.unknown_token(world, OPERATION),
-            Token::Known(rights) => match rights.demand(Resource::Znode, need.path.as_bytes(), need.access) {
-                Ok(()) => rights.bearer(),
-                Err(denied) => return reporter.missing_right(world, OPERATION, &denied),
+            Token::Known(permissions) => match permissions.demand(Resource::Znode, need.path.as_bytes(), need.access) {
+                Ok(()) => permissions.bearer(),
+                Err(denied) => return reporter.missing_permission(world, OPERATION, &denied),
             },
             Token::Unneeded => &Bearer::Anonymous,
         };
