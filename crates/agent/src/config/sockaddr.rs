@@ -125,10 +125,10 @@ fn call(name: &str, arguments: &[Value], all: &[Link]) -> Result<Value, String> 
         ("GetPublicInterfaces", []) => Links(reachable(false)?),
         ("GetPrivateIP" | "GetPrivateIPs", []) => addresses(reachable(true)?)?,
         ("GetPublicIP" | "GetPublicIPs", []) => addresses(reachable(false)?)?,
-        ("GetInterfaceIP" | "GetInterfaceIPs", [Text(card)]) => {
-            let exact = Vec::from_iter(all.iter().filter(|link| link.name == *card).cloned());
+        ("GetInterfaceIP" | "GetInterfaceIPs", [Text(interface)]) => {
+            let exact = Vec::from_iter(all.iter().filter(|link| link.name == *interface).cloned());
             let mut found =
-                sorted("type,size", &if exact.is_empty() { select("name", card, all, true)? } else { exact })?;
+                sorted("type,size", &if exact.is_empty() { select("name", interface, all, true)? } else { exact })?;
             if found.iter().any(|link| is_forwardable(link.addr)) {
                 found.retain(|link| is_forwardable(link.addr));
             }

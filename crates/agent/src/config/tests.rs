@@ -30,14 +30,14 @@ impl Network for Machine {
         Err(io::ErrorKind::Unsupported.into())
     }
     fn interfaces(&self) -> io::Result<Vec<Interface>> {
-        Ok(cards(&self.0))
+        Ok(interfaces_of(&self.0))
     }
     fn host_name(&self) -> String {
         "machine-1".into()
     }
 }
 
-fn cards(list: &[(&str, &str)]) -> Vec<Interface> {
+fn interfaces_of(list: &[(&str, &str)]) -> Vec<Interface> {
     list.iter().map(|(name, addr)| Interface { name: (*name).into(), addr: addr.parse().unwrap() }).collect()
 }
 
@@ -218,7 +218,8 @@ fn templates_and_lists_of_addresses_are_read() {
 #[test]
 fn a_host_keeps_its_address_and_chooses_again_only_if_the_choice_is_plain() {
     use super::advertise::{AddressChoice, AddressFacts, choose_address};
-    let read = |text: &str| cards(&Vec::from_iter(text.split_whitespace().map(|one| one.split_once('=').unwrap())));
+    let read =
+        |text: &str| interfaces_of(&Vec::from_iter(text.split_whitespace().map(|one| one.split_once('=').unwrap())));
     let (any, six, named) = ("{}", r#"{"bind_addr": "::"}"#, r#"{"advertise_addr": "192.0.2.7"}"#);
     // The configuration, the last address, the addresses now, whether it has peers on other machines, and the choice.
     let table = [
@@ -277,7 +278,7 @@ fn advertised(config: &Config, interfaces: &[Interface]) -> Result<std::net::IpA
 #[test]
 fn the_advertised_address_is_the_only_one_or_an_error_that_names_the_candidates() {
     let config = load_files(&[]).unwrap();
-    let advertise = |list: &[(&str, &str)]| advertised(&config, &cards(list)).map(|addr| addr.to_string());
+    let advertise = |list: &[(&str, &str)]| advertised(&config, &interfaces_of(list)).map(|addr| addr.to_string());
     assert_eq!(advertise(&[("lo", "127.0.0.1"), ("eth0", "10.0.0.5"), ("eth1", "203.0.113.9")]).unwrap(), "10.0.0.5");
     assert_eq!(advertise(&[("lo", "127.0.0.1"), ("eth1", "203.0.113.9"), ("eth1", "fe80::1")]).unwrap(), "203.0.113.9");
     assert_eq!(advertise(&[("lo", "127.0.0.1")]).unwrap(), "127.0.0.1");
@@ -285,11 +286,14 @@ fn the_advertised_address_is_the_only_one_or_an_error_that_names_the_candidates(
     let expected = "this machine has several addresses: 10.0.0.5 (eth0), 192.168.1.2 (eth1); set bind_addr or advertise_addr (-bind, -advertise) to one";
     assert_eq!(two, expected);
     let six = load_files(&[("/a.json", r#"{"bind_addr": "::"}"#)]).unwrap();
-    let both = cards(&[("lo", "::1"), ("eth0", "10.0.0.5"), ("eth0", "fe80::1"), ("eth0", "2001:db8::5")]);
+    let both = interfaces_of(&[("lo", "::1"), ("eth0", "10.0.0.5"), ("eth0", "fe80::1"), ("eth0", "2001:db8::5")]);
     assert_eq!(advertised(&six, &both).unwrap().to_string(), "2001:db8::5");
     assert_eq!(advertised(&config, &both).unwrap().to_string(), "10.0.0.5");
     let bound = load_files(&[("/a.json", r#"{"bind_addr": "0.0.0.0", "advertise_addr": "192.168.1.2"}"#)]).unwrap();
-    assert_eq!(advertised(&bound, &cards(&[("a", "10.0.0.1"), ("b", "10.0.0.2")])).unwrap().to_string(), "192.168.1.2");
+    assert_eq!(
+        advertised(&bound, &interfaces_of(&[("a", "10.0.0.1"), ("b", "10.0.0.2")])).unwrap().to_string(),
+        "192.168.1.2"
+    );
 }
 
 #[test]

@@ -1,14 +1,14 @@
 //! Two hosts with one node id, as after a disk was cloned. The host that joined first keeps the id.
 //!
 //! A known id at a new address is either a host that has moved or a second host. Only a probe of the old address can
-//! tell. The other members keep the old card while it answers. The two hosts compare their [`Claim`]s, and the second
+//! tell. The other members keep the old info while it answers. The two hosts compare their [`Claim`]s, and the second
 //! one withdraws: it forgets all members. Without a known server it cannot change the catalog.
 
 use foca::Identity as _;
 use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
-use super::card::Card;
+use super::member_info::MemberInfo;
 use super::probe::{Outcome, ProbeRequest};
 use super::swim::{Known, SwimOutput};
 use super::{Core, Inner};
@@ -20,7 +20,7 @@ use crate::world::ProblemKind;
 /// The claim of a process to its node id.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Claim {
-    pub(super) card: Card,
+    pub(super) info: MemberInfo,
     pub(super) standing: Standing,
 }
 
@@ -38,12 +38,12 @@ pub(super) enum Standing {
 
 impl Claim {
     fn beats(&self, other: &Claim) -> bool {
-        let rank = |Claim { card, standing }: &Claim| (*standing, card.issue, card.run_id);
+        let rank = |Claim { info, standing }: &Claim| (*standing, info.generation, info.run_id);
         rank(self) < rank(other)
     }
 }
 
-fn conflict(first: &Card, second: &Card) -> Error {
+fn conflict(first: &MemberInfo, second: &MemberInfo) -> Error {
     // A copy of a server can be the first, for example while the original restarts.
     let caution = match second.server_port {
         Some(_) => {
@@ -60,21 +60,21 @@ fn conflict(first: &Card, second: &Card) -> Error {
 
 impl Core {
     pub(super) fn claim(&self) -> Claim {
-        Claim { card: self.swim.identity().clone(), standing: self.standing }
+        Claim { info: self.swim.identity().clone(), standing: self.standing }
     }
 
-    /// Others may remember a newer card of this node, if its clock was set back or its data was lost.
-    pub(super) fn outbid(&mut self, other: &Card, output: &mut SwimOutput) {
+    /// Others may remember a newer generation of this node, if its clock was set back or its data was lost.
+    pub(super) fn outbid(&mut self, other: &MemberInfo, output: &mut SwimOutput) {
         if other.win_addr_conflict(self.swim.identity()) {
-            self.reissue(other.issue, output);
+            self.raise_generation(other.generation, output);
             probe!("a node outbids a card of its earlier run");
         }
     }
 
-    fn reissue(&mut self, above: u64, output: &mut SwimOutput) {
+    fn raise_generation(&mut self, above: u64, output: &mut SwimOutput) {
         let own = self.swim.identity().clone();
-        let card = Card { issue: own.issue.max(above) + 1, ..own };
-        if let Err(error) = self.swim.change_identity(card, output) {
+        let info = MemberInfo { generation: own.generation.max(above) + 1, ..own };
+        if let Err(error) = self.swim.change_identity(info, output) {
             tracing::debug!(%error, "cannot announce a new card");
         }
     }
@@ -83,17 +83,17 @@ impl Core {
 impl Inner {
     pub(super) async fn answer_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
         let own = self.core().claim();
-        if sender.card.id == own.card.id && sender.card.run_id != own.card.run_id {
+        if sender.info.id == own.info.id && sender.info.run_id != own.info.run_id {
             self.settle(&own, &sender).await;
         }
-        if let Some(twin) = challenger.filter(|twin| twin.id == own.card.id) {
+        if let Some(twin) = challenger.filter(|twin| twin.id == own.info.id) {
             self.update(|core, _, _| core.check_twin(twin)).await;
         }
         own
     }
 
     /// Refuses a peer whose id belongs to another live host.
-    pub(super) async fn admit(&self, peer: &Card) -> Result<()> {
+    pub(super) async fn admit(&self, peer: &MemberInfo) -> Result<()> {
         let contested = self.update(|core, _, _| {
             let incumbent = core.incumbent(peer)?.clone();
             Some((incumbent, core.challenge(Known::alive(peer.clone()))))
@@ -118,7 +118,7 @@ impl Inner {
         let request = ProbeRequest { sender: self.core().claim(), challenger: None };
         let is_server_clone = self.server && !self.area.is_wan();
         if twin.is_some() || is_server_clone || self.claim_of(&first, &request).await.is_some() {
-            return Err(conflict(twin.unwrap_or(&first), &request.sender.card));
+            return Err(conflict(twin.unwrap_or(&first), &request.sender.info));
         }
         let mut core = self.core();
         if core.withdrawn_for.take().is_some() {
@@ -129,7 +129,7 @@ impl Inner {
     }
 
     /// Decides a challenge. Returns whether the incumbent keeps its id.
-    pub(super) async fn probe_incumbent(&self, incumbent: &Card, challenger: &Card) -> bool {
+    pub(super) async fn probe_incumbent(&self, incumbent: &MemberInfo, challenger: &MemberInfo) -> bool {
         let request = ProbeRequest { sender: self.core().claim(), challenger: Some(challenger.clone()) };
         let holds = self.claim_of(incumbent, &request).await.is_some();
         if holds {
@@ -140,8 +140,8 @@ impl Inner {
         holds
     }
 
-    /// Finds out whether a card with the id of this node belongs to another host, or to an earlier run.
-    pub(super) async fn probe_twin(&self, twin: &Card) {
+    /// Finds out whether member info with the id of this node belongs to another host, or to an earlier run.
+    pub(super) async fn probe_twin(&self, twin: &MemberInfo) {
         let request = ProbeRequest { sender: self.core().claim(), challenger: None };
         match self.claim_of(twin, &request).await {
             Some(other) => self.settle(&request.sender, &other).await,
@@ -149,49 +149,49 @@ impl Inner {
         }
     }
 
-    /// The claim of the process that uses the id and the address of a card, if there is one.
-    async fn claim_of(&self, card: &Card, request: &ProbeRequest) -> Option<Claim> {
-        let claim = match self.probe(card, request, limits::ID_PROBE_TIMEOUT).await {
+    /// The claim of the process that uses the id and the address of a member's info, if there is one.
+    async fn claim_of(&self, info: &MemberInfo, request: &ProbeRequest) -> Option<Claim> {
+        let claim = match self.probe(info, request, limits::ID_PROBE_TIMEOUT).await {
             Outcome::Answered(Some(claim)) => claim,
             Outcome::Answered(None) => {
-                let known = self.peek(card.address, self.identity.cluster()).await;
+                let known = self.peek(info.address, self.identity.cluster()).await;
                 // A host that has swapped its ports has its id there, but no gossip.
                 if matches!(&known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_))) {
                     return None;
                 }
-                Claim { card: known.map_or_else(|_| card.clone(), |known| known.own), standing: Standing::Unstated }
+                Claim { info: known.map_or_else(|_| info.clone(), |known| known.own), standing: Standing::Unstated }
             }
             Outcome::Foreign(_) | Outcome::Silent => return None,
         };
-        // This process has met itself: a member has shown it its own card, or an old address still leads here.
-        if claim.card.run_id == self.run_id() && claim.card.id == self.identity.node {
+        // This process has met itself: a member has shown it its own info, or an old address still leads here.
+        if claim.info.run_id == self.run_id() && claim.info.id == self.identity.node {
             return None;
         }
         // A host that has moved can still answer at its old address.
-        (claim.card.address == card.address && claim.standing != Standing::Withdrawn).then_some(claim)
+        (claim.info.address == info.address && claim.standing != Standing::Withdrawn).then_some(claim)
     }
 
     /// Both hosts call this with the same two claims.
     async fn settle(&self, own: &Claim, other: &Claim) {
         let first = own.beats(other);
         match first {
-            true => self.report(&own.card, &other.card),
-            false => self.report(&other.card, &own.card),
+            true => self.report(&own.info, &other.info),
+            false => self.report(&other.info, &own.info),
         }
         self.update(|core, _, output| {
             if first && matches!(other.standing, Standing::Joined(_)) {
-                // Some members have the other card.
-                core.reissue(other.card.issue, output);
+                // Some members have the other info.
+                core.raise_generation(other.info.generation, output);
             } else if !first && core.standing != Standing::Withdrawn {
                 probe!("a host leaves its node id to another host");
                 self.forget_members(core, output);
-                (core.standing, core.withdrawn_for) = (Standing::Withdrawn, Some(other.card.clone()));
+                (core.standing, core.withdrawn_for) = (Standing::Withdrawn, Some(other.info.clone()));
             }
         })
         .await;
     }
 
-    fn report(&self, first: &Card, second: &Card) {
+    fn report(&self, first: &MemberInfo, second: &MemberInfo) {
         probe!("two hosts have the same node id");
         self.world.problems().report(ProblemKind::IdConflict, first.id, conflict(first, second));
     }

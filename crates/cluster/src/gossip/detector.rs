@@ -14,7 +14,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::Core;
-use super::card::{Card, Gone};
+use super::member_info::{Gone, MemberInfo};
 use super::swim::{self, Known, SwimOutput};
 use crate::limits;
 use crate::world::Instant;
@@ -25,12 +25,12 @@ pub(super) struct Detector {
     suspects: BTreeMap<Uuid, Suspicion>,
     /// The members that have failed or left. A record outlasts its member, so that no peer can bring the member back.
     departures: BTreeMap<Uuid, Departure>,
-    /// Cards with the id of a live member and another address. The member has moved, or two hosts have one id.
+    /// Member infos with the id of a live member and another address. The member has moved, or two hosts have one id.
     challengers: BTreeMap<Uuid, Challenger>,
     /// The same for the id of this node.
-    twin: Option<Card>,
+    twin: Option<MemberInfo>,
     /// A node to exchange with, such as an unknown one that looks for an earlier run of this one.
-    caller: Option<Card>,
+    caller: Option<MemberInfo>,
     /// The ids with a running probe.
     probing: BTreeSet<Uuid>,
     /// When a member last answered a ping.
@@ -51,7 +51,7 @@ struct Suspicion {
 }
 
 struct Departure {
-    card: Card,
+    info: MemberInfo,
     noted: Instant,
     /// Its age when it was noted. The clock of this machine may be younger than that.
     age: Duration,
@@ -78,18 +78,18 @@ pub(super) enum Probe {
     /// Of a suspect whose time is over. Silence fails it.
     Final(Known),
     /// Of a member whose id appears at another address. Silence gives the id to the challenger.
-    Incumbent { incumbent: Card, challenger: Known },
+    Incumbent { incumbent: MemberInfo, challenger: Known },
     /// Of another address with the id of this node.
-    Twin(Card),
+    Twin(MemberInfo),
     /// An exchange with a node that looks for this one.
-    Caller(Card),
+    Caller(MemberInfo),
 }
 
 impl Probe {
     pub(super) fn id(&self) -> Uuid {
         match self {
             Probe::Fallback(member) | Probe::Final(member) => member.id().id,
-            Probe::Incumbent { incumbent: card, .. } | Probe::Twin(card) | Probe::Caller(card) => card.id,
+            Probe::Incumbent { incumbent: info, .. } | Probe::Twin(info) | Probe::Caller(info) => info.id,
         }
     }
 }
@@ -130,7 +130,7 @@ impl Core {
         }
         let sender = Known::new(src.clone(), *src_incarnation, State::Alive);
         let Some(sender) = self.screen(sender, Duration::ZERO, now, output) else { return Ok(()) };
-        // foca would discard the updates for an earlier card of this node, but screening has effects.
+        // foca would discard the updates for an earlier generation of this node, but screening has effects.
         if dst != self.swim.identity() && *message != Message::Announce {
             return self.swim.apply_many([sender].into_iter(), true, output);
         }
@@ -147,28 +147,28 @@ impl Core {
         now: Instant,
         output: &mut SwimOutput,
     ) -> Option<Known> {
-        let (card, own) = (update.id(), self.swim.identity());
-        if card == own {
+        let (info, own) = (update.id(), self.swim.identity());
+        if info == own {
             return Some(update);
         }
-        if card.id == own.id {
-            // foca would declare the other card down, which may belong to a live host.
+        if info.id == own.id {
+            // foca would declare the other info down, which may belong to a live host.
             if self.is_twin(&update) {
-                self.check_twin(card.clone());
+                self.check_twin(info.clone());
             }
             return None;
         }
-        if self.revoked.contains(&card.id) {
+        if self.revoked.contains(&info.id) {
             return None;
         }
-        let held = self.held(card.id).cloned();
-        if held.as_ref().is_some_and(|held| held.id().win_addr_conflict(card)) {
-            // foca ignores an outdated card, and tells its sender to issue a new one.
+        let held = self.held(info.id).cloned();
+        if held.as_ref().is_some_and(|held| held.id().win_addr_conflict(info)) {
+            // foca ignores an outdated generation, and tells its sender to announce a new one.
             return Some(update);
         }
-        let accused = update.state() == State::Down && card.gone == Gone::No;
-        let suspect = Known::new(card.clone(), update.incarnation(), State::Suspect);
-        if self.incumbent(card).is_some() {
+        let accused = update.state() == State::Down && info.gone == Gone::No;
+        let suspect = Known::new(info.clone(), update.incarnation(), State::Suspect);
+        if self.incumbent(info).is_some() {
             self.challenge(if accused { suspect } else { update });
             return None;
         }
@@ -177,14 +177,14 @@ impl Core {
                 if !accused && update.state() != State::Suspect {
                     return Some(update);
                 }
-                let refuted = held.id() == card && held.incarnation() > update.incarnation();
+                let refuted = held.id() == info && held.incarnation() > update.incarnation();
                 if !refuted && (accused || held != suspect) {
                     self.suspect(suspect.clone(), Duration::ZERO, false, now);
                 }
                 Some(suspect)
             }
-            Some(held) if held.id() == card => {
-                if update.state() == State::Alive && card.gone == Gone::No {
+            Some(held) if held.id() == info => {
+                if update.state() == State::Alive && info.gone == Gone::No {
                     match update.incarnation() > held.incarnation() {
                         // Only the member itself raises its incarnation, so this is a late refutation.
                         true => self.revive(update.clone(), output),
@@ -197,21 +197,21 @@ impl Core {
         }
     }
 
-    /// Screens a card that this node does not have, with an id that no live member has.
+    /// Screens member info that this node does not have, with an id that no live member has.
     fn screen_new(&mut self, update: Known, age: Duration, now: Instant, output: &mut SwimOutput) -> Option<Known> {
-        let card = update.id();
-        let reaped = self.detector.departures.get(&card.id).is_some_and(|old| !card.win_addr_conflict(&old.card));
+        let info = update.id();
+        let reaped = self.detector.departures.get(&info.id).is_some_and(|old| !info.win_addr_conflict(&old.info));
         match update.state() {
             State::Alive => {}
             _ if reaped || age >= self.reconnect => return None,
             State::Suspect => self.suspect(update.clone(), age, false, now),
             // It is listed neither as alive nor as failed until this node has probed it.
-            State::Down if card.gone == Gone::No => {
+            State::Down if info.gone == Gone::No => {
                 self.suspect(update, age, false, now);
                 return None;
             }
             State::Down => {
-                self.depart(card, age, now);
+                self.depart(info, age, now);
                 output.news = true;
             }
         }
@@ -251,20 +251,20 @@ impl Core {
 
     /// A suspect has not answered the final probe, which began at `probed`.
     pub(super) fn convict(&mut self, member: &Known, probed: Instant, now: Instant, output: &mut SwimOutput) {
-        let card = member.id();
-        let moving = self.detector.challengers.get(&card.id).is_some_and(|challenger| !challenger.rejected);
-        let open = self.detector.suspects.get(&card.id).filter(|open| open.member == *member);
-        let Some(&Suspicion { since, age, .. }) = open.filter(|_| !moving && stands(member, self.held(card.id))) else {
+        let info = member.id();
+        let moving = self.detector.challengers.get(&info.id).is_some_and(|challenger| !challenger.rejected);
+        let open = self.detector.suspects.get(&info.id).filter(|open| open.member == *member);
+        let Some(&Suspicion { since, age, .. }) = open.filter(|_| !moving && stands(member, self.held(info.id))) else {
             return;
         };
-        self.detector.suspects.remove(&card.id);
+        self.detector.suspects.remove(&info.id);
         // A node that may itself be cut off keeps its verdict to itself.
         let connected = self.detector.acked.is_some_and(|acked| acked > since);
-        let spread = connected && self.held(card.id).is_some();
-        self.depart(card, age, now).probed = Some(probed);
+        let spread = connected && self.held(info.id).is_some();
+        self.depart(info, age, now).probed = Some(probed);
         probe!(spread, "a node tells the others that a member has failed");
         probe!(!connected, "a node that may be cut off keeps a failure to itself");
-        self.apply(Known::new(card.clone(), member.incarnation(), State::Down), spread, output);
+        self.apply(Known::new(info.clone(), member.incarnation(), State::Down), spread, output);
     }
 
     /// Whether this node has found a member silent at or after `since`. If not, it probes the member again.
@@ -297,26 +297,26 @@ impl Core {
         }
     }
 
-    fn remove(&mut self, card: Card, output: &mut SwimOutput) {
+    fn remove(&mut self, info: MemberInfo, output: &mut SwimOutput) {
         // foca does not report a removal.
         output.news = true;
-        self.detector.suspects.remove(&card.id);
-        if let Err(error) = self.swim.handle_timer(Timer::RemoveDown(card), output) {
+        self.detector.suspects.remove(&info.id);
+        if let Err(error) = self.swim.handle_timer(Timer::RemoveDown(info), output) {
             tracing::debug!(%error, "cannot remove a member");
         }
     }
 
-    /// The record of a card that is down. An existing record keeps its age.
-    fn depart(&mut self, card: &Card, age: Duration, now: Instant) -> &mut Departure {
+    /// The record of a member that is down. An existing record keeps its age.
+    fn depart(&mut self, info: &MemberInfo, age: Duration, now: Instant) -> &mut Departure {
         let departures = &mut self.detector.departures;
-        if departures.len() >= limits::GOSSIP_DEPARTURES && !departures.contains_key(&card.id) {
+        if departures.len() >= limits::GOSSIP_DEPARTURES && !departures.contains_key(&info.id) {
             let oldest = departures.iter().max_by_key(|(_, departure)| departure.age(now)).map(|(id, _)| *id);
             oldest.and_then(|id| departures.remove(&id));
         }
         debug_assert!(departures.len() <= limits::GOSSIP_DEPARTURES);
-        let new = || Departure { card: card.clone(), noted: now, age, probed: None };
-        let departure = departures.entry(card.id).or_insert_with(new);
-        if departure.card != *card {
+        let new = || Departure { info: info.clone(), noted: now, age, probed: None };
+        let departure = departures.entry(info.id).or_insert_with(new);
+        if departure.info != *info {
             *departure = new();
         }
         departure
@@ -340,12 +340,13 @@ impl Core {
         down.map(|member| (member.clone(), age(member.id().id))).collect()
     }
 
-    /// The live member that has the id of this card at another address.
-    pub(super) fn incumbent(&self, card: &Card) -> Option<&Card> {
-        self.held(card.id).filter(|held| swim::lives(held) && held.id().address != card.address).map(Known::id)
+    /// The live member that has the id of this info at another address.
+    pub(super) fn incumbent(&self, info: &MemberInfo) -> Option<&MemberInfo> {
+        self.held(info.id).filter(|held| swim::lives(held) && held.id().address != info.address).map(Known::id)
     }
 
-    /// Holds a card back until its incumbent has been probed. Returns false if the incumbent has answered already.
+    /// Holds a member's info back until its incumbent has been probed. Returns false if the incumbent has answered
+    /// already.
     pub(super) fn challenge(&mut self, member: Known) -> bool {
         let id = member.id().id;
         if let Some(known) = self.detector.challengers.get(&id).filter(|known| known.member.id() == member.id()) {
@@ -357,12 +358,12 @@ impl Core {
     }
 
     /// Ends a challenge. If the incumbent does not hold its id, the challenger replaces it without a failure between.
-    pub(super) fn decide(&mut self, card: &Card, holds: bool, output: &mut SwimOutput) {
+    pub(super) fn decide(&mut self, info: &MemberInfo, holds: bool, output: &mut SwimOutput) {
         let challengers = &mut self.detector.challengers;
-        let Some(open) = challengers.get_mut(&card.id).filter(|open| open.member.id() == card) else { return };
+        let Some(open) = challengers.get_mut(&info.id).filter(|open| open.member.id() == info) else { return };
         if holds {
             open.rejected = true;
-        } else if let Some(Challenger { member, .. }) = challengers.remove(&card.id) {
+        } else if let Some(Challenger { member, .. }) = challengers.remove(&info.id) {
             self.apply(member, true, output);
         }
     }
@@ -374,12 +375,12 @@ impl Core {
     }
 
     /// Asks for an exchange with this node.
-    pub(super) fn call_back(&mut self, card: Card) {
-        (self.detector.caller, self.detector.changed) = (Some(card), true);
+    pub(super) fn call_back(&mut self, info: MemberInfo) {
+        (self.detector.caller, self.detector.changed) = (Some(info), true);
     }
 
-    pub(super) fn check_twin(&mut self, card: Card) {
-        (self.detector.twin, self.detector.changed) = (Some(card), true);
+    pub(super) fn check_twin(&mut self, info: MemberInfo) {
+        (self.detector.twin, self.detector.changed) = (Some(info), true);
     }
 
     pub(super) fn suspicion_timeout(&self) -> Duration {

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
-use super::card::Gone;
 use super::conflict::Standing;
 use super::exchange::{read, write};
+use super::member_info::Gone;
 use super::{Inner, Member, distance, swim};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
@@ -93,9 +93,9 @@ impl Inner {
         let known = swim::state(&core.swim);
         drop(core);
         let mut members = Vec::from_iter(known.iter().map(|member| (member.id(), swim::lives(member))));
-        // Each node issues the last card of a revoked member by itself, so those differ.
-        members.retain(|(card, _)| card.gone != Gone::Forgotten);
-        members.sort_unstable_by_key(|(card, _)| card.id);
+        // Each node makes the last generation of a revoked member by itself, so those differ.
+        members.retain(|(info, _)| info.gone != Gone::Forgotten);
+        members.sort_unstable_by_key(|(info, _)| info.id);
         // Nodes hear events in different orders.
         let mut events = self.heard.written();
         events.sort_unstable();

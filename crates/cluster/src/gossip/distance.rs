@@ -1,7 +1,7 @@
 //! Measures round-trip times to other nodes, and computes the coordinate of this node from them.
 //!
-//! The datagrams are our own. They begin with a zero byte. Datagrams of foca begin with the length of a card, which is
-//! never zero. A question is as long as its answer, so an attacker cannot use nodes to amplify traffic.
+//! The datagrams are our own. They begin with a zero byte. Datagrams of foca begin with the length of a member's info,
+//! which is never zero. A question is as long as its answer, so an attacker cannot use nodes to amplify traffic.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -27,7 +27,7 @@ struct PingMessage {
     number: u64,
     /// The coordinate of the sender.
     at: Coordinate,
-    /// The `run_id` of the sender's card, for the encryption of the answer.
+    /// The `run_id` of the sender's info, for the encryption of the answer.
     run_id: u64,
 }
 

@@ -1,7 +1,8 @@
 //! Encrypts datagrams with the keys of the datacenter (`encrypt`), and accepts each datagram only once.
 //!
 //! The cipher is XChaCha20-Poly1305. An attacker cannot repeat a recorded datagram: each has a number that the receiver
-//! accepts once, and is encrypted for the current run of the receiver ([`Card::run_id`](super::Card::run_id)).
+//! accepts once, and is encrypted for the current run of the receiver
+//! ([`MemberInfo::run_id`](super::MemberInfo::run_id)).
 
 use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use chacha20poly1305::{Key, XChaCha20Poly1305, XNonce};

@@ -7,8 +7,8 @@ use futures_util::future::BoxFuture;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::card::Gone;
 use super::exchange::{NOTICE, read, unknown_exchange, write};
+use super::member_info::Gone;
 use super::{Gossip, Inner, Member};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -33,7 +33,7 @@ impl Gossip {
             let before = std::mem::replace(&mut self.inner.core().revoked, revoked.clone());
             for id in revoked.difference(&before).filter(|id| **id != self.inner.identity.node) {
                 probe!("a node excludes a revoked host from gossip");
-                if let Err(error) = self.inner.dismiss(|card| card.id == *id, Gone::Forgotten).await {
+                if let Err(error) = self.inner.dismiss(|info| info.id == *id, Gone::Forgotten).await {
                     tracing::debug!(%error, "cannot forget a revoked host");
                 }
             }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::card::Card;
+use super::member_info::MemberInfo;
 use crate::limits;
 
 /// A user event. Each agent that receives it decides whether it is meant for its node.
@@ -135,12 +135,12 @@ impl foca::Invalidates for Number {
     }
 }
 
-impl foca::BroadcastHandler<Card> for Heard {
+impl foca::BroadcastHandler<MemberInfo> for Heard {
     type Key = Number;
     type Error = Infallible;
 
     /// Returns the key of a new event, so that foca passes it on.
-    fn receive_item(&mut self, data: &[u8], _: Option<&Card>) -> Result<Option<Number>, Infallible> {
+    fn receive_item(&mut self, data: &[u8], _: Option<&MemberInfo>) -> Result<Option<Number>, Infallible> {
         Ok(read(data).and_then(|event| {
             let id = event.id;
             self.hear(event).then_some(Number(id))

@@ -14,10 +14,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::area::Area;
-use super::card::{Card, Gone};
 use super::conflict::Standing;
 use super::datacenters::DescribeResponse;
 use super::join::{LOCATE, LOCATE_WAN, locate_response, locate_wan_response};
+use super::member_info::{Gone, MemberInfo};
 use super::ring::Ring;
 use super::swim::{self, Known};
 use super::{Inner, Member, events};
@@ -41,8 +41,8 @@ pub(super) const NOTICE: u8 = 6;
 /// Everything that a node knows. What must spread by exchanges belongs in its [digest](super::digest) too.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct PushPullMessage {
-    /// The card of the sender.
-    pub(super) own: Card,
+    /// The info of the sender.
+    pub(super) own: MemberInfo,
     /// The id of its cluster, if it belongs to one.
     pub(super) cluster: Option<Uuid>,
     /// The only failed member here is the receiver. Empty if the sender only wants to read.
@@ -85,7 +85,7 @@ fn unreadable(error: impl std::fmt::Display) -> Error {
 
 impl Inner {
     /// What this node tells another one.
-    fn knowledge(&self, is_receiver: impl Fn(&Card) -> bool) -> PushPullMessage {
+    fn knowledge(&self, is_receiver: impl Fn(&MemberInfo) -> bool) -> PushPullMessage {
         let core = self.core();
         let mut members = swim::state(&core.swim);
         members.retain(|member| swim::lives(member) || member.id().gone != Gone::No || is_receiver(member.id()));
@@ -104,7 +104,7 @@ impl Inner {
         self.keyring.told().filter(|_| !self.has_roll())
     }
 
-    fn check_datacenter(&self, peer: &Card) -> Result<()> {
+    fn check_datacenter(&self, peer: &MemberInfo) -> Result<()> {
         let datacenter = self.core().swim.identity().datacenter.clone();
         if !self.identity.admission().admits_datacenter(&datacenter, &peer.datacenter) {
             return Err(Error::Operator(format!(
@@ -116,7 +116,7 @@ impl Inner {
     }
 
     /// The WAN pool admits other clusters, but none with the name of this datacenter.
-    fn check_namesake(&self, peer: &Card, cluster: Option<Uuid>) -> Result<()> {
+    fn check_namesake(&self, peer: &MemberInfo, cluster: Option<Uuid>) -> Result<()> {
         let is_other = cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| theirs != ours);
         if self.area.is_wan() && is_other && peer.datacenter == self.core().swim.identity().datacenter {
             return Err(Error::Operator(format!(
@@ -190,7 +190,7 @@ impl Inner {
     }
 
     /// Applies some updates of an exchange.
-    async fn merge(&self, peer: &Card, cluster: Option<Uuid>, updates: Vec<(Known, Duration)>) -> Result<()> {
+    async fn merge(&self, peer: &MemberInfo, cluster: Option<Uuid>, updates: Vec<(Known, Duration)>) -> Result<()> {
         self.update(|core, now, output| {
             self.check_cluster(cluster)?;
             match core.standing {
@@ -237,16 +237,16 @@ impl Inner {
     /// # Errors
     /// Nobody answers there, the node belongs to another datacenter or cluster, or a member has the id of this node.
     pub(super) async fn exchange(&self, with: SocketAddr) -> Result<(), RpcError> {
-        // A newcomer reads before it shows its card. So it displaces no host with its id, and enters only one cluster.
+        // A newcomer reads before it shows its info. So it displaces no host with its id, and enters only one cluster.
         if !matches!(self.core().standing, Standing::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
             let known = self.peek(with, self.identity.cluster()).await?;
             self.adopt(known.cluster, &known.members).map_err(RpcError::Answered)?;
             self.check_id(&known.members).await.map_err(RpcError::Answered)?;
         }
         // If the other node thinks that this one has failed, this node learns so in the first exchange. It issues a new
-        // card, and sends it in a second exchange.
+        // info, and sends it in a second exchange.
         for _ in 0..2 {
-            let request = self.knowledge(|card| card.address == with);
+            let request = self.knowledge(|info| info.address == with);
             // The connection is not kept, because a node talks to too many others.
             let client = Client::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
             let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
@@ -313,7 +313,7 @@ impl rpc::Service for Service {
                 let request = PushPullMessage::decode(&body)?;
                 let from = request.own.id;
                 inner.learn(request).await?;
-                Ok(write(&inner.knowledge(|card| card.id == from)))
+                Ok(write(&inner.knowledge(|info| info.id == from)))
             }
             PROBE => Ok(write(&inner.answer_probe(read(&body)?).await)),
             PROBLEMS => inner.problems_response(&peer, &body),
@@ -371,17 +371,18 @@ pub(super) fn unknown_exchange(kind: u8) -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::gossip::tests::card;
+    use crate::gossip::tests::member_info;
 
     /// The message of versions without `departed`.
-    type Older = (Card, Option<Uuid>, Vec<Known>, Vec<Vec<u8>>, Option<Ring>);
+    type Older = (MemberInfo, Option<Uuid>, Vec<Known>, Vec<Vec<u8>>, Option<Ring>);
 
     #[test]
     fn older_and_later_versions_read_each_others_exchanges() {
-        let (members, departed) = (vec![Known::alive(card(1))], vec![(Known::down(card(2)), Duration::from_secs(7))]);
+        let (members, departed) =
+            (vec![Known::alive(member_info(1))], vec![(Known::down(member_info(2)), Duration::from_secs(7))]);
         let sent = PushPullMessage {
             is_declared: false,
-            own: card(1),
+            own: member_info(1),
             cluster: None,
             members,
             events: vec![vec![1]],

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures_util::future::{self, join_all};
 use quorate_base::probe;
 
-use super::card::Gone;
 use super::exchange::{read, unknown_exchange, write};
+use super::member_info::Gone;
 use super::{Inner, Life, Member, discover, known};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
@@ -182,10 +182,10 @@ impl Inner {
         }
         // The list can be old, so only a server's own word counts.
         let asked = servers.iter().take(limits::MAX_SERVERS).map(|one| self.peek(one.address, self.identity.cluster()));
-        let cards = Vec::from_iter(join_all(asked).await.into_iter().flatten().map(|known| known.own));
-        let live = Vec::from_iter(cards.iter().filter(|card| card.server_port.is_some()));
+        let infos = Vec::from_iter(join_all(asked).await.into_iter().flatten().map(|known| known.own));
+        let live = Vec::from_iter(infos.iter().filter(|info| info.server_port.is_some()));
         match live.first() {
-            Some(server) if live.iter().all(|card| identity::is_outdated(&card.version)) => {
+            Some(server) if live.iter().all(|info| identity::is_outdated(&info.version)) => {
                 Err(identity::refuse_start(&server.name, &server.address.to_string()))
             }
             _ => Ok(()),

@@ -1,7 +1,7 @@
 //! Gossip: every agent of a datacenter knows all others, and notices which of them fail. Nobody needs a list of
 //! servers.
 //!
-//! Each node describes itself with a `Card`. Datagrams check whether nodes are alive and spread changes (`swim`).
+//! Each node describes itself with a `MemberInfo`. Datagrams check whether nodes are alive and spread changes (`swim`).
 //! Connections exchange everything at once (`exchange`), if two nodes differ (`digest`). If the datacenter has a key, a node
 //! without it cannot take part (`keyring`, `encryption`). Nodes measure the round-trip times between them (`distance`).
 //!
@@ -16,7 +16,6 @@
 //! Start with [`Gossip`].
 
 mod area;
-mod card;
 mod conflict;
 mod datacenters;
 mod detector;
@@ -31,6 +30,7 @@ mod exchange;
 mod join;
 pub mod keyring;
 pub mod known;
+mod member_info;
 mod operate;
 mod probe;
 mod ring;
@@ -64,11 +64,11 @@ use crate::world::{Instant, Socket, Task, World};
 use crate::{limits, rpc};
 
 use area::Area;
-use card::{Card, Gone};
 use conflict::Standing;
 use detector::Detector;
 use distance::Place;
 use encryption::Encryption;
+use member_info::{Gone, MemberInfo};
 use successor::Servers;
 use swim::{Swim, SwimOutput};
 
@@ -214,7 +214,7 @@ impl Dismissals {
     pub async fn dismiss(&self, id: Uuid) {
         let Some(inner) = self.0.upgrade() else { return };
         let failed = inner.members.borrow().iter().any(|member| member.id == id && member.life == Life::Failed);
-        if failed && let Err(error) = inner.dismiss(|card| card.id == id, Gone::Left).await {
+        if failed && let Err(error) = inner.dismiss(|info| info.id == id, Gone::Left).await {
             tracing::debug!(%error, "cannot tell the other nodes that a node has left");
         }
     }
@@ -258,14 +258,14 @@ struct Inner {
 /// The state of the protocol, and its timers.
 struct Core {
     swim: Swim,
-    timers: BTreeMap<(Instant, u64), Timer<Card>>,
+    timers: BTreeMap<(Instant, u64), Timer<MemberInfo>>,
     count: u64,
     timing: GossipLan,
     reconnect: Duration,
     detector: Detector,
     standing: Standing,
     /// The host to which this node has left its id.
-    withdrawn_for: Option<Card>,
+    withdrawn_for: Option<MemberInfo>,
     servers: Servers,
     /// The ids that this node hears nothing from, and nothing about.
     revoked: BTreeSet<Uuid>,
@@ -348,10 +348,10 @@ impl Gossip {
         let (server, socket) = listen(world, settings.listen, &area, &identity, &handle).await?;
         let last_cluster = if own.server { None } else { known::load_cluster(world, &settings).await };
         let run_id = world.entropy.u64();
-        let card = Card {
+        let info = MemberInfo {
             id: own.id,
             // Higher than before a restart, unless the clock was set back. Then the first exchange corrects it.
-            issue: world.clock.wall().0,
+            generation: world.clock.wall().0,
             address: SocketAddr::new(settings.advertise, server.addr.port()),
             server_port: own.server.then_some(own.server_port),
             gone: Gone::No,
@@ -361,7 +361,7 @@ impl Gossip {
             run_id,
         };
         let heard = Heard::default();
-        let swim = swim::new(card, &timing, world.entropy.u64(), heard.clone());
+        let swim = swim::new(info, &timing, world.entropy.u64(), heard.clone());
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
         let inner = Opaque::new(Inner {
             diagnoses: Semaphore::new(limits::DIAGNOSIS_CALLS),
@@ -476,7 +476,7 @@ impl Gossip {
     /// [`Error::Request`] if no node has this name.
     pub async fn dismiss(&self, name: &str, forget: bool) -> Result<()> {
         let gone = if forget { Gone::Forgotten } else { Gone::Left };
-        match self.inner.dismiss(|card| card.name == name, gone).await? {
+        match self.inner.dismiss(|info| info.name == name, gone).await? {
             true => Ok(()),
             // A node that runs would refute it.
             false if self.inner.core().swim.identity().name == name => Ok(()),
@@ -492,8 +492,11 @@ impl Gossip {
     /// Tells the others that this node leaves.
     pub async fn leave(&self) {
         let left = self.inner.act(|swim, output| {
-            let card = swim.identity().clone();
-            swim.change_identity(Card { issue: card.issue + 1, gone: Gone::Left, ..card }, &mut *output)?;
+            let info = swim.identity().clone();
+            swim.change_identity(
+                MemberInfo { generation: info.generation + 1, gone: Gone::Left, ..info },
+                &mut *output,
+            )?;
             swim.leave_cluster(output)
         });
         if let Err(error) = left.await {
@@ -587,8 +590,8 @@ impl Inner {
     /// Begins a new run without members. Their datagrams are for the old run, and no longer count.
     fn forget_members(&self, core: &mut Core, output: &mut SwimOutput) {
         let old = core.swim.identity().clone();
-        let card = Card { issue: old.issue + 1, run_id: self.world.entropy.u64(), ..old };
-        core.swim = swim::new(card, &core.timing, self.world.entropy.u64(), self.heard.clone());
+        let info = MemberInfo { generation: old.generation + 1, run_id: self.world.entropy.u64(), ..old };
+        core.swim = swim::new(info, &core.timing, self.world.entropy.u64(), self.heard.clone());
         core.detector = Detector::default();
         core.timers.clear();
         output.news = true;
@@ -662,7 +665,7 @@ impl Inner {
     }
 
     /// Marks nodes as left. Returns false if there is no such node.
-    async fn dismiss(&self, is: impl Fn(&Card) -> bool, gone: Gone) -> Result<bool> {
+    async fn dismiss(&self, is: impl Fn(&MemberInfo) -> bool, gone: Gone) -> Result<bool> {
         let selected = |known: &&swim::Known| is(known.id()) && known.id().gone <= gone;
         let all: Vec<swim::Known> = self.core().swim.iter_membership_state().filter(selected).cloned().collect();
         for known in &all {
@@ -670,9 +673,9 @@ impl Inner {
             if all.len() > 1 && swim::lives(known) && !self.probe_leaver(known.id().id).await {
                 continue;
             }
-            let card = Card { issue: known.id().issue + 1, gone, ..known.id().clone() };
+            let info = MemberInfo { generation: known.id().generation + 1, gone, ..known.id().clone() };
             let told = self.act(|swim, output| {
-                swim.apply_many([swim::Known::down(card)].into_iter(), true, &mut *output)?;
+                swim.apply_many([swim::Known::down(info)].into_iter(), true, &mut *output)?;
                 swim.gossip(output)
             });
             told.await.map_err(|error| Error::Bug(error.to_string()))?;

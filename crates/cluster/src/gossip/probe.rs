@@ -13,10 +13,10 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Inner;
-use super::card::{Card, Gone};
 use super::conflict::{Claim, Standing};
 use super::detector::Probe;
 use super::exchange::{PROBE, read, write};
+use super::member_info::{Gone, MemberInfo};
 use super::swim::Known;
 use crate::error::Error;
 use crate::limits;
@@ -28,8 +28,8 @@ use crate::world::ProblemKind;
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct ProbeRequest {
     pub(super) sender: Claim,
-    /// A card with the id of the receiver and another address.
-    pub(super) challenger: Option<Card>,
+    /// Member info with the id of the receiver and another address.
+    pub(super) challenger: Option<MemberInfo>,
 }
 
 pub(super) enum Outcome {
@@ -60,20 +60,20 @@ impl Inner {
             Probe::Fallback(member) => self.probe_suspect(member, false).await,
             Probe::Final(member) => self.probe_suspect(member, true).await,
             Probe::Incumbent { incumbent, challenger } => _ = self.probe_incumbent(incumbent, challenger.id()).await,
-            Probe::Twin(card) => self.probe_twin(card).await,
-            Probe::Caller(card) => self.reconnect(&[card.address]).await,
+            Probe::Twin(info) => self.probe_twin(info).await,
+            Probe::Caller(info) => self.reconnect(&[info.address]).await,
         }
         probe.id()
     }
 
     async fn probe_suspect(&self, member: &Known, is_final: bool) {
-        let (card, began) = (member.id(), self.world.clock.now());
+        let (info, began) = (member.id(), self.world.clock.now());
         let (timeout, sender) = {
             let core = self.core();
             let timeout = if is_final { core.timing.probe_interval } else { core.suspicion_timeout() };
             (timeout.max(limits::TCP_PROBE_TIMEOUT), core.claim())
         };
-        let foreign = match self.probe(card, &ProbeRequest { sender, challenger: None }, timeout).await {
+        let foreign = match self.probe(info, &ProbeRequest { sender, challenger: None }, timeout).await {
             Outcome::Answered(Some(Claim { standing: Standing::Withdrawn, .. })) | Outcome::Silent => None,
             Outcome::Foreign(cluster) => Some(cluster),
             Outcome::Answered(claim) => {
@@ -81,17 +81,17 @@ impl Inner {
                 let current = {
                     let mut core = self.core();
                     core.acquit(member);
-                    let held = core.held(card.id).filter(|held| held.state() != State::Down);
-                    held.zip(claim).is_some_and(|(held, claim)| *held.id() == claim.card)
+                    let held = core.held(info.id).filter(|held| held.state() != State::Down);
+                    held.zip(claim).is_some_and(|(held, claim)| *held.id() == claim.info)
                 };
                 if current && !is_final && self.core().count_tcp_only() {
                     let port = format!("ports.serf_{}", self.area.name());
-                    let cause = format!("pings get no response, most recently from {} at {}", card.name, card.address);
+                    let cause = format!("pings get no response, most recently from {} at {}", info.name, info.address);
                     self.world.problems().report(ProblemKind::UdpBlocked, port, cause);
                 }
-                // It may have restarted, or it needs a new card to count as alive again.
+                // It may have restarted, or it needs a new generation to count as alive again.
                 if !current {
-                    self.reconnect(&[card.address]).await;
+                    self.reconnect(&[info.address]).await;
                 }
                 return;
             }
@@ -101,34 +101,34 @@ impl Inner {
             self.update(|core, now, output| core.convict(member, began, now, output)).await;
         }
         if let Some(cluster) = foreign
-            && self.follow_cluster(card.address, cluster, false).await
+            && self.follow_cluster(info.address, cluster, false).await
         {
-            self.reconnect(&[card.address]).await;
+            self.reconnect(&[info.address]).await;
         }
     }
 
     /// Whether a member is silent, or says itself that it leaves. Otherwise an exchange lets it refute the news.
     pub(super) async fn probe_leaver(&self, id: Uuid) -> bool {
-        let Some(card) = self.probe_member(id).await else { return true };
-        self.core().call_back(card);
+        let Some(info) = self.probe_member(id).await else { return true };
+        self.core().call_back(info);
         self.suspected.notify_one();
         false
     }
 
-    /// The card of a member, if it answers and does not leave.
-    pub(super) async fn probe_member(&self, id: Uuid) -> Option<Card> {
-        let (card, sender) = {
+    /// The info of a member, if it answers and does not leave.
+    pub(super) async fn probe_member(&self, id: Uuid) -> Option<MemberInfo> {
+        let (info, sender) = {
             let core = self.core();
             (core.held(id)?.id().clone(), core.claim())
         };
-        let stays = match self.probe(&card, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
+        let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
-            Outcome::Answered(Some(claim)) => claim.card.gone == Gone::No && claim.standing != Standing::Withdrawn,
+            Outcome::Answered(Some(claim)) => claim.info.gone == Gone::No && claim.standing != Standing::Withdrawn,
             // If it leaves, it will be silent soon.
             Outcome::Answered(None) => true,
             Outcome::Foreign(_) | Outcome::Silent => false,
         };
-        stays.then_some(card)
+        stays.then_some(info)
     }
 
     /// Whether a host accepts no connection on the usual ports for gossip. Nothing is sent, because an agent of another
@@ -142,11 +142,11 @@ impl Inner {
         self.hears(host) && !join_all(ports.into_iter().map(accepts)).await.contains(&true)
     }
 
-    pub(super) async fn probe(&self, card: &Card, request: &ProbeRequest, timeout: Duration) -> Outcome {
-        let client = Client::new(&self.world, &self.identity, card.address, Some(card.id));
+    pub(super) async fn probe(&self, info: &MemberInfo, request: &ProbeRequest, timeout: Duration) -> Outcome {
+        let client = Client::new(&self.world, &self.identity, info.address, Some(info.id));
         match client.call(self.area.number(PROBE), write(request), timeout).await {
             Ok(response) => Outcome::Answered(read(&response).ok()),
-            Err(RpcError::Answered(_)) if Box::pin(self.has_no_gossip(card)).await => Outcome::Silent,
+            Err(RpcError::Answered(_)) if Box::pin(self.has_no_gossip(info)).await => Outcome::Silent,
             // The handshake has checked the id. So even an error is a sign of life.
             Err(RpcError::Answered(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
                 Outcome::Answered(None)
@@ -156,9 +156,9 @@ impl Inner {
         }
     }
 
-    /// A host that has swapped its ports has its id at the address of its old card, but no gossip.
-    async fn has_no_gossip(&self, card: &Card) -> bool {
-        let known = self.peek(card.address, self.identity.cluster()).await;
+    /// A host that has swapped its ports has its id at the address of its old info, but no gossip.
+    async fn has_no_gossip(&self, info: &MemberInfo) -> bool {
+        let known = self.peek(info.address, self.identity.cluster()).await;
         matches!(known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_) | Error::Busy(_)))
     }
 }

@@ -13,8 +13,8 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::area::Area;
-use super::card::Card;
 use super::conflict::Standing;
+use super::member_info::MemberInfo;
 use super::swim::{self, Known};
 use super::{Gossip, Inner, Life, Member, known};
 use crate::error::{Error, Result};
@@ -68,11 +68,11 @@ impl Inner {
         probe!("a fork calls a client agent of its original");
         let mut core = self.core();
         // A server that the original never had is most likely at the same port as this agent.
-        let card = core.held(peer.node).map_or(core.swim.identity(), Known::id).clone();
-        core.call_back(Card {
+        let info = core.held(peer.node).map_or(core.swim.identity(), Known::id).clone();
+        core.call_back(MemberInfo {
             id: peer.node,
-            address: SocketAddr::new(peer.address.ip(), card.address.port()),
-            ..card
+            address: SocketAddr::new(peer.address.ip(), info.address.port()),
+            ..info
         });
         self.suspected.notify_one();
     }
@@ -98,7 +98,7 @@ impl Inner {
     /// Keeps the fork of another datacenter out of the WAN pool, unless this server may follow it.
     pub(super) async fn check_fork_of_datacenter(
         &self,
-        peer: &Card,
+        peer: &MemberInfo,
         cluster: Option<Uuid>,
         is_declared: bool,
     ) -> Result<()> {
@@ -138,7 +138,7 @@ impl Inner {
     /// Tells the enrollment where the servers of a fork are, because they may have new addresses.
     fn note_successors(&self, members: &[Known], is_named: bool) {
         let live = members.iter().filter(|member| swim::lives(member)).map(Known::id);
-        let servers = live.filter_map(|card| Some(SocketAddr::new(card.address.ip(), card.server_port?)));
+        let servers = live.filter_map(|info| Some(SocketAddr::new(info.address.ip(), info.server_port?)));
         let servers = Vec::from_iter(servers);
         if !servers.is_empty()
             && let Some(hosts) = self.identity.guard.hosts()
@@ -246,10 +246,10 @@ impl Inner {
         }
         let Ok(known) = self.peek(at, Some(new)).await else { return false };
         let live = known.members.iter().filter(|member| swim::lives(member)).map(Known::id);
-        let theirs: Vec<_> = live.filter(|card| card.server_port.is_some()).take(limits::JOINED_AT_ONCE).collect();
+        let theirs: Vec<_> = live.filter(|info| info.server_port.is_some()).take(limits::JOINED_AT_ONCE).collect();
         // A remembered address alone proves nothing, because any cluster may have got it since.
-        let namesake = theirs.iter().any(|card| self.core().servers.recent.iter().any(|(_, name)| *name == card.name));
-        let addresses: Vec<SocketAddr> = theirs.iter().map(|card| card.address).collect();
+        let namesake = theirs.iter().any(|info| self.core().servers.recent.iter().any(|(_, name)| *name == info.name));
+        let addresses: Vec<SocketAddr> = theirs.iter().map(|info| info.address).collect();
         (namesake || (configured && !neighbour))
             && self.any_serves(&addresses, new).await
             && self.core().servers.verified.is_empty()

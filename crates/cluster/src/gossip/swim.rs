@@ -12,22 +12,22 @@ use foca::{Config, Foca, Header, Message, Notification, PeriodicParams, Postcard
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-use super::card::{Card, Gone};
 use super::encryption::ENCRYPTION_OVERHEAD;
 use super::events::Heard;
 use super::exchange::write;
+use super::member_info::{Gone, MemberInfo};
 use super::{Life, Member};
 use crate::gossip::GossipLan;
 use crate::limits;
 
-/// A member with its card and its state.
-pub type Known = foca::Member<Card>;
+/// A member with its info and its state.
+pub type Known = foca::Member<MemberInfo>;
 /// The state of the protocol.
-pub type Swim = Foca<Card, PostcardCodec, StdRng, Heard>;
+pub type Swim = Foca<MemberInfo, PostcardCodec, StdRng, Heard>;
 
 /// The state of a node that does not know any others.
-pub fn new(card: Card, timing: &GossipLan, seed: u64, heard: Heard) -> Swim {
-    Foca::with_custom_broadcast(card, config(timing, 1), StdRng::seed_from_u64(seed), PostcardCodec, heard)
+pub fn new(info: MemberInfo, timing: &GossipLan, seed: u64, heard: Heard) -> Swim {
+    Foca::with_custom_broadcast(info, config(timing, 1), StdRng::seed_from_u64(seed), PostcardCodec, heard)
 }
 
 /// The settings of foca among so many members.
@@ -61,23 +61,23 @@ pub struct SwimOutput {
     /// The datagrams to send.
     pub datagrams: Vec<Outgoing>,
     /// The timers to set.
-    pub timers: Vec<(Duration, Timer<Card>)>,
+    pub timers: Vec<(Duration, Timer<MemberInfo>)>,
     /// The members that have missed a ping.
     pub missed: Vec<Known>,
     /// Whether a member has changed.
     pub news: bool,
 }
 
-impl Runtime<Card> for SwimOutput {
-    fn notify(&mut self, _: Notification<'_, Card>) {
+impl Runtime<MemberInfo> for SwimOutput {
+    fn notify(&mut self, _: Notification<'_, MemberInfo>) {
         self.news = true;
     }
 
-    fn send_to(&mut self, to: Card, data: &[u8]) {
+    fn send_to(&mut self, to: MemberInfo, data: &[u8]) {
         self.datagrams.push((to.address, to.run_id, data.to_vec()));
     }
 
-    fn submit_after(&mut self, event: Timer<Card>, after: Duration) {
+    fn submit_after(&mut self, event: Timer<MemberInfo>, after: Duration) {
         match event {
             Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
                 self.missed.push(Known::new(member_id, incarnation, State::Suspect));
@@ -89,14 +89,14 @@ impl Runtime<Card> for SwimOutput {
 
 /// A datagram in foca's format. foca has no hook to drop an update, so a datagram is decoded and encoded again.
 pub struct Datagram<'a> {
-    pub header: Header<Card>,
+    pub header: Header<MemberInfo>,
     pub updates: Vec<Known>,
     pub events: &'a [u8],
 }
 
 impl Datagram<'_> {
     pub fn decode(bytes: &[u8]) -> Option<Datagram<'_>> {
-        let (header, mut rest) = postcard::take_from_bytes::<Header<Card>>(bytes).ok()?;
+        let (header, mut rest) = postcard::take_from_bytes::<Header<MemberInfo>>(bytes).ok()?;
         let mut updates = Vec::new();
         if header.message != Message::Broadcast && !rest.is_empty() {
             let count;
@@ -132,15 +132,15 @@ pub fn members(swim: &Swim) -> Vec<Member> {
     let mut all: Vec<&Known> = others(swim).chain([&own]).collect();
     all.sort_unstable_by(|a, b| {
         let (a, b) = (a.id(), b.id());
-        (&a.name, a.issue, a.id).cmp(&(&b.name, b.issue, b.id))
+        (&a.name, a.generation, a.id).cmp(&(&b.name, b.generation, b.id))
     });
     all.into_iter().filter_map(member).collect()
 }
 
 /// The `run_id` of the node that has this address now.
 pub fn run_id(swim: &Swim, address: SocketAddr) -> Option<u64> {
-    let there = others(swim).map(Known::id).filter(|card| card.address == address);
-    there.max_by_key(|card| card.issue).map(|card| card.run_id)
+    let there = others(swim).map(Known::id).filter(|info| info.address == address);
+    there.max_by_key(|info| info.generation).map(|info| info.run_id)
 }
 
 /// The members that `force-leave -prune` has taken off the list.
@@ -153,7 +153,7 @@ fn member(known: &Known) -> Option<Member> {
 }
 
 fn describe(known: &Known) -> Member {
-    let Card { id, address, server_port, gone, name, datacenter, version, .. } = known.id().clone();
+    let MemberInfo { id, address, server_port, gone, name, datacenter, version, .. } = known.id().clone();
     let life = match (known.state(), gone) {
         (_, Gone::Left | Gone::Forgotten) => Life::Left,
         (State::Alive | State::Suspect, Gone::No) => Life::Alive,
@@ -171,7 +171,7 @@ fn own(swim: &Swim) -> Known {
     Known::alive(swim.identity().clone())
 }
 
-/// The other members. The list can contain this node with an old card from before a restart.
+/// The other members. The list can contain this node with an old generation from before a restart.
 fn others(swim: &Swim) -> impl Iterator<Item = &Known> {
     let own = swim.identity().id;
     swim.iter_membership_state().filter(move |known| known.id().id != own)

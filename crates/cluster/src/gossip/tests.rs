@@ -9,10 +9,10 @@ use crate::world::{MemoryDisk, real};
 
 const NAMES: [&str; 3] = ["one", "two", "three"];
 
-pub(super) fn card(number: u8) -> Card {
-    Card {
+pub(super) fn member_info(number: u8) -> MemberInfo {
+    MemberInfo {
         id: Uuid::from_u128(number.into()),
-        issue: 1,
+        generation: 1,
         address: ([127, 0, 0, number], 8301).into(),
         server_port: None,
         gone: Gone::No,
@@ -84,7 +84,8 @@ fn an_exchange_with_more_members_than_one_step_brings_all() {
     real::block_on(|world: World| async move {
         let one = start(&world, 0, &[]).await;
         let address = one.address();
-        let left = |number| Card { id: Uuid::from_u64_pair(1, number), gone: Gone::Left, address, ..card(9) };
+        let left =
+            |number| MemberInfo { id: Uuid::from_u64_pair(1, number), gone: Gone::Left, address, ..member_info(9) };
         let others = (0..=limits::GOSSIP_STEP as u64).map(left).map(swim::Known::down);
         one.inner.act(|swim, output| swim.apply_many(others, false, output)).await.unwrap();
         let two = start(&world, 1, &[]).await;
@@ -140,7 +141,8 @@ fn a_name_is_dismissed_with_all_its_dead_hosts_but_not_with_the_live_one() {
         let one = start(&world, 0, &[]).await;
         let two = start(&world, 1, &[&one]).await;
         knows(&one, &[("one", Life::Alive), ("two", Life::Alive)]).await;
-        let dead = |number| Card { name: "two".into(), address: ([127, 0, 0, 1], 1).into(), ..card(number) };
+        let dead =
+            |number| MemberInfo { name: "two".into(), address: ([127, 0, 0, 1], 1).into(), ..member_info(number) };
         // The last one has died a moment ago.
         let dead = [swim::Known::down(dead(7)), swim::Known::down(dead(8)), swim::Known::alive(dead(9))];
         one.inner.act(|swim, output| swim.apply_many(dead.into_iter(), false, output)).await.unwrap();
@@ -168,7 +170,7 @@ fn a_node_finds_those_again_whom_it_knew() {
         let two = start_in(&world, 1, "dc1", settings(Vec::new(), Some(known))).await;
         let both = [("one", Life::Alive), ("two", Life::Alive)];
         knows(&two, &both).await;
-        // It learns of its own old card, and still appears only once.
+        // It learns of its own old info, and still appears only once.
         two.join(&[one.address().to_string()]).await.unwrap();
         assert_eq!(two.members().len(), 2);
         knows(&one, &both).await;
@@ -306,13 +308,23 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
         exchange().await;
         assert!(soon_agrees().await);
 
-        let left = swim::Known::down(Card { gone: Gone::Left, address: three.address(), issue: 0, ..card(9) });
+        let left = swim::Known::down(MemberInfo {
+            gone: Gone::Left,
+            address: three.address(),
+            generation: 0,
+            ..member_info(9)
+        });
         three.inner.act(|swim, output| swim.apply_many([left].into_iter(), false, output)).await.unwrap();
         assert!(!agrees().await, "a member is missing");
         exchange().await;
         assert!(soon_agrees().await);
 
-        let revoked = swim::Known::down(Card { gone: Gone::Forgotten, issue: 0, address: three.address(), ..card(8) });
+        let revoked = swim::Known::down(MemberInfo {
+            gone: Gone::Forgotten,
+            generation: 0,
+            address: three.address(),
+            ..member_info(8)
+        });
         three.inner.act(|swim, output| swim.apply_many([revoked].into_iter(), false, output)).await.unwrap();
         assert!(soon_agrees().await, "a forgotten member does not count");
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::gossip::GossipLan;
-use crate::gossip::tests::card;
+use crate::gossip::tests::member_info;
 use crate::gossip::{Heard, Life};
 
 const RECONNECT: u64 = 100;
@@ -14,14 +14,15 @@ fn at(secs: u64) -> Instant {
 /// It knows nodes 2 and 3.
 fn node() -> Core {
     let timing = GossipLan::default();
-    let mut core = Core::new(swim::new(card(1), &timing, 1, Heard::default()), timing, Duration::from_secs(RECONNECT));
-    hear(&mut core, Known::alive(card(3)), 0);
+    let mut core =
+        Core::new(swim::new(member_info(1), &timing, 1, Heard::default()), timing, Duration::from_secs(RECONNECT));
+    hear(&mut core, Known::alive(member_info(3)), 0);
     core
 }
 
 /// Node 2 sends a datagram.
-fn receive(core: &mut Core, message: Message<Card>, updates: Vec<Known>, secs: u64) {
-    let header = Header { src: card(2), src_incarnation: 0, dst: card(1), message };
+fn receive(core: &mut Core, message: Message<MemberInfo>, updates: Vec<Known>, secs: u64) {
+    let header = Header { src: member_info(2), src_incarnation: 0, dst: member_info(1), message };
     let datagram = swim::Datagram { header, updates, events: &[] }.encode();
     core.receive(&datagram, at(secs), &mut SwimOutput::default()).unwrap();
     core.note_changes(at(secs));
@@ -48,20 +49,20 @@ fn probe(core: &mut Core, answered: bool, secs: u64) -> usize {
 }
 
 fn life(core: &Core, number: u8) -> Option<Life> {
-    swim::members(&core.swim).iter().find(|member| member.id == card(number).id).map(|member| member.life)
+    swim::members(&core.swim).iter().find(|member| member.id == member_info(number).id).map(|member| member.life)
 }
 
 /// Node 3 has failed at second 4.
 fn with_failure() -> Core {
     let mut core = node();
-    hear(&mut core, Known::down(card(3)), 0);
+    hear(&mut core, Known::down(member_info(3)), 0);
     probe(&mut core, false, 4);
     core
 }
 
 #[test]
 fn hearsay_fails_only_a_member_that_neither_refutes_nor_answers() {
-    for accused in [card(3), Card { issue: 2, ..card(3) }] {
+    for accused in [member_info(3), MemberInfo { generation: 2, ..member_info(3) }] {
         for (refutes, answers) in [(true, false), (false, true), (false, false)] {
             let mut core = node();
             hear(&mut core, Known::down(accused.clone()), 0);
@@ -78,9 +79,9 @@ fn hearsay_fails_only_a_member_that_neither_refutes_nor_answers() {
 #[test]
 fn only_a_refutation_revives_a_failed_member() {
     let mut core = with_failure();
-    hear(&mut core, Known::alive(card(3)), 5);
+    hear(&mut core, Known::alive(member_info(3)), 5);
     assert_eq!(life(&core, 3), Some(Life::Failed));
-    hear(&mut core, Known::new(card(3), 1, State::Alive), 6);
+    hear(&mut core, Known::new(member_info(3), 1, State::Alive), 6);
     assert_eq!(life(&core, 3), Some(Life::Alive));
 }
 
@@ -88,34 +89,34 @@ fn only_a_refutation_revives_a_failed_member() {
 fn a_node_that_nobody_answers_spreads_no_failure() {
     for connected in [false, true] {
         let (mut core, mut output) = (node(), SwimOutput::default());
-        hear(&mut core, Known::down(card(3)), 0);
+        hear(&mut core, Known::down(member_info(3)), 0);
         if connected {
             receive(&mut core, Message::Ack(0), Vec::new(), 1);
         }
         probe(&mut core, false, 4);
         core.swim.gossip(&mut output).unwrap();
         let sent = swim::Datagram::decode(&output.datagrams[0].2).unwrap().updates;
-        assert_eq!(sent.contains(&Known::down(card(3))), connected);
+        assert_eq!(sent.contains(&Known::down(member_info(3))), connected);
     }
 }
 
 #[test]
 fn a_failure_from_before_an_election_is_checked_again() {
     let mut core = with_failure();
-    assert!(core.confirm_failure(card(3).id, at(4), at(9)));
+    assert!(core.confirm_failure(member_info(3).id, at(4), at(9)));
     for secs in [10, 14] {
-        assert!(!core.confirm_failure(card(3).id, at(10), at(secs)));
+        assert!(!core.confirm_failure(member_info(3).id, at(10), at(secs)));
         assert_eq!(probe(&mut core, false, secs), 1);
     }
-    assert!(core.confirm_failure(card(3).id, at(10), at(14)));
+    assert!(core.confirm_failure(member_info(3).id, at(10), at(14)));
 }
 
 #[test]
 fn a_probe_from_before_its_revocation_does_not_list_a_host() {
     let mut core = node();
-    hear(&mut core, Known::down(card(4)), 0);
-    assert!(core.challenge(Known::alive(card(5))));
-    core.revoked.extend([card(4).id, card(5).id]);
+    hear(&mut core, Known::down(member_info(4)), 0);
+    assert!(core.challenge(Known::alive(member_info(5))));
+    core.revoked.extend([member_info(4).id, member_info(5).id]);
     probe(&mut core, false, 10);
     assert_eq!((life(&core, 4), life(&core, 5)), (None, None));
 }
@@ -126,16 +127,16 @@ fn a_reaped_member_only_comes_back_alive() {
     probe(&mut core, false, RECONNECT + 3);
     assert_eq!(life(&core, 3), Some(Life::Failed));
     probe(&mut core, false, RECONNECT + 4);
-    hear(&mut core, Known::down(card(3)), 200);
+    hear(&mut core, Known::down(member_info(3)), 200);
     assert_eq!((probe(&mut core, false, 210), life(&core, 3)), (0, None));
-    hear(&mut core, Known::alive(card(3)), 211);
+    hear(&mut core, Known::alive(member_info(3)), 211);
     assert_eq!(life(&core, 3), Some(Life::Alive));
 }
 
 #[test]
 fn an_unknown_failed_member_is_probed_and_keeps_its_age() {
     let (mut core, age) = (node(), Duration::from_secs(RECONNECT - 10));
-    assert_eq!(core.screen(Known::down(card(4)), age, at(0), &mut SwimOutput::default()), None);
+    assert_eq!(core.screen(Known::down(member_info(4)), age, at(0), &mut SwimOutput::default()), None);
     for (secs, listed) in [(3, None), (4, Some(Life::Failed)), (14, None)] {
         probe(&mut core, false, secs);
         assert_eq!(life(&core, 4), listed, "at {secs}");
@@ -146,12 +147,13 @@ fn an_unknown_failed_member_is_probed_and_keeps_its_age() {
 fn an_id_moves_only_if_its_old_address_is_silent() {
     for gone in [Gone::No, Gone::Left] {
         for answers in [true, false] {
-            let (mut core, other) = (node(), Card { id: card(3).id, issue: 2, gone, ..card(4) });
+            let (mut core, other) =
+                (node(), MemberInfo { id: member_info(3).id, generation: 2, gone, ..member_info(4) });
             hear(&mut core, Known::alive(other.clone()), 0);
             assert_eq!(probe(&mut core, answers, 0), 1);
             hear(&mut core, Known::alive(other.clone()), 1);
             assert_eq!(probe(&mut core, false, 1), 0);
-            assert_eq!(*core.held(other.id).unwrap().id(), if answers { card(3) } else { other });
+            assert_eq!(*core.held(other.id).unwrap().id(), if answers { member_info(3) } else { other });
         }
     }
 }

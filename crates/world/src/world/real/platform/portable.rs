@@ -108,7 +108,7 @@ pub fn cpu_of(pid: u32) -> io::Result<Duration> {
     ask(pid, ProcessRefreshKind::nothing().with_cpu(), |process| Duration::from_millis(process.accumulated_cpu_time()))
 }
 
-/// The network card of the default route for IPv4.
+/// The network interface of the default route for IPv4.
 pub fn default_interface() -> Option<String> {
     /// Reserved for documentation (RFC 5737), so only the default route leads there.
     const ELSEWHERE: Ipv4Addr = Ipv4Addr::new(203, 0, 113, 1);
@@ -116,7 +116,7 @@ pub fn default_interface() -> Option<String> {
     // This chooses a route, and sends nothing.
     socket.connect((ELSEWHERE, 9)).ok()?;
     let own = socket.local_addr().ok()?.ip();
-    if_addrs::get_if_addrs().ok()?.into_iter().find(|card| card.ip() == own).map(|card| card.name)
+    if_addrs::get_if_addrs().ok()?.into_iter().find(|interface| interface.ip() == own).map(|interface| interface.name)
 }
 
 /// How long a supervisor may wait before it looks at the clock again.

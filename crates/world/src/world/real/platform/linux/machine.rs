@@ -19,7 +19,7 @@ pub fn since_boot() -> Duration {
     read_clock(ClockId::Boottime)
 }
 
-/// The network card of the default route for IPv4.
+/// The network interface of the default route for IPv4.
 pub fn default_interface() -> Option<String> {
     let table = read_text("/proc/net/route").ok()?;
     let defaults = table.lines().filter_map(|line| match *Vec::from_iter(line.split_whitespace()) {

@@ -1,5 +1,5 @@
 //! Reads the files of `/proc` and of cgroups. Neither their length nor their encoding is known: `status` lists all groups of the
-//! user, and the names of programs, mounts and network cards can have any bytes.
+//! user, and the names of programs, mounts and network interfaces can have any bytes.
 
 use std::io::{self, Read};
 use std::path::Path;

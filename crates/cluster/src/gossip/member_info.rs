@@ -1,4 +1,4 @@
-//! The card of a node: what it tells the others about itself.
+//! What a node tells the others about itself.
 
 use std::net::SocketAddr;
 
@@ -7,14 +7,14 @@ use uuid::Uuid;
 
 use crate::limits;
 
-/// The data of a node. When a node changes its data, it issues a new card.
+/// The data of a node. When a node changes its data, it announces a new generation of them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(into = "Packed", try_from = "Packed")]
-pub struct Card {
-    /// Its id, which is as old as its data directory. Nodes keep one card for each id.
+pub struct MemberInfo {
+    /// Its id, which is as old as its data directory. Nodes keep one generation for each id.
     pub id: Uuid,
-    /// The number of the card. The card with the highest number counts.
-    pub issue: u64,
+    /// Rises with each change. The highest generation counts.
+    pub generation: u64,
     /// Its address for gossip.
     pub address: SocketAddr,
     /// The port of its connections with other agents, if it is a server.
@@ -40,50 +40,51 @@ pub enum Gone {
     Forgotten,
 }
 
-impl foca::Identity for Card {
+impl foca::Identity for MemberInfo {
     type Addr = Uuid;
 
-    /// Others think that this node has failed. With a new card it is alive again.
-    fn renew(&self) -> Option<Card> {
-        (self.gone == Gone::No).then(|| Card { issue: self.issue + 1, ..self.clone() })
+    /// Others think that this node has failed. With a new generation it is alive again.
+    fn renew(&self) -> Option<MemberInfo> {
+        (self.gone == Gone::No).then(|| MemberInfo { generation: self.generation + 1, ..self.clone() })
     }
 
     fn addr(&self) -> Uuid {
         self.id
     }
 
-    fn win_addr_conflict(&self, other: &Card) -> bool {
-        (self.issue, self.gone, self.address) > (other.issue, other.gone, other.address)
+    fn win_addr_conflict(&self, other: &MemberInfo) -> bool {
+        (self.generation, self.gone, self.address) > (other.generation, other.gone, other.address)
     }
 }
 
-/// The bytes of a card. Their length comes first, so that later versions can add fields at the end. An older node
-/// passes a card on without them, so they must not count when cards are compared.
+/// The bytes of a [`MemberInfo`]. Their length comes first, so that later versions can add fields at the end. An older
+/// node passes the info on without them, so they must not count in comparisons.
 #[derive(Clone, Serialize, Deserialize)]
 struct Packed(Vec<u8>);
 
 type Fields = ((u128, u64, SocketAddr, Option<u16>, Gone, String, String, String), u64);
 
-impl From<Card> for Packed {
-    fn from(card: Card) -> Packed {
-        let Card { id, issue, address, server_port, gone, name, datacenter, version, run_id } = card;
-        let fields: Fields = ((id.as_u128(), issue, address, server_port, gone, name, datacenter, version), run_id);
+impl From<MemberInfo> for Packed {
+    fn from(info: MemberInfo) -> Packed {
+        let MemberInfo { id, generation, address, server_port, gone, name, datacenter, version, run_id } = info;
+        let fields: Fields =
+            ((id.as_u128(), generation, address, server_port, gone, name, datacenter, version), run_id);
         Packed(postcard::to_vec(&fields).expect("numbers and texts can be written"))
     }
 }
 
-impl TryFrom<Packed> for Card {
+impl TryFrom<Packed> for MemberInfo {
     type Error = String;
 
-    fn try_from(Packed(bytes): Packed) -> Result<Card, String> {
+    fn try_from(Packed(bytes): Packed) -> Result<MemberInfo, String> {
         let (fields, _more) = postcard::take_from_bytes::<Fields>(&bytes).map_err(|error| error.to_string())?;
-        let ((id, issue, address, server_port, gone, name, datacenter, version), run_id) = fields;
+        let ((id, generation, address, server_port, gone, name, datacenter, version), run_id) = fields;
         let fits = |text: &str| !text.is_empty() && text.len() <= limits::CARD_TEXT && !text.contains(char::is_control);
-        // With the highest possible number, a node could never issue another card.
-        match fits(&name) && fits(&datacenter) && fits(&version) && issue < u64::MAX / 2 {
+        // With the highest possible number, a node could never announce another generation.
+        match fits(&name) && fits(&datacenter) && fits(&version) && generation < u64::MAX / 2 {
             true => {
                 let id = Uuid::from_u128(id);
-                Ok(Card { id, issue, address, server_port, gone, name, datacenter, version, run_id })
+                Ok(MemberInfo { id, generation, address, server_port, gone, name, datacenter, version, run_id })
             }
             false => Err("the name, datacenter or version of a node is invalid".into()),
         }
@@ -94,10 +95,10 @@ impl TryFrom<Packed> for Card {
 mod tests {
     use super::*;
 
-    fn card() -> Card {
-        Card {
+    fn member_info() -> MemberInfo {
+        MemberInfo {
             id: Uuid::from_u128(7),
-            issue: 3,
+            generation: 3,
             address: "10.0.0.1:8301".parse().unwrap(),
             server_port: Some(8300),
             gone: Gone::No,
@@ -110,22 +111,22 @@ mod tests {
 
     #[test]
     fn a_card_is_read_by_older_versions_that_know_less() {
-        let Packed(mut bytes) = card().into();
+        let Packed(mut bytes) = member_info().into();
         assert!(bytes.len() < 64, "{} bytes: many go into one datagram", bytes.len());
         bytes.extend_from_slice(b"what a later version says");
-        assert_eq!(Card::try_from(Packed(bytes)).unwrap(), card());
+        assert_eq!(MemberInfo::try_from(Packed(bytes)).unwrap(), member_info());
     }
 
     #[test]
     fn what_no_node_says_is_refused() {
         for bad in [
-            Card { name: "".into(), ..card() },
-            Card { name: "a\nb".into(), ..card() },
-            Card { datacenter: "x".repeat(limits::CARD_TEXT + 1), ..card() },
-            Card { issue: u64::MAX, ..card() },
+            MemberInfo { name: "".into(), ..member_info() },
+            MemberInfo { name: "a\nb".into(), ..member_info() },
+            MemberInfo { datacenter: "x".repeat(limits::CARD_TEXT + 1), ..member_info() },
+            MemberInfo { generation: u64::MAX, ..member_info() },
         ] {
-            assert!(Card::try_from(Packed::from(bad.clone())).is_err(), "{bad:?}");
+            assert!(MemberInfo::try_from(Packed::from(bad.clone())).is_err(), "{bad:?}");
         }
-        assert!(Card::try_from(Packed(vec![1, 2, 3])).is_err());
+        assert!(MemberInfo::try_from(Packed(vec![1, 2, 3])).is_err());
     }
 }
