@@ -151,7 +151,7 @@ fn prepare_disk(machine: &Machine) {
 }
 
 impl Node {
-    /// Nodes with empty data directories. Servers that do not found the cluster do not run yet.
+    /// Nodes with empty data directories. Servers that do not bootstrap the cluster do not run yet.
     pub fn all(machines: &[Arc<Machine>], ips: &[IpAddr], setup: &Setup) -> Vec<Arc<Self>> {
         let places = Arc::new(Mutex::new(ips.iter().map(|ip| Place { ip: *ip, moves: 0 }).collect()));
         let history = Arc::new(quorate_model::History::new(crate::trace::now));
@@ -164,7 +164,7 @@ impl Node {
                 setup: setup.clone(),
                 history: history.clone(),
                 places: Arc::clone(&places),
-                enlisted: AtomicBool::new(place < setup.founders || (place >= setup.servers && !setup.managed)),
+                enlisted: AtomicBool::new(place < setup.initial_servers || (place >= setup.servers && !setup.managed)),
                 revoked: AtomicBool::new(false),
                 copied: AtomicBool::new(false),
                 old: AtomicBool::new(place < setup.old_servers),
@@ -184,7 +184,7 @@ impl Node {
 
     /// A server that is none of the cluster's nodes, and does not run yet. The operator completes its configuration.
     pub fn outsider(machine: Arc<Machine>, ip: IpAddr, setup: &Setup) -> Arc<Self> {
-        let setup = Setup { founders: 0, servers: 1, old_servers: 0, read_replica: false, ..setup.clone() };
+        let setup = Setup { initial_servers: 0, servers: 1, old_servers: 0, read_replica: false, ..setup.clone() };
         Node::all(&[machine], &[ip], &setup).remove(0)
     }
 
@@ -193,14 +193,14 @@ impl Node {
         self.place < self.setup.servers
     }
 
-    /// Whether it is one of the servers that found the cluster.
-    pub fn founds(&self) -> bool {
-        self.place < self.setup.founders
+    /// Whether it is one of the servers that bootstrap the cluster.
+    pub fn bootstraps(&self) -> bool {
+        self.place < self.setup.initial_servers
     }
 
     /// Whether it is a server that never votes.
     pub fn is_read_replica(&self) -> bool {
-        self.setup.read_replica && self.is_server() && !self.founds()
+        self.setup.read_replica && self.is_server() && !self.bootstraps()
     }
 
     /// Where it gossips.

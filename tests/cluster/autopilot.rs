@@ -30,7 +30,7 @@ fn set(agent: &Agent, flag: &str) {
 
 #[test]
 fn nobody_is_removed_while_two_of_three_are_dead() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     set(&cluster[0], "-min-quorum=0");
     cluster.wait_for_one_truth();
     let survivor = cluster.leader();
@@ -55,7 +55,7 @@ fn nobody_is_removed_while_two_of_three_are_dead() {
 /// A paused server gets no message about its removal, and still believes that it has a vote.
 #[test]
 fn a_server_that_was_away_for_long_is_removed_and_comes_back_by_itself() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     set(&cluster[0], "-min-quorum=0");
     let away = cluster.follower();
     cluster[away].signal("STOP");
@@ -74,7 +74,7 @@ fn a_server_that_was_away_for_long_is_removed_and_comes_back_by_itself() {
 
 #[test]
 fn a_read_replica_answers_reads_and_never_votes() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     assert!(put(cluster.http(0), "k", "1"));
     let replica = cluster.start_another(&["-read-replica"]);
     wait_until("it to answer", || get(cluster.http(replica), "k").as_deref() == Some("1"));

@@ -34,7 +34,7 @@ fn backups_go_on_after_an_election_are_never_stale_and_can_be_restored() {
     let shared = tempfile::tempdir().unwrap();
     let dir = shared.path();
     fs::write(dir.join("mine.snap"), "of the operator").unwrap();
-    let mut cluster = Cluster::found_with(&[&setting(dir, "1s")]);
+    let mut cluster = Cluster::bootstrap_with(&[&setting(dir, "1s")]);
     wait_until("a backup of each server", || (0..3).all(|server| !backups(dir, server).is_empty()));
 
     cluster.kill(cluster.leader());

@@ -59,7 +59,7 @@ fn say_everything(ports: &[SocketAddr], key: Option<&[u8]>) {
 
 #[test]
 fn without_the_key_nothing_is_read_written_joined_or_stopped() {
-    let mut cluster = Cluster::found_with(&[&format!("-encrypt={KEY}")]);
+    let mut cluster = Cluster::bootstrap_with(&[&format!("-encrypt={KEY}")]);
     assert!(put(cluster.http(0), "k", "1"));
     // The leader and the server itself both register a server. They have finished when its version is in both rows.
     wait_until("all servers to be in the catalog", || {
@@ -116,7 +116,7 @@ fn without_the_key_nothing_is_read_written_joined_or_stopped() {
 
 #[test]
 fn the_key_is_replaced_while_everybody_works() {
-    let mut cluster = Cluster::found_with(&[&format!("-encrypt={KEY}")]);
+    let mut cluster = Cluster::bootstrap_with(&[&format!("-encrypt={KEY}")]);
     let host = cluster.host("web1", &[]);
     // One server is away until the end of the replacement.
     let away = cluster.follower();
@@ -182,7 +182,7 @@ fn with_certificates_of_ones_own_only_servers_act_as_servers() {
         r#"-hcl=ca_file = "{}" verify_incoming = true verify_outgoing = true verify_server_hostname = true"#,
         dir.path().join("consul-agent-ca.pem").display()
     );
-    let mut cluster = Cluster::found_with(&[&verify, &shows("server"), &format!("-encrypt={KEY}")]);
+    let mut cluster = Cluster::bootstrap_with(&[&verify, &shows("server"), &format!("-encrypt={KEY}")]);
     let host = cluster.host("web1", &[&shows("client")]);
     assert!(put(host.http, "k", "1") && put(cluster.http(0), "k", "2"));
     assert_eq!(get(host.http, "k").as_deref(), Some("2"));

@@ -14,7 +14,7 @@ fn server_of(cluster: &Cluster, host: &Agent) -> usize {
 
 #[test]
 fn requests_at_a_stopped_server_succeed_at_another_and_writes_are_applied_once() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[]);
     wait_until("the host to know all servers", || stat(host.http, "consul", "known_servers") == "3");
     wait_until("the host's node", || host.get("/v1/health/node/web1").text().contains("passing"));
@@ -47,7 +47,7 @@ fn requests_at_a_stopped_server_succeed_at_another_and_writes_are_applied_once()
 
 #[test]
 fn the_settings_of_a_host_count_for_forwarded_requests_or_are_warned_about() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let settings = ["-hcl=discovery_max_stale=\"1h\"", "-hcl=disable_coordinates=true", "-hcl=session_ttl_min=\"1s\""];
     let host = cluster.host("web1", &settings);
     assert!(host.log().contains("session_ttl_min: the servers' value counts"), "{}", host.log());

@@ -20,7 +20,7 @@ pub fn copy(from: &Path, to: &Path) {
 
 /// Three servers, and a copy of a follower's data. The follower has acknowledged a write since the copy was made.
 fn with_copy() -> (Cluster, usize, std::path::PathBuf) {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let follower = cluster.follower();
     assert!(put(cluster.http(0), "k", "before"));
     cluster.wait_for_one_truth();
@@ -160,7 +160,7 @@ fn corrupt(data: &Path) {
 
 #[test]
 fn a_server_whose_data_differs_from_that_of_the_others_stops() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let follower = cluster.follower();
     assert!(put(cluster.http(0), "k", "right"));
     cluster.wait_for_one_truth();

@@ -95,7 +95,7 @@ fn servers_and_hosts_join_at_the_port_for_servers() {
 
 #[test]
 fn a_running_host_follows_servers_that_are_rebuilt_from_a_snapshot() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[FAST]);
     register(&host);
     assert!(put(host.http, "k", "saved"));
@@ -130,7 +130,7 @@ fn a_host_without_a_server_tries_retry_join_again() {
 
 #[test]
 fn servers_with_new_addresses_tell_the_hosts_that_they_knew() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[]);
     let (known, port) = (cluster.data(2).join("gossip"), host.port("serf-lan"));
     wait_until("the host to be stored", || {

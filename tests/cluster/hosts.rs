@@ -22,7 +22,7 @@ fn instances(agent: &Agent, name: &str) -> usize {
 
 #[test]
 fn a_host_without_a_server_answers_as_a_server_does() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &["-hcl=node_meta { rack = \"7\" }"]);
 
     // All agents see all writes.
@@ -87,7 +87,7 @@ fn a_host_reads_nodes_of_several_pages_and_restores_what_the_catalog_has_lost() 
 
 #[test]
 fn a_host_with_too_many_sessions_gets_no_more_and_other_hosts_do() {
-    let cluster = Cluster::found_with(&["-hcl=limits { sessions_per_client = 2 }"]);
+    let cluster = Cluster::bootstrap_with(&["-hcl=limits { sessions_per_client = 2 }"]);
     // Hosts get the flags of the cluster, too, and a client agent refuses this limit.
     let [greedy, modest] =
         ["web1", "web2"].map(|name| cluster.host(name, &["-hcl=limits { sessions_per_client = 0 }"]));
@@ -124,7 +124,7 @@ fn a_host_that_dies_is_needed_for_nothing() {
 
 #[test]
 fn services_go_with_a_host_that_leaves_and_stay_with_one_that_dies() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let (mut leaves, mut dies) = (cluster.host("leaves", &[]), cluster.host("dies", &[]));
     register(&leaves, "web");
     register(&dies, "web");
@@ -148,7 +148,7 @@ fn services_go_with_a_host_that_leaves_and_stay_with_one_that_dies() {
 
 #[test]
 fn a_host_changes_to_another_server_when_its_own_dies() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[]);
     let http = host.http;
     assert!(put(http, "k", "1"));
@@ -176,7 +176,7 @@ fn a_host_changes_to_another_server_when_its_own_dies() {
 /// Before, an agent that connected to a server which was starting did not know whether its writes were applied.
 #[test]
 fn writes_on_a_host_get_their_answer_while_servers_restart() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[]);
     let (http, over) = (host.http, Arc::new(AtomicBool::new(false)));
     let write = |over: Arc<AtomicBool>| {
@@ -224,7 +224,7 @@ fn new_rights_wake_all_equal_queries_of_a_host() {
 
 #[test]
 fn a_host_charges_a_stream_to_its_client_until_that_has_read_it() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[]);
     let mut stream = TcpStream::connect(host.http).unwrap();
     stream.set_read_timeout(Some(HANG)).unwrap();
@@ -241,7 +241,7 @@ fn a_host_charges_a_stream_to_its_client_until_that_has_read_it() {
 
 #[test]
 fn a_query_is_never_answered_with_what_was_read_before_it_came() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &[]);
     let http = host.http;
     for round in 0..150 {
@@ -262,7 +262,7 @@ fn a_query_is_never_answered_with_what_was_read_before_it_came() {
 
 #[test]
 fn a_host_runs_commands_and_knows_how_far_it_is() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let host = cluster.host("web1", &["-hcl=disable_remote_exec=false"]);
     let server = &cluster[0];
     let done = server.run(&["exec", "-wait=2s", "echo hello"]);

@@ -7,7 +7,7 @@ use crate::support::Cluster;
 
 #[test]
 fn servers_report_one_leader_for_each_term_while_the_leadership_moves() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let leaders = Mutex::new(BTreeMap::new());
     std::thread::scope(|scope| {
         let transfer = || cluster[0].request("POST", "/v1/operator/raft/transfer-leader", b"").status;

@@ -5,7 +5,7 @@ use crate::support::{Cluster, free_port, stderr, stdout, wait_until};
 
 #[test]
 fn servers_are_added_replaced_moved_and_removed_under_load() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let witness = Witness::start(cluster.all(), 4);
     witness.wait_for(100);
 
@@ -49,7 +49,7 @@ fn servers_are_added_replaced_moved_and_removed_under_load() {
 
 #[test]
 fn a_server_that_left_joins_again_only_if_it_is_told_to() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let leaving = cluster.leader();
     let others = format!("-retry-join=127.0.0.1:{}", cluster.ports[(leaving + 1) % 3].lan);
     let leaves = "-hcl=leave_on_terminate = true";
@@ -94,7 +94,7 @@ fn a_single_server_that_comes_back_elsewhere_can_be_joined_there() {
 
 #[test]
 fn servers_say_which_version_each_of_them_runs() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let version = env!("CARGO_PKG_VERSION");
     for agent in cluster.agents.values() {
         wait_until("three versions", || stdout(&agent.run(&["members"])).matches(version).count() == 3);

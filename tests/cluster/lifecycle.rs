@@ -4,7 +4,7 @@ use crate::support::{Cluster, wait_until};
 
 #[test]
 fn the_name_of_a_server_is_free_only_when_it_is_dead() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let (follower, leader) = (cluster.follower(), cluster.leader());
     // Without gossip, which has its own rules for names.
     let join = format!("-retry-join={}", cluster.address(leader));

@@ -36,7 +36,7 @@ use support::{Cluster, request, wait_until};
 
 #[test]
 fn what_one_server_acknowledges_every_server_reads_at_once() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     for round in 0..40 {
         let value = round.to_string();
@@ -60,7 +60,7 @@ fn what_one_server_acknowledges_every_server_reads_at_once() {
 
 #[test]
 fn leaders_killed_in_turn_and_then_all_at_once_lose_nothing_and_no_reader_sees_time_go_back() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let witness = Witness::start(cluster.all(), 4);
     for _ in 0..3 {
         witness.wait_for(200);
@@ -82,7 +82,7 @@ fn leaders_killed_in_turn_and_then_all_at_once_lose_nothing_and_no_reader_sees_t
 
 #[test]
 fn a_majority_lost_is_said_and_a_majority_back_serves_again() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     assert!(put(cluster.http(0), "k", "before"));
     let survivor = cluster.leader();
     for number in (0..3).filter(|number| *number != survivor) {
@@ -121,7 +121,7 @@ fn says_that_it_is_alone(http: SocketAddr) {
 
 #[test]
 fn a_follower_without_its_leader_answers_stale_reads_and_says_so() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     assert!(put(cluster.http(0), "k", "before"));
     cluster.wait_for_one_truth();
     let follower = cluster.follower();
@@ -137,7 +137,7 @@ fn a_follower_without_its_leader_answers_stale_reads_and_says_so() {
 
 #[test]
 fn any_server_says_who_is_alive() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let members = |cluster: &Cluster, from: usize, flag: &str| {
         let output = cluster[from].run(&["members", flag]);
@@ -167,7 +167,7 @@ fn any_server_says_who_is_alive() {
 
 #[test]
 fn a_new_server_joins_by_snapshot_and_a_stopped_leader_hands_over() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let http = cluster.http(0);
     // So much data that the servers delete the log before the checkpoint. Then a new server needs a snapshot.
     let value = "v".repeat(400_000);
@@ -196,7 +196,7 @@ fn a_new_server_joins_by_snapshot_and_a_stopped_leader_hands_over() {
 
 #[test]
 fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let agent = &cluster[follower];
     let peers = support::stdout(&agent.run(&["operator", "raft", "list-peers"]));
@@ -233,7 +233,7 @@ fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
 
 #[test]
 fn a_backup_of_any_server_is_restored_through_any_other_and_all_have_the_same_then() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     assert!(put(cluster.http(0), "k", "before"));
     let leader = cluster.leader();
     let followers: Vec<usize> = (0..3).filter(|number| *number != leader).collect();

@@ -35,7 +35,7 @@ fn lock(agent: &Agent, key: &str) -> Option<u64> {
 
 #[test]
 fn a_survivor_that_missed_a_lock_continues_alone_and_the_lost_servers_stay_out() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let host = cluster.host("host", &[]);
     assert!(put(host.http, "k", "kept") && lock(&host, "known").is_some());
     cluster.wait_for_one_truth();
@@ -77,7 +77,7 @@ fn a_survivor_that_missed_a_lock_continues_alone_and_the_lost_servers_stay_out()
 
 #[test]
 fn three_copies_of_different_ages_continue_with_the_newest() {
-    let mut cluster = Cluster::found_with(&["-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
+    let mut cluster = Cluster::bootstrap_with(&["-encrypt=AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="]);
     for (number, value) in [(2, "oldest"), (0, "older"), (1, "newest")] {
         wait_until("a write", || put(cluster.http(number), "k", value));
         cluster.wait_for_one_truth();
@@ -118,7 +118,7 @@ fn three_copies_of_different_ages_continue_with_the_newest() {
 
 #[test]
 fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     assert!(put(cluster.http(0), "k", "kept"));
     cluster.wait_for_one_truth();
     cluster.kill(0);
@@ -156,7 +156,7 @@ fn a_peers_file_of_consul_recovers_only_when_the_other_servers_are_gone() {
 
 #[test]
 fn of_two_survivors_that_each_name_only_themselves_at_most_one_recovers() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     cluster.wait_for_one_truth();
     cluster.kill_all();
     for number in [0, 1] {
@@ -172,7 +172,7 @@ fn of_two_survivors_that_each_name_only_themselves_at_most_one_recovers() {
 
 #[test]
 fn a_restarted_agent_does_not_return_to_the_lost_servers() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let mut host = cluster.host("host", &[]);
     cluster.wait_for_one_truth();
     cluster.kill_all();

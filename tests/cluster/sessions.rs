@@ -52,7 +52,7 @@ fn renew(servers: &[SocketAddr], session: &str) -> bool {
 
 #[test]
 fn a_lock_is_taken_renewed_and_given_up_through_any_server() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.http(cluster.leader()), cluster.http(cluster.follower()));
     let (one, lease) = create(follower, &format!("{{\"TTL\": \"{TTL}\", \"LockDelay\": 0}}"));
     // Twice 10 s, minus 1 % for the clock of the server, 1 % for that of the client, and a margin.
@@ -78,7 +78,7 @@ fn a_lock_is_taken_renewed_and_given_up_through_any_server() {
 
 #[test]
 fn no_holder_loses_its_lock_because_the_leader_is_killed() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let leader = cluster.leader();
     // Some sessions belong to the node of the killed server.
     let sessions: Vec<String> =
@@ -119,7 +119,7 @@ fn no_holder_loses_its_lock_because_the_leader_is_killed() {
 
 #[test]
 fn a_leader_without_a_majority_renews_nothing() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let leader = cluster.leader();
     let (session, _) = create(cluster.http(leader), "{\"TTL\": \"1h\"}");
     assert!(renew(&[cluster.http(leader)], &session));
@@ -143,7 +143,7 @@ fn a_leader_without_a_majority_renews_nothing() {
 /// L11, G6: the holder dies, the leader dies, and a delay has to end. All waiters stay in the queue, in their order.
 #[test]
 fn waiters_for_a_lock_keep_their_order_though_the_leader_is_killed() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let http = cluster.http(follower);
     let (holder, _) = create(cluster.http(leader), "{\"TTL\": \"5s\", \"LockDelay\": \"1s\"}");
@@ -177,7 +177,7 @@ fn waiters_for_a_lock_keep_their_order_though_the_leader_is_killed() {
 
 #[test]
 fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_leader() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let (follower, port) = (cluster.follower(), free_port());
     cluster.kill(follower);
     cluster.start_with(follower, &[&format!("-hcl=ports {{ etcd = {port} }}")]);
@@ -198,7 +198,7 @@ fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_
 
 #[test]
 fn a_follower_does_not_call_a_transaction_refused_whose_answer_is_too_large() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let follower = &cluster[cluster.follower()];
     let service = serde_json::json!({"Service": "large", "Tags": ["t".repeat(200 << 10)]});
     let registration = serde_json::json!({"Node": "n", "Address": "10.0.0.1", "Service": service}).to_string();

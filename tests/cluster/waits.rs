@@ -22,7 +22,7 @@ fn waiting(http: SocketAddr, path: String) -> JoinHandle<Response> {
 
 #[test]
 fn b5_a_query_that_waits_at_any_server_is_answered_by_a_change_at_any_other() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let (at_leader, at_follower) = (cluster.http(leader), cluster.http(follower));
     put(at_leader, "web/key1", "0");
@@ -50,7 +50,7 @@ fn b5_a_query_that_waits_at_any_server_is_answered_by_a_change_at_any_other() {
 
 #[test]
 fn a_server_without_a_leader_sends_bookmarks_only_to_stale_streams() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let alone = cluster.follower();
     let [mut fresh, mut bounded, mut stale] =
         ["", "max_stale=1s", "stale"].map(|mode| Records::open(cluster.http(alone), mode));
@@ -62,7 +62,7 @@ fn a_server_without_a_leader_sends_bookmarks_only_to_stale_streams() {
 
 #[test]
 fn b8_a_table_that_is_imported_at_one_server_is_read_cheaply_at_all() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let number = cluster.follower();
     let follower = cluster.http(number);
     let rows: Vec<_> = (0..3000)

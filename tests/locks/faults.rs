@@ -203,7 +203,7 @@ fn d4_what_a_holder_writes_that_was_paused_for_too_long_is_refused() {
 
 #[test]
 fn d5_the_child_lives_on_though_the_leader_is_killed() {
-    let (mut cluster, log) = (Cluster::found(), Log::new());
+    let (mut cluster, log) = (Cluster::bootstrap(), Log::new());
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let script = "echo a; while [ ! -e $DIR/end ]; do sleep 0.02; done; echo end";
     let mut holder = Holder::start(&log, cluster.http(follower), &["-ttl=15s"], script);

@@ -92,7 +92,7 @@ fn a_host_that_was_cut_off_ends_no_session_of_another_host() {
 #[test]
 fn a_server_that_was_cut_off_and_then_leads_ends_no_session() {
     in_namespace(|| {
-        let cluster = Cluster::found_with(&["-hcl=autopilot { cleanup_dead_servers = false }"]);
+        let cluster = Cluster::bootstrap_with(&["-hcl=autopilot { cleanup_dead_servers = false }"]);
         let _hosts = hosts(&cluster);
         let victim = start_victim(&cluster, &["-server", "-hcl=gossip_lan { suspicion_mult = 10 }"]);
         wait_until("it to vote", || cluster.peers().len() == 4);

@@ -11,7 +11,7 @@ use crate::support::{Cluster, program, wait_until};
 
 #[test]
 fn leaders_killed_twenty_times_and_all_servers_five_times_lose_nothing() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let witness = Witness::start(cluster.all(), 8);
     witness.wait_for(1000);
     let (mut leader_gaps, mut follower_gaps, mut all_gaps) = (Vec::new(), Vec::new(), Vec::new());
@@ -62,7 +62,7 @@ fn gap(cluster: &mut Cluster, witness: &Witness, number: usize) -> Duration {
 #[test]
 fn a_follower_that_was_away_catches_up_by_snapshot_while_writes_go_on() {
     // Without this setting, the leader keeps a log of half the data's size for a follower that is away.
-    let mut cluster = Cluster::found_with(&["-hcl=raft_trailing_logs = 100000"]);
+    let mut cluster = Cluster::bootstrap_with(&["-hcl=raft_trailing_logs = 100000"]);
     let leader = cluster.http(cluster.leader());
     let load = |clients: &str, keys: &str, count: &str, reads: &str| {
         let bench = Command::new(program())
@@ -120,7 +120,7 @@ fn wait_until_long(what: &str, ready: impl Fn() -> bool) {
 /// Prints the rates of three servers, and checks nothing.
 #[test]
 fn three_servers_at_full_speed() {
-    let cluster = Cluster::found();
+    let cluster = Cluster::bootstrap();
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let third = (0..3).find(|number| ![leader, follower].contains(number)).unwrap();
     // The process of the leader comes first, whichever server gets the load.

@@ -221,7 +221,7 @@ fn of_a_thousand_watchers_only_those_of_the_service_that_flaps_wake() {
 
 #[test]
 fn a_hundred_thousand_sessions_are_renewed_and_none_ends_early_while_leaders_are_killed() {
-    let mut cluster = Cluster::found();
+    let mut cluster = Cluster::bootstrap();
     let all = cluster.all();
     let (stop, renewals, repeats) =
         (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));

@@ -24,7 +24,7 @@ fn filled() -> Agent {
 #[test]
 fn one_directory_of_consul_makes_all_nodes_wait_also_after_a_restart() {
     let mut cluster = Cluster::new(3, &["-hcl=performance { raft_multiplier = 1 }"]);
-    // The server with the middle id is not the founder.
+    // The server with the middle id does not bootstrap the cluster.
     std::fs::create_dir_all(cluster.data(1).join("raft.consul")).unwrap();
     for number in 0..3 {
         let id = format!("-node-id=20000000-0000-4000-8000-00000000000{number}");

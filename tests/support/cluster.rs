@@ -62,8 +62,8 @@ pub struct Cluster {
     pub ports: Vec<Ports>,
     /// The running servers.
     pub agents: BTreeMap<usize, Agent>,
-    /// So many servers found the cluster.
-    founders: usize,
+    /// So many servers bootstrap the cluster.
+    initial_servers: usize,
     dir: tempfile::TempDir,
 }
 
@@ -78,30 +78,30 @@ impl Index<usize> for Cluster {
 /// The kinds of clusters.
 impl Cluster {
     /// No server runs yet.
-    pub fn new(founders: usize, flags: &[&str]) -> Cluster {
+    pub fn new(initial_servers: usize, flags: &[&str]) -> Cluster {
         Cluster {
             program: program(),
             flags: flags.iter().map(ToString::to_string).collect(),
             token: ROOT.into(),
-            ports: (0..founders).map(|_| Ports::free()).collect(),
+            ports: (0..initial_servers).map(|_| Ports::free()).collect(),
             agents: BTreeMap::new(),
-            founders,
+            initial_servers,
             dir: tempfile::tempdir().unwrap(),
         }
     }
 
     /// Starts three servers.
-    pub fn found() -> Cluster {
-        Cluster::found_with(&[])
+    pub fn bootstrap() -> Cluster {
+        Cluster::bootstrap_with(&[])
     }
 
     /// The same. All agents get these flags, also those that start later.
-    pub fn found_with(flags: &[&str]) -> Cluster {
-        Cluster::found_by(program(), flags)
+    pub fn bootstrap_with(flags: &[&str]) -> Cluster {
+        Cluster::bootstrap_by(program(), flags)
     }
 
     /// The same with another program.
-    pub fn found_by(program: PathBuf, flags: &[&str]) -> Cluster {
+    pub fn bootstrap_by(program: PathBuf, flags: &[&str]) -> Cluster {
         let mut cluster = Cluster { program, ..Cluster::new(3, flags) };
         cluster.start_servers();
         cluster.wait_for_leader();
@@ -210,12 +210,12 @@ impl Cluster {
 
     /// Starts a server that joins the others. It has its old data if it ran before.
     pub fn start(&mut self, number: usize) {
-        let (join, expect) = (self.join(), format!("-bootstrap-expect={}", self.founders));
+        let (join, expect) = (self.join(), format!("-bootstrap-expect={}", self.initial_servers));
         let mut flags = Vec::new();
         if self.ports.len() > 1 {
             flags.push(&*join);
         }
-        if number < self.founders {
+        if number < self.initial_servers {
             flags.push(&expect);
         }
         self.start_with(number, &flags);
@@ -229,9 +229,9 @@ impl Cluster {
         self.agents.insert(number, server);
     }
 
-    /// Starts the founders.
+    /// Starts the initial servers.
     pub fn start_servers(&mut self) {
-        (0..self.founders).for_each(|number| self.start(number));
+        (0..self.initial_servers).for_each(|number| self.start(number));
     }
 
     /// Starts another server, and returns its number.
@@ -267,10 +267,10 @@ impl Cluster {
         std::mem::take(&mut self.agents).into_keys().collect()
     }
 
-    /// Kills all servers, and erases the data of the founders.
+    /// Kills all servers, and erases the data of the initial servers.
     pub fn lose_servers(&mut self) {
         self.kill_all();
-        (0..self.founders).for_each(|number| fs::remove_dir_all(self.data(number)).unwrap());
+        (0..self.initial_servers).for_each(|number| fs::remove_dir_all(self.data(number)).unwrap());
     }
 
     /// Replaces the servers by empty ones, and waits until they are ready.
@@ -280,9 +280,9 @@ impl Cluster {
         self.wait_until_ready();
     }
 
-    /// Restarts the founders one at a time, and waits for each.
+    /// Restarts the initial servers one at a time, and waits for each.
     pub fn restart_servers(&mut self) {
-        for number in 0..self.founders {
+        for number in 0..self.initial_servers {
             self.stop(number);
             self.start(number);
             self.wait_until_ready();
@@ -360,13 +360,13 @@ impl Cluster {
         wait_until("every server to know a leader", || self.agents.values().all(Agent::knows_leader));
     }
 
-    /// Waits until a client can write through each server, and the founders vote.
+    /// Waits until a client can write through each server, and the initial servers vote.
     #[track_caller]
     pub fn wait_until_ready(&self) {
         for client in self.clients() {
             client.put("/v1/kv/probe", "");
         }
-        wait_until("all founders to vote", || self.peers().len() >= self.founders);
+        wait_until("all founders to vote", || self.peers().len() >= self.initial_servers);
     }
 
     /// Waits until all servers have the same data (R6).

@@ -11,7 +11,7 @@ const SET: &str = r#"[{"KV": {"Verb": "set", "Key": "a/t", "Value": "eA=="}}]"#;
 
 #[test]
 fn a_fence_is_honoured_or_refused_at_the_old_cluster_version() {
-    let mut cluster = Cluster::found_by(release(), &[]);
+    let mut cluster = Cluster::bootstrap_by(release(), &[]);
     let host = cluster.spawn_by(Command::new(program()), "h0", &[&cluster.join()]);
     host.wait_for_leader();
     let old = cluster[0].client("");

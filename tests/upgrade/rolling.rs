@@ -56,7 +56,7 @@ struct Upgrade {
 
 impl Upgrade {
     fn begin() -> Upgrade {
-        let cluster = Cluster::found_by(release(), FLAGS);
+        let cluster = Cluster::bootstrap_by(release(), FLAGS);
         let hosts = vec![cluster.host("h0", &[]), cluster.host("h1", &[])];
         for (number, host) in hosts.iter().enumerate() {
             assert_eq!(host.put("/v1/agent/service/register", r#"{"Name": "web"}"#).status, 200);

@@ -7,7 +7,7 @@ use crate::{release, version};
 
 #[test]
 fn an_old_rule_still_ends_the_protections_around_it_and_doctor_names_it() {
-    let mut cluster = Cluster::found_by(release(), &[]);
+    let mut cluster = Cluster::bootstrap_by(release(), &[]);
     let client = cluster.client();
     client.put("/v1/folder/rule/app/", r#"{"Secret": true, "Review": true}"#);
     client.put("/v1/folder/rule/app/scratch/", r#"{"Versions": 3}"#);

@@ -35,7 +35,7 @@ pub fn screen(engine: &str, report: &Report, took: Took, replay: &str, verbose: 
 fn cluster(Report { scene, .. }: &Report) -> String {
     let clients = scene.cast().iter().filter(|player| !player.is_staff()).count();
     let parts = [
-        (scene.founders, "server"),
+        (scene.initial_servers, "server"),
         (scene.spare, "spare server"),
         (scene.agents, "client agent"),
         (scene.datacenters, "remote datacenter"),

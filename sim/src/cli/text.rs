@@ -9,7 +9,7 @@ use crate::world::entropy::Limits;
 
 /// What the seed drew.
 pub fn drawn(engine: &str, scene: &Scene) -> String {
-    let Scene { seed, founders, spare, agents, setup, span, tick, latency, draw, .. } = scene;
+    let Scene { seed, initial_servers, spare, agents, setup, span, tick, latency, draw, .. } = scene;
     let Setup { checkpoint_every, trailing, history, .. } = setup;
     let mut text = String::new();
     let mut line = |name: &str, words: String| text += &format!("{name:<10} {words}\n");
@@ -20,8 +20,8 @@ pub fn drawn(engine: &str, scene: &Scene) -> String {
         _ => Some(format!("{} (n{} to n{})", count(number, noun), before + 1, before + number)),
     };
     let nodes = [
-        named(0, *founders, "server"),
-        named(*founders, *spare, "spare server"),
+        named(0, *initial_servers, "server"),
+        named(*initial_servers, *spare, "spare server"),
         named(scene.servers(), *agents, "client agent"),
     ];
     let nodes = Vec::from_iter(nodes.into_iter().flatten()).join(", ");

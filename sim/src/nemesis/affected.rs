@@ -8,7 +8,7 @@ impl Fault {
     /// The nodes that the cluster may mark as failed because of this fault.
     pub fn affected(&self, size: &Size) -> BTreeSet<usize> {
         // Such a server may be a majority by itself, and then it rightly fails all that it does not hear.
-        let decides_alone = |place: usize| place < size.servers && size.founders < 3;
+        let decides_alone = |place: usize| place < size.servers && size.initial_servers < 3;
         match self.kind {
             // Probes fall back to TCP when datagrams are lost.
             Kind::Loss | Kind::Clock | Kind::Transfer | Kind::Restore | Kind::Grow => BTreeSet::new(),
@@ -40,7 +40,7 @@ impl Fault {
             return true;
         }
         let single = (0..size.nodes).all(|node| self.cut_from(node).len() <= 1);
-        self.kind == Kind::Partition && single && size.founders > 3
+        self.kind == Kind::Partition && single && size.initial_servers > 3
     }
 
     /// The nodes whose link with this one is broken in at least one direction.
@@ -60,8 +60,8 @@ mod tests {
 
     #[test]
     fn a_node_that_is_cut_off_is_no_cause_for_the_others_unless_it_is_the_majority() {
-        let size = |founders| Size { founders, servers: founders, nodes: 5, sites: 1 };
-        let affected = |fault: Fault, founders| Vec::from_iter(fault.affected(&size(founders)));
+        let size = |initial_servers| Size { initial_servers, servers: initial_servers, nodes: 5, sites: 1 };
+        let affected = |fault: Fault, initial_servers| Vec::from_iter(fault.affected(&size(initial_servers)));
         assert_eq!(affected(Fault::alone(0, 5), 3), [0]);
         assert_eq!(affected(Fault::alone(4, 5), 1), [4]);
         assert_eq!(affected(Fault::alone(0, 5), 1), [0, 1, 2, 3, 4]);

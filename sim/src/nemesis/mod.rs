@@ -216,14 +216,14 @@ impl Kind {
             Kind::Transfer => size.servers > 1,
             // Someone must be left who knows everything.
             Kind::Replace | Kind::Destroy | Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => {
-                size.founders > 2
+                size.initial_servers > 2
             }
             // The scene knows which points its nodes can pass.
             Kind::Point => false,
             // Only the scenario `managed` has join tokens, and it plans these itself.
             Kind::Join | Kind::Revoke | Kind::Rotate => false,
-            Kind::Move => size.founders > 1,
-            Kind::Grow => size.servers > size.founders,
+            Kind::Move => size.initial_servers > 1,
+            Kind::Grow => size.servers > size.initial_servers,
             Kind::Leave | Kind::Outage => size.nodes > size.servers,
             _ => true,
         }
@@ -394,8 +394,8 @@ pub struct Planned {
 /// How many hosts there are.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Size {
-    /// Servers that found the cluster.
-    pub founders: usize,
+    /// Servers that bootstrap the cluster.
+    pub initial_servers: usize,
     /// All servers: the others are no part of the cluster until they join.
     pub servers: usize,
     /// All nodes: servers, and then client agents.
@@ -449,7 +449,7 @@ impl Draw {
                     break;
                 }
                 let grown = plan.iter().filter(|planned| planned.fault.kind == Kind::Grow).count();
-                if kind == Kind::Grow && size.founders + grown == size.servers {
+                if kind == Kind::Grow && size.initial_servers + grown == size.servers {
                     break;
                 }
             }

@@ -34,8 +34,8 @@ pub fn apply_edits(scalars: &mut Vec<FlagValue>, edits: &[Edit]) {
 /// How all nodes of a run are set up.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Setup {
-    /// How many of them found the cluster; other servers join it later.
-    pub founders: usize,
+    /// How many of them bootstrap the cluster; other servers join it later.
+    pub initial_servers: usize,
     /// How many are servers. Behind them come the client agents.
     pub servers: usize,
     /// Whether they find each other by gossip; otherwise each server is told where the others are.
@@ -118,7 +118,7 @@ pub struct Timeouts {
 impl Setup {
     /// The settings of autopilot that count.
     pub fn autopilot(&self) -> Autopilot {
-        let min_quorum = if self.founders >= 3 { 3 } else { 0 };
+        let min_quorum = if self.initial_servers >= 3 { 3 } else { 0 };
         self.autopilot.unwrap_or(Autopilot { cleanup: true, min_quorum, stabilization: limits::STABILIZATION_TIME })
     }
 
@@ -246,16 +246,17 @@ impl Node {
             scalars.push(set("acl.tokens.default", json!(MANAGEMENT)));
             // The clients are on other hosts, and have no TLS.
             scalars.extend(["addresses.http", "addresses.dns"].map(|key| set(key, json!("0.0.0.0"))));
-            scalars.extend(self.founds().then(|| set("init", json!(true))));
-        } else if self.setup.founders == 1 && self.place == 0 {
+            scalars.extend(self.bootstraps().then(|| set("init", json!(true))));
+        } else if self.setup.initial_servers == 1 && self.place == 0 {
             scalars.push(set("bootstrap", json!(true)));
-        } else if self.place < self.setup.founders {
-            scalars.push(set("bootstrap_expect", json!(self.setup.founders)));
+        } else if self.place < self.setup.initial_servers {
+            scalars.push(set("bootstrap_expect", json!(self.setup.initial_servers)));
         }
         apply_edits(&mut scalars, &hold(&self.edits));
         // A new node names the servers that were there before it; they need not name it.
         let port = if self.setup.gossip { GOSSIP } else { RPC };
-        let known = places.iter().take(self.setup.founders).enumerate().filter(|(place, _)| *place != self.place);
+        let known =
+            places.iter().take(self.setup.initial_servers).enumerate().filter(|(place, _)| *place != self.place);
         let others: Vec<String> = known.map(|(_, place)| place.at(port).to_string()).collect();
         let is_told = !others.is_empty() && !self.setup.managed;
         let lists = Vec::from_iter(is_told.then(|| set("retry_join", json!(others))));

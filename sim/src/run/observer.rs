@@ -146,10 +146,11 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
 
 /// A server keeps its vote unless its machine is lost or autopilot removes it, which leaves `min_quorum` voters (N6).
 fn all_vote(view: &NodeView, shared: &Shared, servers: &[Arc<Node>]) {
-    let founders = || servers.iter().filter(|server| server.founds());
+    let initial_servers = || servers.iter().filter(|server| server.bootstraps());
     let lost = |server: &&Arc<Node>| shared.machines.lost_since(server.ip, Duration::ZERO);
-    let stay = founders().filter(|server| !lost(server) && !shared.machines.is_removed(server.ip)).count() as u64;
-    let quorum = shared.setup.autopilot().min_quorum.min(founders().count() as u64);
+    let stay =
+        initial_servers().filter(|server| !lost(server) && !shared.machines.is_removed(server.ip)).count() as u64;
+    let quorum = shared.setup.autopilot().min_quorum.min(initial_servers().count() as u64);
     let least = if servers.iter().any(|server| lost(&server)) { stay } else { stay.max(quorum) };
     if view.state == "Leader" && view.voters < least {
         shared.contradict("N6", format!("at least {least} servers must vote, but fewer do: {view}"));

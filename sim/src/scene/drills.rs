@@ -1,10 +1,11 @@
-//! The scenario of copies and drills. One server founds the cluster and the others join it, in half of the runs with join
-//! tokens. Then come the faults, among which one or two nodes change their addresses. The workload `drills` does the rest.
+//! The scenario of copies and drills. One server bootstraps the cluster and the others join it, in half of the runs
+//! with join tokens. Then come the faults, among which one or two nodes change their addresses. The workload `drills`
+//! does the rest.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::managed::{self, FOUNDED};
+use super::managed::{self, BOOTSTRAPPED};
 use super::scenario::Scenario;
 use super::{Options, Scene, small};
 use crate::nemesis::{Fault, Kind, Planned};
@@ -23,7 +24,7 @@ pub const SCENARIO: Scenario = Scenario {
     faults: &[Kind::Power, Kind::Kill, Kind::Restart, Kind::Pause, Kind::Partition, Kind::Transfer, Kind::Move],
     only: &["registers", NAME],
     shape,
-    aim: |scene| scene.draw.plan.retain(|planned| planned.at > FOUNDED),
+    aim: |scene| scene.draw.plan.retain(|planned| planned.at > BOOTSTRAPPED),
     weight: 0,
 };
 
@@ -55,7 +56,7 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
     // A simulated node moves to other ports, but a successor expects its hosts at its own ports.
     let moves = allowed.contains(&Kind::Move) && scene.find::<Drills>().is_some_and(|drills| !drills.declares);
     for among in [scene.servers(), scene.nodes()] {
-        let at = FOUNDED + rng.within(scene.span.saturating_sub(FOUNDED));
+        let at = BOOTSTRAPPED + rng.within(scene.span.saturating_sub(BOOTSTRAPPED));
         let fault = Fault::of(Kind::Move, rng.below(among as u64) as usize);
         if moves && rng.chance(600) {
             scene.draw.plan.push(Planned { at, until: at + rng.within(Duration::from_secs(4)), fault });

@@ -17,7 +17,7 @@ use crate::world::entropy::Limits;
 
 /// The name of the feature.
 pub const FEATURE: &str = "fault-points";
-/// By then most clusters are founded.
+/// By then most clusters are bootstrapped.
 const EARLIEST: Duration = Duration::from_secs(2);
 
 /// Turns on two to four of the common points that this scene passes, and about half of the rare ones.

@@ -100,7 +100,7 @@ fn agents(scene: &mut Scene, rng: &mut Rng) {
 
 /// The majority must do without the follower, and large values would fill the small log.
 fn slow_follower(scene: &mut Scene, _: &mut Rng) {
-    if scene.founders >= 3 && scene.the::<Registers>().padding == 0 {
+    if scene.initial_servers >= 3 && scene.the::<Registers>().padding == 0 {
         scene.limits = Limits::Scaled;
         // More entries would spare the follower its snapshot.
         scene.setup.trailing = scene.setup.trailing.min(5);
@@ -113,7 +113,7 @@ fn read_replica(scene: &mut Scene, rng: &mut Rng) {
     if scene.scenario.is_none_or(|scenario| scenario.name == model::UNDER_FAULTS) {
         scene.spare = 1;
         let at = time(rng, 4, 12);
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, scene.founders) });
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, scene.initial_servers) });
     }
 }
 
@@ -125,10 +125,10 @@ fn autopilot(scene: &mut Scene, rng: &mut Rng) {
 /// An old server that is removed could not return after the others have raised the version. So all are upgraded, or none.
 fn versions(scene: &mut Scene, rng: &mut Rng) {
     if rng.chance(300) {
-        scene.setup.old_servers = scene.founders;
+        scene.setup.old_servers = scene.initial_servers;
         return;
     }
-    for place in 0..rng.between(1, scene.founders as u64) as usize {
+    for place in 0..rng.between(1, scene.initial_servers as u64) as usize {
         let at = rng.within(scene.span);
         scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
     }
@@ -146,7 +146,7 @@ fn timeouts(scene: &mut Scene, rng: &mut Rng) {
 /// The file changes once the cluster has access control, and counts from the next start of its server.
 fn misconfigure(scene: &mut Scene, rng: &mut Rng) {
     let joins = scene.spare > 0 && rng.chance(600);
-    let place = if joins { scene.founders } else { rng.below(scene.founders as u64) as usize };
+    let place = if joins { scene.initial_servers } else { rng.below(scene.initial_servers as u64) as usize };
     scene.setup.misconfigured = Some(place);
     let at = time(rng, 4, 12);
     let (kind, until) = if joins { (Kind::Grow, at) } else { (Kind::Kill, at + time(rng, 0, 2)) };

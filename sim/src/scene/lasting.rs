@@ -35,14 +35,14 @@ pub(super) const STORM: Duration = BOUND.saturating_add(Duration::from_secs(20))
 
 /// Draws the majority.
 pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
-    let mut founders: Vec<usize> = (0..scene.founders).collect();
-    founders.sort_by_cached_key(|_| rng.u64());
-    let mut faulty: BTreeSet<usize> = founders.into_iter().take((scene.founders - 1) / 2).collect();
+    let mut initial_servers: Vec<usize> = (0..scene.initial_servers).collect();
+    initial_servers.sort_by_cached_key(|_| rng.u64());
+    let mut faulty: BTreeSet<usize> = initial_servers.into_iter().take((scene.initial_servers - 1) / 2).collect();
     // A read replica is part of no majority.
-    faulty.extend((scene.founders..scene.servers()).filter(|_| scene.setup.read_replica));
+    faulty.extend((scene.initial_servers..scene.servers()).filter(|_| scene.setup.read_replica));
     let from = Duration::from_millis(rng.between(6_000, 10_000));
     let agent = (scene.servers()..scene.nodes()).next().filter(|_| scene.features.contains(&"agents"));
-    let nodes = (0..scene.founders).filter(|place| !faulty.contains(place)).chain(agent).collect();
+    let nodes = (0..scene.initial_servers).filter(|place| !faulty.contains(place)).chain(agent).collect();
     let is_small = scene.limits != Limits::Real;
     scene.the::<Majority>().set(nodes, faulty, from, is_small);
     // Every write to the majority must succeed.
@@ -56,11 +56,11 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
     spare_the_majority(scene, &faulty, from);
     let mut lasting = Lasting { rng: Rng::named(scene.seed, "lasting"), from, until: scene.span, plan: Vec::new() };
     lasting.add_distance(scene);
-    if let Some(place) = faulty.first().filter(|place| **place < scene.founders && lasting.rng.chance(650)) {
+    if let Some(place) = faulty.first().filter(|place| **place < scene.initial_servers && lasting.rng.chance(650)) {
         let at = from.saturating_sub(Duration::from_secs(2));
         lasting.plan.push(Planned { at, until: at, fault: Fault { size: 1, ..Fault::of(Kind::Transfer, *place) } });
     }
-    if faulty.iter().any(|place| *place >= scene.founders) {
+    if faulty.iter().any(|place| *place >= scene.initial_servers) {
         let at = Duration::from_secs(2);
         lasting.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
     }
@@ -155,7 +155,7 @@ impl Lasting {
 
     /// A fault of the links between a server and all other nodes or some, in both directions or in one.
     fn links(&mut self, kind: Kind, (least, most): (u64, u64), place: usize, scene: &Scene) -> Fault {
-        let (all, one) = (self.rng.chance(600), (place + 1) % scene.founders);
+        let (all, one) = (self.rng.chance(600), (place + 1) % scene.initial_servers);
         let others: Vec<bool> = (0..scene.nodes()).map(|other| all || other == one || self.rng.chance(300)).collect();
         let (out, back) = *self.rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
         let struck = |from, to: usize| (out && from == place && others[to]) || (back && to == place && others[from]);
@@ -196,7 +196,7 @@ mod tests {
         for mut scene in scenes {
             let majority = scene.the::<Majority>();
             let (faulty, from) = (majority.faulty.clone(), majority.from);
-            assert!(faulty.iter().filter(|place| **place < scene.founders).count() * 2 < scene.founders);
+            assert!(faulty.iter().filter(|place| **place < scene.initial_servers).count() * 2 < scene.initial_servers);
             let is_faulty = |host: &Host| matches!(host, Host::Node(place) if faulty.contains(place));
             let late: Vec<&Planned> = scene.draw.plan.iter().filter(|planned| planned.until > from).collect();
             assert!(!late.is_empty(), "seed {}", scene.seed);

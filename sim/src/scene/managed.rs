@@ -21,7 +21,7 @@ pub const NAME: &str = "managed";
 /// Of a thousand seeds that are not small, so many draw it.
 const PER_MILLE: u64 = 50;
 /// By then the first hosts have joined and vote, unless faults keep them from it.
-pub(super) const FOUNDED: Duration = Duration::from_secs(8);
+pub(super) const BOOTSTRAPPED: Duration = Duration::from_secs(8);
 
 pub const SCENARIO: Scenario = Scenario {
     name: NAME,
@@ -51,7 +51,7 @@ pub const SCENARIO: Scenario = Scenario {
     ],
     only: &["registers", revocations::NAME],
     shape,
-    aim: spare_the_founding,
+    aim: spare_the_bootstrap,
     weight: 0,
 };
 
@@ -61,11 +61,11 @@ pub(super) fn draw(seed: u64, options: &Options) -> Option<&'static Scenario> {
     (fits && Rng::named(seed, NAME).chance(PER_MILLE)).then_some(&SCENARIO)
 }
 
-/// One server founds the cluster, and all others join it.
+/// One server bootstraps the cluster, and all others join it.
 pub(super) fn shape(scene: &mut Scene) {
     let mut rng = Rng::named(scene.seed, "managed/shape");
-    scene.spare += scene.founders - 1;
-    (scene.founders, scene.setup.founders) = (1, 1);
+    scene.spare += scene.initial_servers - 1;
+    (scene.initial_servers, scene.setup.initial_servers) = (1, 1);
     (scene.setup.managed, scene.setup.gossip) = (true, true);
     scene.agents = rng.between(1, 3) as usize;
     // A new server votes after this time.
@@ -77,10 +77,10 @@ pub(super) fn shape(scene: &mut Scene) {
     (scene.tick, scene.limits) = (Duration::from_millis(10), Limits::Real);
 }
 
-/// Most runs need their time for what follows the founding.
-fn spare_the_founding(scene: &mut Scene) {
+/// Most runs need their time for what follows the bootstrap.
+fn spare_the_bootstrap(scene: &mut Scene) {
     if Rng::named(scene.seed, "managed/founding").chance(700) {
-        scene.draw.plan.retain(|planned| planned.at > FOUNDED);
+        scene.draw.plan.retain(|planned| planned.at > BOOTSTRAPPED);
     }
 }
 
@@ -95,7 +95,7 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
         errands.push(Fault { size: rng.below(42) as i64, ..Fault::of(kind, rng.below(among) as usize) });
     }
     // The restore comes late, and has a backup from before the first of these.
-    let (first, time) = (FOUNDED, scene.span.saturating_sub(FOUNDED));
+    let (first, time) = (BOOTSTRAPPED, scene.span.saturating_sub(BOOTSTRAPPED));
     let restore = first + time / 2 + rng.within(time / 3);
     let mut plan = vec![Planned { at: restore, until: restore, fault: Fault::of(Kind::Restore, 0) }];
     for fault in errands {

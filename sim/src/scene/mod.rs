@@ -158,8 +158,8 @@ pub struct Scene {
     pub variant: u32,
     /// Whether it is one of the many short runs.
     pub is_short: bool,
-    /// Servers that found the cluster.
-    pub founders: usize,
+    /// Servers that bootstrap the cluster.
+    pub initial_servers: usize,
     /// Servers that may join it later.
     pub spare: usize,
     /// Client agents.
@@ -231,13 +231,13 @@ impl Scene {
             .or(of_model)
             .or((swarm.chance(WITH_SCENARIO) && !lasts).then(|| Scenario::draw(&mut swarm)));
         let drawn_nodes = if lasts { drawn_nodes.max(3) } else { drawn_nodes };
-        let founders = options.nodes.or(scenario.and_then(|scenario| scenario.nodes)).unwrap_or(drawn_nodes);
+        let initial_servers = options.nodes.or(scenario.and_then(|scenario| scenario.nodes)).unwrap_or(drawn_nodes);
         let span = if lasts { lasting::STORM } else { Duration::from_secs(drawn_span) };
         let mut logs = Rng::named(seed, "logs");
         let often = logs.chance(700);
         let spare = logs.below(2) as usize;
         let setup = Setup {
-            founders,
+            initial_servers,
             checkpoint_every: Duration::from_millis(logs.between(200, if often { 3_000 } else { 60_000 })),
             trailing: logs.between(1, if often { 100 } else { 10_000 }),
             history: if logs.chance(400) { logs.between(20, 400) } else { limits::HISTORY_REVISIONS },
@@ -247,7 +247,7 @@ impl Scene {
             seed,
             variant: options.variant,
             is_short,
-            founders,
+            initial_servers,
             spare,
             agents: 0,
             features: Vec::new(),
@@ -392,12 +392,12 @@ impl Scene {
 
     /// How many hosts of each kind there are.
     pub fn size(&self) -> Size {
-        Size { founders: self.founders, servers: self.servers(), nodes: self.nodes(), sites: self.sites }
+        Size { initial_servers: self.initial_servers, servers: self.servers(), nodes: self.nodes(), sites: self.sites }
     }
 
     /// All servers.
     pub fn servers(&self) -> usize {
-        self.founders + self.spare
+        self.initial_servers + self.spare
     }
 
     /// All nodes: the servers, and behind them the client agents.

@@ -28,7 +28,7 @@ pub fn held_leaders(scene: &mut Scene) {
 
 /// A voter loses power just when the server that it has elected is cut off.
 pub fn forgotten_votes(scene: &mut Scene) {
-    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
     // Longer than an election takes, and than the old leader and the voter take to acknowledge something.
     const TERM: Duration = Duration::from_secs(3);
     let mut free = Duration::ZERO;
@@ -51,7 +51,7 @@ pub fn forgotten_votes(scene: &mut Scene) {
 
 /// Two servers are killed together.
 pub fn lost_majority(scene: &mut Scene) {
-    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
     let mut free = Duration::ZERO;
     for Planned { at, mut fault, .. } in std::mem::take(plan) {
         fault.place %= servers;
@@ -67,12 +67,12 @@ pub fn lost_majority(scene: &mut Scene) {
 
 /// A server goes back to old data while two others have missed writes.
 pub fn old_disks(scene: &mut Scene) {
-    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
     // Longer than an election takes, and than a server takes that is replaced.
     const TERM: Duration = Duration::from_secs(4);
     const PAUSE: Duration = Duration::from_secs(12);
     let (drawn, mut free) = (std::mem::take(plan), Duration::ZERO);
-    // Some disks go back to the founding, when they had only an identity or a vote. Slow links draw these moments out.
+    // Some disks go back to the bootstrap, when they had only an identity or a vote. Slow links draw these moments out.
     let mut rng = Rng::named(scene.seed, "founding");
     if let Some(old) = drawn.first().filter(|_| rng.chance(300)) {
         let at = Duration::from_millis(rng.between(3_000, 5_000));
@@ -102,7 +102,7 @@ pub fn missed_joins(scene: &mut Scene) {
     // Until the new one has found the leader, and has been stable for long enough to vote.
     const AWAY: Duration = Duration::from_secs(18);
     let mut rng = Rng::named(scene.seed, "missed joins");
-    if scene.founders < 3 || scene.span < AWAY + Duration::from_secs(3) || !rng.chance(400) {
+    if scene.initial_servers < 3 || scene.span < AWAY + Duration::from_secs(3) || !rng.chance(400) {
         return;
     }
     let at = scene.span - AWAY;
@@ -110,7 +110,7 @@ pub fn missed_joins(scene: &mut Scene) {
     // An errand can outlast its time, and a later change of the servers would come in the log.
     let is_early = |planned: &Planned| !planned.fault.kind.is_errand() && planned.until < at;
     scene.draw.plan.retain(is_early);
-    let away = Fault::of(Kind::Power, rng.below(scene.founders as u64) as usize);
+    let away = Fault::of(Kind::Power, rng.below(scene.initial_servers as u64) as usize);
     scene.draw.plan.push(Planned { at, until: at + AWAY, fault: away });
     scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
 }
@@ -145,13 +145,13 @@ fn trap_at(name: &str, effect: Kind, duration: Duration) -> Fault {
 
 /// Single links break for the whole run.
 pub fn broken_links(scene: &mut Scene) {
-    let (plan, servers) = (&mut scene.draw.plan, scene.founders);
+    let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
     *plan = vec![Planned { at: Duration::from_secs(3), until: Duration::MAX, fault: Fault::broken_links(servers) }];
 }
 
 /// All faults strike servers. One at a client agent would end the connections of its clients, too.
 pub fn at_servers(scene: &mut Scene) {
-    scene.draw.plan.iter_mut().for_each(|planned| planned.fault.place %= scene.founders);
+    scene.draw.plan.iter_mut().for_each(|planned| planned.fault.place %= scene.initial_servers);
 }
 
 /// The nodes are upgraded one by one: the servers first with an odd seed, and the client agents first with an even one.
@@ -178,7 +178,11 @@ pub fn failures(scene: &mut Scene) {
         };
         plan.push(Planned { at, until, fault });
         if rng.chance(500) {
-            plan.push(Planned { at, until, fault: Fault::of(Kind::Kill, rng.below(scene.founders as u64) as usize) });
+            plan.push(Planned {
+                at,
+                until,
+                fault: Fault::of(Kind::Kill, rng.below(scene.initial_servers as u64) as usize),
+            });
         }
         at = until + Duration::from_millis(rng.between(3_000, 8_000));
     }

@@ -21,8 +21,8 @@ use crate::workload::registers::Registers;
 pub const LONG: &str = "long";
 /// These workloads fit every cluster, and every seed gives them clients. So they need a smaller chance than the others.
 const COMMON: [&str; 6] = ["generated", "locks", "watchers", "readers", "freshness", "bystanders"];
-/// By then a cluster without faults is founded, and its clients are at work.
-const FOUNDED: Duration = Duration::from_secs(4);
+/// By then a cluster without faults is bootstrapped, and its clients are at work.
+const BOOTSTRAPPED: Duration = Duration::from_secs(4);
 /// Without a scenario, a short run has at most so many kinds of faults, and traps.
 const KINDS: usize = 5;
 /// Of a thousand short runs, so many have each of the audits that belong to no workload.
@@ -60,7 +60,7 @@ pub(super) fn plays(name: &str, rng: &mut Rng) -> bool {
 pub(super) fn thin_faults(scene: &mut Scene) {
     let plan = &mut scene.draw.plan;
     if Rng::named(scene.seed, "short/founding").chance(800) {
-        plan.retain(|planned| planned.at > FOUNDED || planned.fault.kind == Kind::Grow);
+        plan.retain(|planned| planned.at > BOOTSTRAPPED || planned.fault.kind == Kind::Grow);
     }
     let mut kinds = Vec::from_iter(BTreeSet::from_iter(plan.iter().map(|planned| planned.fault.kind)));
     kinds.sort_by_cached_key(|kind| Rng::named(scene.seed, &format!("short/{kind}")).u64());

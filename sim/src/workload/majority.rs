@@ -154,7 +154,7 @@ impl Majority {
         let (mut began, node) = (trace::now(), client.http.server());
         while client.shared.storms() {
             let sent = trace::now();
-            if !self.is_founded(&client.shared) {
+            if !self.is_bootstrapped(&client.shared) {
                 began = sent;
             }
             let timeout = TIMEOUT.min((began + BOUND).saturating_sub(sent));
@@ -187,8 +187,9 @@ impl Majority {
         self.nodes.iter().any(|place| shared.hosts[*place].ip.to_string() == ip)
     }
 
-    /// Founding a cluster takes all of its first servers. So a fault can come before the majority has heard of one.
-    fn is_founded(&self, shared: &Shared) -> bool {
+    /// Bootstrapping a cluster takes all of its first servers. So a fault can come before the majority has heard of
+    /// one.
+    fn is_bootstrapped(&self, shared: &Shared) -> bool {
         let has_heard = |view: &NodeView| view.term > 0 && self.is_healthy(shared, &view.node);
         self.faulty.is_empty() || hold(&shared.observations).views.iter().any(has_heard)
     }

@@ -162,7 +162,7 @@ impl Workload for Members {
         let (servers, agents): (Vec<usize>, Vec<usize>) = (0..judge.nodes.len()).partition(is_server);
         // The others must be able to agree without it, and must not remove it at once.
         let setup = &calm.shared.setup;
-        let spare = setup.founders > 2 && setup.autopilot.is_none_or(|autopilot| !autopilot.cleanup);
+        let spare = setup.initial_servers > 2 && setup.autopilot.is_none_or(|autopilot| !autopilot.cleanup);
         let mortal = [&agents[..], if spare { &servers[..] } else { &[] }].concat();
         if mortal.is_empty() {
             return Ok(());

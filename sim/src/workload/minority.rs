@@ -63,7 +63,7 @@ impl Workload for Minority {
     }
 
     fn fits(&self, setup: &Setup) -> bool {
-        setup.founders > 1
+        setup.initial_servers > 1
     }
 
     fn about(&self) -> About {

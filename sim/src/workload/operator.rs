@@ -45,7 +45,7 @@ pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
     let mut operator = Operator { player, world, shared, nodes, http, rng, admin: admin.map(Admin), older: None };
     if let Some(admin) = &mut operator.admin {
         operator.shared.errands.set_busy(true);
-        admin.found().await;
+        admin.bootstrap().await;
         operator.shared.errands.set_busy(false);
     }
     loop {

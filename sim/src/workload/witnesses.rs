@@ -54,11 +54,11 @@ impl Workload for Witnesses {
     }
 
     fn fits(&self, setup: &Setup) -> bool {
-        setup.founders > 1
+        setup.initial_servers > 1
     }
 
     async fn play(&self, client: Client) {
-        let servers = &client.nodes[..client.shared.setup.founders];
+        let servers = &client.nodes[..client.shared.setup.initial_servers];
         let [readers, renewers] =
             ["reader", "renewer"].map(|role| Vec::from_iter(servers.iter().map(|own| client.beside(role, &[*own]))));
         let mut witness = Witness { pusher: client.beside("pusher", servers), readers, renewers, client };

@@ -37,7 +37,7 @@ impl Secrets {
             EnrollmentView::of(state).datacenters().admitted().filter(|row| !row.datacenter.roll.servers.is_empty())
         {
             hash.update(row.datacenter.name.as_bytes());
-            hash.update(row.datacenter.founder.as_bytes());
+            hash.update(row.datacenter.first_server.as_bytes());
         }
         Some(Secrets::Settled(codec::hex(hash.finish().as_ref())))
     }

@@ -43,9 +43,9 @@ pub struct Config {
     pub data_dir: Option<PathBuf>,
     /// Whether this node is a server. Otherwise it is a client agent, which asks servers.
     pub server: bool,
-    /// Whether a server without data founds a cluster alone.
+    /// Whether a server without data bootstraps a cluster alone.
     pub bootstrap: bool,
-    /// The number of servers that found a cluster together. 0 if this server does not found one.
+    /// The number of servers that bootstrap a cluster together. 0 if this server does not bootstrap one.
     pub bootstrap_expect: u32,
     /// Whether this server has all data but no vote.
     pub read_replica: bool,
@@ -133,7 +133,7 @@ pub struct Config {
     /// `performance.worker_threads`. `None` follows the machine.
     #[doc(hidden)]
     pub worker_threads: Option<usize>,
-    /// Whether a cluster that this server helps to found serves no client until a backup is restored.
+    /// Whether a cluster that this server helps to bootstrap serves no client until a backup is restored.
     pub await_restore: bool,
     /// `performance.lease_reads`
     #[doc(hidden)]

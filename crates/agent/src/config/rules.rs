@@ -279,7 +279,7 @@ fn data_dir(read: &Read, dev: bool) -> Result<Option<PathBuf>> {
     }
 }
 
-/// Reads `bootstrap` and `bootstrap_expect`, which both decide how a cluster is founded.
+/// Reads `bootstrap` and `bootstrap_expect`, which both decide how a cluster is bootstrapped.
 fn bootstrap(
     read: &Read,
     dev: bool,
@@ -328,7 +328,7 @@ fn bootstrap(
         warnings
             .push("bootstrap is set: only one server of a cluster may ever have it; bootstrap_expect is safer".into());
     }
-    // With `-dev`, the server founds a cluster alone. Other servers without data wait until they can join one.
+    // With `-dev`, the server bootstraps a cluster alone. Other servers without data wait until they can join one.
     Ok((written || expect == 1 || (dev && server && expect == 0), expect))
 }
 
@@ -471,7 +471,7 @@ fn history(read: &Read) -> Result<History> {
 
 fn autopilot(read: &Read, bootstrap_expect: u32) -> Result<Autopilot> {
     // With three voters, a dead one stays: removing it would not help the others, and it may come back.
-    let founders = if bootstrap_expect >= FEW { i64::from(FEW) } else { 0 };
+    let initial_servers = if bootstrap_expect >= FEW { i64::from(FEW) } else { 0 };
     let trailing = i64::try_from(limits::MAX_TRAILING_LOGS).unwrap_or(i64::MAX);
     let most = i64::try_from(limits::MAX_SERVERS).unwrap_or(i64::MAX);
     let stable = read.parsed("autopilot.server_stabilization_time", |text| Ok(time(text)?.unwrap_or_default()))?;
@@ -479,7 +479,7 @@ fn autopilot(read: &Read, bootstrap_expect: u32) -> Result<Autopilot> {
         cleanup_dead_servers: read.flag("autopilot.cleanup_dead_servers", true),
         last_contact_threshold: read.duration("autopilot.last_contact_threshold", limits::LAST_CONTACT_THRESHOLD)?,
         max_trailing_logs: read.number("autopilot.max_trailing_logs", trailing, 0, i64::MAX)?.unsigned_abs(),
-        min_quorum: read.number("autopilot.min_quorum", founders, 0, most)?.unsigned_abs(),
+        min_quorum: read.number("autopilot.min_quorum", initial_servers, 0, most)?.unsigned_abs(),
         server_stabilization_time: stable.unwrap_or(limits::STABILIZATION_TIME),
     })
 }

@@ -57,7 +57,7 @@ pub struct Settings {
     /// The settings of autopilot for a new cluster.
     pub autopilot: AutopilotConfig,
     /// The first tokens and policies, if access control is on.
-    pub founded: Option<Change>,
+    pub initial_acl: Option<Change>,
 }
 
 /// The members of the datacenter.
@@ -226,7 +226,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
             .map(|task| Retry::new(world, task, limits::RECONCILE));
     while raft.leads_in() == Some(term) {
         // This comes first, because clients may send the first token as soon as there is a leader.
-        access.note(found_access(inner, term).await);
+        access.note(initialize_acl(inner, term).await);
         let there = members.as_mut().map(|members| members.borrow_and_update().clone());
         registrar.look(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
         settings.note(keep_settings(inner, term).await);
@@ -264,14 +264,14 @@ async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Resul
 }
 
 /// Creates the first tokens and policies, if access control is on.
-async fn found_access(inner: &Inner, term: u64) -> Result<()> {
-    match &inner.settings.founded {
-        Some(founded) if founded.is_missing(&inner.raft.view().state) => {
+async fn initialize_acl(inner: &Inner, term: u64) -> Result<()> {
+    match &inner.settings.initial_acl {
+        Some(initial_acl) if initial_acl.is_missing(&inner.raft.view().state) => {
             // No token may exist while a server could still be open.
             if let Some(mode) = inner.raft.configured_acl_mode() {
                 inner.raft.propose_in(term, Command::Cluster(ClusterChange::RaiseAcl(mode))).await?;
             }
-            inner.raft.propose_in(term, Command::Acl(Box::new(founded.clone()))).await.map(drop)
+            inner.raft.propose_in(term, Command::Acl(Box::new(initial_acl.clone()))).await.map(drop)
         }
         _ => Ok(()),
     }

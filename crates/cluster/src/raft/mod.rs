@@ -133,7 +133,7 @@ pub struct Options {
     pub cluster: Cluster,
     /// The server's name and address.
     pub member: Member,
-    /// Whether to found a cluster of one server, if the data directory is empty.
+    /// Whether to bootstrap a cluster of one server, if the data directory is empty.
     pub bootstrap: bool,
     /// Makes heartbeats and election time-outs longer. See [`limits::RAFT_MULTIPLIER`].
     pub multiplier: u32,
@@ -596,12 +596,13 @@ fn config(multiplier: u32) -> Result<Config> {
     config.validate().map_err(|e| Error::Bug(format!("raft timers: {e}")))
 }
 
-/// Founds a cluster of one server. The only voter of a cluster leads at once, without waiting for an election timeout.
+/// Bootstraps a cluster of one server. The only voter of a cluster leads at once, without waiting for an election
+/// timeout.
 async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<()> {
     let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
     let id = options.cluster.identity().node;
     if !initialized && options.bootstrap {
-        options.cluster.found(options.cluster.supported_version(), options.cluster.is_for_restore()).await?;
+        options.cluster.bootstrap(options.cluster.supported_version(), options.cluster.is_for_restore()).await?;
         let members = BTreeMap::from([(id, options.member.clone())]);
         match raft.initialize(members).await {
             Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
@@ -611,7 +612,7 @@ async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<(
     let voters: Vec<Uuid> = raft.voter_ids().collect();
     if initialized && voters == [id] {
         // The oldest data of a single server has no cluster id, and its first version is unknown.
-        options.cluster.found(0, false).await?;
+        options.cluster.bootstrap(0, false).await?;
         raft.trigger().elect(false).await.map_err(|fatal| stopped(wal, &fatal))?;
     }
     Ok(())

@@ -93,11 +93,11 @@ impl Raft {
         self.inner.links.cluster.is_for_restore()
     }
 
-    /// Whether one of the founders of a cluster expects a restore. The others may be new hosts.
-    pub(super) async fn any_expects_restore(&self, founders: &BTreeMap<Uuid, Member>) -> Result<bool> {
+    /// Whether one of the initial servers of a cluster expects a restore. The others may be new hosts.
+    pub(super) async fn any_expects_restore(&self, initial_members: &BTreeMap<Uuid, Member>) -> Result<bool> {
         let request = VersionRequest { profile: true };
         let mut expects = self.is_for_restore();
-        for (id, member) in founders {
+        for (id, member) in initial_members {
             if !expects && *id != self.inner.joining.id {
                 let response = self.inner.links.ask::<call::Version>((*id, member), &request, limits::HELLO_TIMEOUT);
                 let VersionResponse { profile, .. } = response.await.map_err(|failed| failed.error)?;

@@ -40,7 +40,8 @@ pub(super) fn check_forwarded(command: &Command) -> Result<()> {
     Ok(())
 }
 
-/// What an elected leader must write before it is ready. `first_version` is that with which the cluster was founded.
+/// What an elected leader must write before it is ready. `first_version` is that with which the cluster was
+/// bootstrapped.
 pub(super) fn due_before_ready(state: &State, first_version: u8) -> Option<ClusterChange> {
     if state.cluster_version() < first_version {
         Some(ClusterChange::Upgrade { version: first_version, new: true })
@@ -83,7 +84,7 @@ impl Raft {
         Error::Retry(format!("{NO_LEADER}: {why}: {CURE}"))
     }
 
-    /// Whether the cluster is known to have the version of the previous release, or was founded with it.
+    /// Whether the cluster is known to have the version of the previous release, or was bootstrapped with it.
     pub(super) fn runs_current_version(&self) -> bool {
         self.inner.links.runs_current_version(&self.view().state)
     }

@@ -88,7 +88,7 @@ pub(crate) use watchdog::Watchdog;
 pub struct Identity {
     /// The node's id, which is stored with its data.
     pub node: Uuid,
-    /// The cluster's id. It is set once, when the node founds or joins a cluster. A client agent can follow another
+    /// The cluster's id. It is set once, when the node bootstraps or joins a cluster. A client agent can follow another
     /// cluster later, so read [`Identity::cluster()`].
     pub cluster: Arc<OnceLock<Uuid>>,
     /// Decides who may connect.

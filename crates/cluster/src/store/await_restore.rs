@@ -1,10 +1,11 @@
 //! A cluster that waits for its data. It refuses clients, which would take an empty response for the truth, and whose
 //! writes the restore would erase.
 //!
-//! The wait needs no row: the cluster's id says that it was founded for a restore, and the epoch says whether one has
-//! happened. An only server without data also begins to wait when it learns that it has displaced a server of another cluster.
-//! A server that has no cluster yet cannot know whether another founder expects a restore, so it lets no request pass.
-//! Nor does a server whose state is empty, or has an old version that the leader has yet to raise.
+//! The wait needs no row: the cluster's id says that it was bootstrapped for a restore, and the epoch says whether one
+//! has happened. An only server without data also begins to wait when it learns that it has displaced a server of
+//! another cluster. A server that has no cluster yet cannot know whether another initial server expects a restore, so
+//! it lets no request pass. Nor does a server whose state is empty, or has an old version that the leader has yet to
+//! raise.
 
 use std::time::Duration;
 
@@ -26,7 +27,7 @@ impl Store {
         self.inner.raft.is_for_restore() || self.inner.raft.is_displacing()
     }
 
-    /// Why a restore may be the wrong cure, if the cluster was not founded for one.
+    /// Why a restore may be the wrong cure, if the cluster was not bootstrapped for one.
     fn displacement(&self) -> Option<&'static str> {
         const WHY: &str = "the servers of another cluster expect one of their own at this address. To add this machine to that \
                            cluster, move its data directory away, and join without -init or -bootstrap";
@@ -58,12 +59,12 @@ impl Store {
     /// Waits as long as a request waits for a leader.
     async fn wait_for_cluster(&self) -> Result<()> {
         let world = self.world();
-        let founded = async {
+        let bootstrapped = async {
             while !self.has_started() {
                 world.sleep(limits::FORWARD_RETRY).await;
             }
         };
-        let waited = world.timeout(world.entropy.timeout(limits::LEADER_WAIT), founded).await;
+        let waited = world.timeout(world.entropy.timeout(limits::LEADER_WAIT), bootstrapped).await;
         waited.ok_or_else(|| self.inner.raft.not_current())
     }
 
@@ -122,7 +123,7 @@ impl Store {
     }
 
     /// Makes the awaited restore keep the delay of all locks that an operator has just set. It does nothing in a cluster
-    /// that was not founded for a restore, where that delay may be meant for something else.
+    /// that was not bootstrapped for a restore, where that delay may be meant for something else.
     ///
     /// # Errors
     /// As [`Store::submit`].

@@ -72,7 +72,7 @@ pub(crate) struct Settings {
     pub bind_addr: Option<IpAddr>,
     pub bootstrap_expect: u32,
     pub node_meta: BTreeMap<String, String>,
-    /// Whether this server founds a cluster alone.
+    /// Whether this server bootstraps a cluster alone.
     pub bootstrap: bool,
     pub mesh: Mesh,
     /// `translate_wan_addrs`

@@ -72,7 +72,7 @@ pub(super) async fn is_pending(world: &World, dir: &Path, server: bool) -> Resul
     }
 }
 
-/// Whether the directory was Consul's. A cluster that is founded in it lacks the data that its clients expect.
+/// Whether the directory was Consul's. A cluster that is bootstrapped in it lacks the data that its clients expect.
 pub(super) async fn has_run_in(world: &World, dir: &Path) -> bool {
     world.disk.list(dir).await.is_ok_and(|names| names.iter().any(|name| name == IMPORTED || name == "raft.consul"))
 }

@@ -66,13 +66,13 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         tokens.set_issued(&host.agent_token());
         if let (Some(server), Some(gossip), Some(wan)) = (&server, &gossip, &wan) {
             Box::pin(host.commit_init(&server.store)).await?;
-            Box::pin(host.commit_founding(&server.store)).await?;
+            Box::pin(host.commit_bootstrap(&server.store)).await?;
             host.start_server(config, &server.store, (gossip, wan, &protection.keyring));
         }
     }
     let access = Arc::new(access_control(config));
     let secondary = config.other_primary.as_ref().map(|_| tokens.clone());
-    let follow = |store| settings::follow(store, access.clone(), server::founded(config, world), secondary);
+    let follow = |store| settings::follow(store, access.clone(), server::initial_acl(config, world), secondary);
     let _settings = store.map(|store| spawn(follow(store).boxed()));
     let replication = store
         .zip(wan.clone())

@@ -267,7 +267,7 @@ async fn remove_note(world: &World, dir: &Path, name: &str) -> Result<()> {
     Ok(())
 }
 
-/// Makes a server that has set its data aside join the recovered cluster. It must not found another one.
+/// Makes a server that has set its data aside join the recovered cluster. It must not bootstrap another one.
 pub(super) async fn rejoin(world: &World, config: &mut Config, dir: &Path, data: &Data) -> Result<()> {
     if data.wal.last().is_none()
         && let Some(peers) = read_peers(world, &dir.join(APPLIED), data.id).await?

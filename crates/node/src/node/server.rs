@@ -154,15 +154,15 @@ fn leading(config: &Config, world: &World) -> leader::Settings {
             min_quorum: autopilot.min_quorum,
             server_stabilization_time: autopilot.server_stabilization_time,
         },
-        founded: founded(config, world),
+        initial_acl: initial_acl(config, world),
     }
 }
 
 /// The first tokens and policies, if the configuration has access control.
-pub(super) fn founded(config: &Config, world: &World) -> Option<Change> {
+pub(super) fn initial_acl(config: &Config, world: &World) -> Option<Change> {
     config.acl.enabled.then(|| {
         let management = config.acl.initial_management.clone().map(|secret| (world.entropy.uuid(), secret));
-        acl::founded(management, world.clock.wall().0)
+        acl::initial_acl(management, world.clock.wall().0)
     })
 }
 

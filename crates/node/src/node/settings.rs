@@ -100,12 +100,12 @@ impl ClusterView for Cluster {
 }
 
 /// Lets access control follow the cluster. Returns the task that tells the cluster of this server's configuration, and
-/// reports differences. `founded` has the first tokens and policies. `secondary` has the agent's tokens if another
+/// reports differences. `initial_acl` has the first tokens and policies. `secondary` has the agent's tokens if another
 /// datacenter is the primary one.
 pub(super) fn follow(
     store: &Store,
     access: Arc<AccessControl>,
-    founded: Option<Change>,
+    initial_acl: Option<Change>,
     secondary: Option<Arc<Tokens>>,
 ) -> impl Future<Output = ()> + use<> {
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
@@ -118,7 +118,7 @@ pub(super) fn follow(
         let mut retry = Retry::new(store.world(), "update of the access control", limits::SETTINGS_POLL);
         let mut next_handover = store.world().clock.now();
         loop {
-            retry.note(raise_acl(&store, configured, founded.as_ref()).await);
+            retry.note(raise_acl(&store, configured, initial_acl.as_ref()).await);
             if configured == AclMode::Off
                 && store.world().clock.now() >= next_handover
                 && hand_over(&store, &access).await
@@ -156,19 +156,19 @@ async fn hand_over(store: &Store, access: &AccessControl) -> bool {
 }
 
 /// The leader does this for a new cluster, unless its own file lacks access control.
-async fn raise_acl(store: &Store, configured: AclMode, founded: Option<&Change>) -> Result<()> {
+async fn raise_acl(store: &Store, configured: AclMode, initial_acl: Option<&Change>) -> Result<()> {
     let (is_current, mode) = store.here(|state| (state.is_current(), state.acl_mode()));
     if !is_current {
         return Ok(());
     }
-    let is_due = |founded: &&Change| {
-        store.here(|state| state.acl().token(ANONYMOUS).is_none() && founded.is_missing(state))
+    let is_due = |initial_acl: &&Change| {
+        store.here(|state| state.acl().token(ANONYMOUS).is_none() && initial_acl.is_missing(state))
             && !store.figures().raft.leads
     };
     if mode < configured {
         store.submit(None, Command::Cluster(ClusterChange::RaiseAcl(configured))).await?;
-    } else if let Some(founded) = founded.filter(is_due) {
-        store.submit(None, Command::Acl(founded.clone().into())).await?;
+    } else if let Some(initial_acl) = initial_acl.filter(is_due) {
+        store.submit(None, Command::Acl(initial_acl.clone().into())).await?;
     }
     Ok(())
 }

@@ -29,7 +29,7 @@ fn everything(access: Access) -> String {
 
 /// What every cluster with access control has: the built-in policies, the anonymous token, and a first token with all
 /// permissions, if the configuration has its secret. `management` is its accessor and that secret.
-pub fn founded(management: Option<(Uuid, Secret)>, created: u64) -> Change {
+pub fn initial_acl(management: Option<(Uuid, Secret)>, created: u64) -> Change {
     let policy = |name: &str, description: &str, access| Policy {
         name: name.into(),
         description: description.into(),
@@ -47,7 +47,7 @@ pub fn founded(management: Option<(Uuid, Secret)>, created: u64) -> Change {
         ..Token::default()
     };
     let first = management.map(|(accessor, secret)| (accessor, manager(secret, INITIAL_TOKEN, created)));
-    Change::Found { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
+    Change::Initialize { policies, tokens: [(ANONYMOUS, anonymous)].into_iter().chain(first).collect() }
 }
 
 /// A token with all permissions.
@@ -353,7 +353,7 @@ mod tests {
     #[test]
     fn rights_follow_policies_roles_and_identities() {
         let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
-        apply(&mut state, 0, founded(None, 0));
+        apply(&mut state, 0, initial_acl(None, 0));
         let rules = "key_prefix \"app/\" { policy = \"write\" }";
         let policy = |datacenters| Policy { name: "app".into(), rules: rules.into(), datacenters, ..Policy::default() };
         let (policy_id, role_id) = (Uuid::from_u128(50), Uuid::from_u128(51));
@@ -392,7 +392,7 @@ mod tests {
         apply(&mut state, 5, Change::SetToken { accessor, new, token, life: Some(Duration::from_millis(10)) });
         assert!(control.permissions(&state, "s").is_ok());
         assert_eq!(state.next_due(), Some(LogTime(15)));
-        apply(&mut state, 15, founded(None, 0));
+        apply(&mut state, 15, initial_acl(None, 0));
         assert_eq!(control.permissions(&state, "s").unwrap_err(), UnknownToken);
         let entry = Entry::new(LogTime(15), Command::LockPass);
         state.apply(1, &entry, &mut Vec::new());
@@ -402,7 +402,7 @@ mod tests {
     #[test]
     fn a_write_is_refused_only_if_rights_were_taken_away_since_they_were_checked() {
         let mut state = State::default();
-        apply(&mut state, 0, founded(None, 0));
+        apply(&mut state, 0, initial_acl(None, 0));
         let seen = state.index_of(Subject::Revoked);
         let write = |state: &mut State| {
             let entry = Entry { permissions: Some(seen), ..Entry::new(LogTime(0), Command::LockPass) };
@@ -421,7 +421,7 @@ mod tests {
         let control = AccessControl::new(Access::Deny, false, "dc1");
         for (policies, expected) in [(vec![READ_ONLY], Access::Read), (vec![READ_ONLY, MANAGEMENT], Access::Write)] {
             let mut state = State::default();
-            apply(&mut state, 0, founded(None, 0));
+            apply(&mut state, 0, initial_acl(None, 0));
             apply(&mut state, 0, token("s", Grants { policies, ..Grants::default() }));
             let permissions = control.permissions(&state, "s").unwrap();
             for resource in [Resource::EtcdKey, Resource::Znode, Resource::Intention, Resource::Mesh] {

@@ -30,7 +30,7 @@ mod visibility;
 pub use authorization::CommandAuthorization;
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
 pub use authorizer::{Authorizer, Filtered, Permission};
-pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, founded, manager};
+pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, initial_acl, manager};
 pub use permissions::{Access, Bearer, Denied, Permissions, Resource};
 pub use purpose::{Named, Purpose};
 pub use restrict::restricted_reads;

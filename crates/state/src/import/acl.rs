@@ -54,8 +54,8 @@ impl Records {
             return Ok(());
         }
         let mut import = Import { builder, report, refused: BTreeSet::new(), now };
-        if let Change::Found { policies, .. } = acl::founded(None, now) {
-            import.change(Change::Found { policies, tokens: Vec::new() })?;
+        if let Change::Initialize { policies, .. } = acl::initial_acl(None, now) {
+            import.change(Change::Initialize { policies, tokens: Vec::new() })?;
         }
         let steps: [(&'static str, &Deferred, Fields, Step<'a>); 5] = [
             ("policies", &self.policies, fields::POLICY, Import::policy),
@@ -86,7 +86,7 @@ impl Records {
         if self.bootstrapped || import.builder.state().acl().all_tokens().nth(1).is_some() {
             import.builder.mark_bootstrapped();
         }
-        import.change(acl::founded(None, now))
+        import.change(acl::initial_acl(None, now))
     }
 }
 

@@ -198,7 +198,7 @@ impl Row for RoleRow {
 pub enum Change {
     /// Creates what is missing of the built-in policies and tokens. A token exists if its accessor id or its secret
     /// exists.
-    Found {
+    Initialize {
         /// Policies, by id.
         policies: Vec<(Uuid, Policy)>,
         /// Tokens, by accessor id.
@@ -286,9 +286,9 @@ impl Change {
         }
     }
 
-    /// Whether the state lacks something that [`Change::Found`] creates.
+    /// Whether the state lacks something that [`Change::Initialize`] creates.
     pub fn is_missing(&self, state: &State) -> bool {
-        let (Change::Found { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
+        let (Change::Initialize { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
         let acl = &state.acl;
         policies.iter().any(|(id, _)| acl.policy(*id).is_none())
             || tokens.iter().any(|(id, token)| acl.token(*id).is_none() && acl.borne(&token.secret.0).is_none())
@@ -489,7 +489,7 @@ impl State {
     /// Executes a change.
     pub(super) fn change_acl(&mut self, change: &Change, step: &mut Step<'_>) -> Result<bool> {
         match change {
-            Change::Found { policies, tokens } => {
+            Change::Initialize { policies, tokens } => {
                 for (id, policy) in policies {
                     if self.acl.policy(*id).is_none() {
                         self.set_policy(*id, true, policy, step)?;

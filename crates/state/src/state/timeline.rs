@@ -185,7 +185,7 @@ mod tests {
         apply(state, Command::KvSet { key, value: "v".into(), flags: 0, cas: None })
     }
 
-    fn founded() -> State {
+    fn bootstrapped() -> State {
         let mut state = State::default();
         apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: FIRST_VERSION, new: true }));
         begin(&mut state, 1, None);
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn a_history_that_was_rolled_back_lacks_a_point_however_far_it_comes() {
-        let mut real = founded();
+        let mut real = bootstrapped();
         let common = write(&mut real);
         let mut rolled_back = real.clone();
         let lost = write(&mut real);
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn an_acceptance_covers_only_what_was_lost_before_it() {
-        let mut state = founded();
+        let mut state = bootstrapped();
         let lost = write(&mut state.clone());
         begin(&mut state, 2, Some(NOW));
         assert_eq!(state.judge_point(lost), Verdict::LiftFences);
@@ -233,7 +233,7 @@ mod tests {
 
     #[test]
     fn fences_rise_only_as_far_as_the_clock_allows() {
-        let mut state = founded();
+        let mut state = bootstrapped();
         let lift = |state: &mut State, seen, time| {
             apply(state, Command::Cluster(ClusterChange::LiftFences { seen, time })).revision
         };
@@ -248,7 +248,7 @@ mod tests {
 
     #[test]
     fn the_oldest_timelines_are_forgotten_and_their_points_pass() {
-        let mut state = founded();
+        let mut state = bootstrapped();
         let lost = write(&mut state.clone());
         for id in 2..=MAX_TIMELINES as u64 + 1 {
             state.entries += 1;

@@ -25,7 +25,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// `s1` founds the cluster, and the others join it.
+    /// `s1` bootstraps the cluster, and the others join it.
     pub fn new(site: &Arc<Site>, name: &str, batch_divisor: usize) -> Server {
         let role = if name == "s1" { "bootstrap_expect = 1" } else { r#"retry_join = ["10.0.1.1"]"# };
         let mut host = Host::new(site, name, role);

@@ -38,7 +38,7 @@ async fn audited(t: &Testbed, path: &str, status: u16) -> usize {
 }
 
 pub async fn syncs_with_weak_tokens(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, AUDIT]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, AUDIT]).await?;
     t.join("a1", &[DEFAULT_DENY, META]).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
     let (web, delete_web) = server.create_token(&writes("web")).await?;
@@ -104,7 +104,7 @@ pub async fn syncs_with_weak_tokens(t: &Testbed) -> Checked {
 }
 
 pub async fn syncs_without_enforcement(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
     let enforce = async |on: bool| server.put("/v1/operator/cluster", json!({"EnforceAgentTokens": on})).await;
     let file = r#"services = [{ name = "web", check = { id = "web", ttl = "1h" } }]"#;
@@ -127,7 +127,7 @@ pub async fn syncs_without_enforcement(t: &Testbed) -> Checked {
 
 pub async fn repairs_of_the_catalog(t: &Testbed) -> Checked {
     let interval = r#"check_update_interval = "20s""#;
-    t.found(&["s1"], &[interval]).await?;
+    t.bootstrap(&["s1"], &[interval]).await?;
     t.join("a1", &[interval]).await?;
     let server = t.at("s1");
     let tamper = async |node: &str, field: &str, row: Value| {
@@ -186,7 +186,7 @@ pub async fn repairs_of_the_catalog(t: &Testbed) -> Checked {
 
 /// More rows than one round of syncs or one page of a read has.
 pub async fn large_nodes(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["limits { txn_max_req_len = 60000 }"]).await?;
+    t.bootstrap(&["s1"], &["limits { txn_max_req_len = 60000 }"]).await?;
     let notes = "x".repeat(if t.pick(&[true, false]) { 9_000 } else { 7_000 });
     let rows = |row: &dyn Fn(usize) -> Value| Value::from_iter((0..70).map(row));
     let services = rows(
@@ -228,7 +228,7 @@ pub async fn large_nodes(t: &Testbed) -> Checked {
 }
 
 pub async fn syncs_after_a_cut(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
     // An agent answers when the servers have the change, and waits for that for two seconds.

@@ -151,7 +151,7 @@ pub async fn machines_from_an_image(t: &Testbed) -> Checked {
 }
 
 pub async fn clone_without_join_tokens(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     let id = t.read_file("a1", "node-id").await;
     t.write_file("a2", "node-id", id.clone()).await;

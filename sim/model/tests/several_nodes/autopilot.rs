@@ -29,7 +29,7 @@ async fn configure(t: &Testbed, field: &str, value: Value) -> Checked {
 }
 
 pub async fn votes_and_removals(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABILIZATION]).await?;
+    t.bootstrap(&THREE, &[STABILIZATION]).await?;
     let client = t.at("s1");
     // The fourth vote raises the majority, and the fifth does not.
     t.join("s4", &[]).await?;
@@ -60,7 +60,7 @@ pub async fn votes_and_removals(t: &Testbed) -> Checked {
 }
 
 pub async fn health_of_servers(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABILIZATION, "autopilot { min_quorum = 0 }"]).await?;
+    t.bootstrap(&THREE, &[STABILIZATION, "autopilot { min_quorum = 0 }"]).await?;
     let [leader, follower, other] = t.roles().await?;
     let client = t.at(follower);
     let report = |is_healthy: bool, status: &str| {
@@ -113,7 +113,7 @@ pub async fn health_of_servers(t: &Testbed) -> Checked {
 
 pub async fn read_replicas(t: &Testbed) -> Checked {
     let (replica, client) = ("read_replica = true", t.at("s1"));
-    t.found(&["s1"], &[r#"autopilot { server_stabilization_time = "2s" }"#]).await?;
+    t.bootstrap(&["s1"], &[r#"autopilot { server_stabilization_time = "2s" }"#]).await?;
     t.join("s2", &[]).await?;
     t.join("s3", &[replica]).await?;
     client.stays(4.0, RAFT, servers("s1 s2 -s3")).await?;
@@ -128,7 +128,7 @@ pub async fn read_replicas(t: &Testbed) -> Checked {
 
 /// A server that could not leave is a server like any other.
 pub async fn failed_leave(t: &Testbed) -> Checked {
-    t.found(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
+    t.bootstrap(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
     let [leader, follower, other] = t.roles().await?;
     t.cut(&[other], &[leader, follower]);
     ensure!(t.leave(other).await.is_err(), "a server leaves without the others")?;
@@ -146,7 +146,7 @@ async fn id_of(t: &Testbed, name: &'static str) -> String {
 
 /// No command of an operator takes the majority away, or reports a change that it has not made.
 pub async fn commands_beside_a_dead_voter(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, follower, dead] = t.roles().await?;
     t.kill(dead).await;
     let remove = format!("DELETE /v1/operator/raft/peer?id={}", id_of(t, follower).await);
@@ -169,7 +169,7 @@ pub async fn commands_beside_a_dead_voter(t: &Testbed) -> Checked {
 }
 
 pub async fn servers_that_come_back_changed(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABILIZATION, "autopilot { min_quorum = 0 }"]).await?;
+    t.bootstrap(&THREE, &[STABILIZATION, "autopilot { min_quorum = 0 }"]).await?;
     let client = t.at("s2");
     // Only the first server has no `retry_join`.
     t.leave("s1").await?;
@@ -192,7 +192,7 @@ pub async fn servers_that_come_back_changed(t: &Testbed) -> Checked {
 }
 
 pub async fn readiness_of_each_role(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABILIZATION]).await?;
+    t.bootstrap(&THREE, &[STABILIZATION]).await?;
     t.join("a1", &[]).await?;
     t.join("s5", &["read_replica = true"]).await?;
     for name in ["s1", "s2", "s3", "s5", "a1"] {
@@ -219,7 +219,7 @@ pub async fn readiness_of_each_role(t: &Testbed) -> Checked {
 
 /// Once the replacement of a server is ready, the cluster can spare the next one.
 pub async fn readiness_after_a_lost_disk(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.destroy("s3").await;
     t.start("s4", &[r#"node_name = "s3""#]).await?;
     t.at("s4").soon(0.0, READY, status(503)).await?;

@@ -34,7 +34,7 @@ async fn answers(client: &Client<'_>, target: &str, port: u64, ages: Option<[u64
 }
 
 pub async fn cached_answers(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let (server, agent, new) = (t.at("s1"), t.at("a1"), Some([0, 0]));
     register(t, 1).await?;
@@ -95,7 +95,7 @@ pub async fn cached_answers(t: &Testbed) -> Checked {
 }
 
 pub async fn cache_without_servers(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     let (agent, line) = (t.at("a1"), format!("GET {WEB}"));
     register(t, 1).await?;
@@ -128,7 +128,7 @@ pub async fn cache_without_servers(t: &Testbed) -> Checked {
 }
 
 pub async fn bounds_of_the_cache(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["performance { raft_multiplier = 10 }"]).await?;
+    t.bootstrap(&["s1"], &["performance { raft_multiplier = 10 }"]).await?;
     t.join("a1", &[]).await?;
     let (server, agent, other) = (t.at("s1"), t.at("a1"), format!("{WEB}&other"));
     register(t, 1).await?;
@@ -159,7 +159,7 @@ pub async fn bounds_of_the_cache(t: &Testbed) -> Checked {
 }
 
 pub async fn shared_queries(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, "limits { kv_max_value_size = 2000000 }"]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, "limits { kv_max_value_size = 2000000 }"]).await?;
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
     let (reader, _) = server.create_token(r#"key "a" { policy = "read" }"#).await?;
@@ -204,7 +204,7 @@ pub async fn shared_queries(t: &Testbed) -> Checked {
 
 /// Other permissions raise no index, and the response is too large to be copied for the queries that share it.
 pub async fn shared_queries_end_with_their_rights(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, "limits { kv_max_value_size = 2000000 }"]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, "limits { kv_max_value_size = 2000000 }"]).await?;
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let server = t.at("s1");
     let (reader, token) = server.create_token(r#"key_prefix "a/" { policy = "read" }"#).await?;
@@ -229,7 +229,7 @@ pub async fn shared_queries_end_with_their_rights(t: &Testbed) -> Checked {
 
 /// The first probe after a pause is answered before the cache has caught up, because its query needs a majority.
 pub async fn cache_after_a_pause(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &[]).await?;
     t.set_links(&THREE, &THREE, Link::Slow(Duration::from_millis(100)));
     let agent = t.at("a1");
@@ -251,8 +251,8 @@ pub async fn cache_after_a_pause(t: &Testbed) -> Checked {
 }
 
 pub async fn cache_of_another_datacenter(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN]).await?;
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     t.join("a1", &[]).await?;
     let (server, agent, remote) = (t.at("s1"), t.at("a1"), format!("{WEB}&dc=dc2"));
     let row = |port: u16| json!({"Node": "n", "Address": "a", "Service": {"Service": "web", "Port": port}});
@@ -267,7 +267,7 @@ pub async fn cache_of_another_datacenter(t: &Testbed) -> Checked {
     }
 
     server.put("/v1/agent/force-leave/t1.dc2?wan=1&prune", Value::Null).await?;
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     t.at("t1").put("/v1/catalog/register", row(2)).await?;
     for client in [&server, &agent] {
         client.soon(30.0, &format!("GET {remote}"), ok(json!([{"ServicePort": 2}]))).await?;
@@ -276,7 +276,7 @@ pub async fn cache_of_another_datacenter(t: &Testbed) -> Checked {
 }
 
 pub async fn wait_for_an_evicted_answer(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     register(t, 1).await?;
     let agent = t.at("a1");

@@ -15,7 +15,7 @@ const RULES: &str = r#"key_prefix "a/" { policy = "write" } session_prefix "" { 
 
 /// The follower is so far away that several revocations overtake each of its writes.
 pub async fn requests_beside_revocations(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, "ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, "ports { etcd = 2379 }"]).await?;
     let [leader, follower, _] = t.roles().await?;
     let admin = t.at(leader);
     let client = t.at(follower).with(&admin.create_token(RULES).await?.0);
@@ -54,7 +54,7 @@ pub async fn requests_beside_revocations(t: &Testbed) -> Checked {
 }
 
 pub async fn reused_request_ids(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     t.join("c1", &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let admin = t.at("s1");
     let (secret, deletion) = admin.create_token(RULES).await?;

@@ -35,7 +35,7 @@ async fn leave_behind(t: &Testbed, settings: &[&str]) -> Checked<[&'static str; 
     for server in THREE {
         t.change_world(server, |world| world.entropy = Arc::new(SmallPortions(world.entropy.clone())));
     }
-    t.found(&THREE, settings).await?;
+    t.bootstrap(&THREE, settings).await?;
     let [leader, _, follower] = t.roles().await?;
     t.kill(follower).await;
     for number in 0..60 {

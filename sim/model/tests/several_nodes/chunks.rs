@@ -16,7 +16,7 @@ const INSTANCES: usize = 40;
 const OUTPUT: usize = 60_000;
 
 pub async fn lists_in_chunks(t: &Testbed) -> Checked {
-    t.found(&["s1"], SETTINGS).await?;
+    t.bootstrap(&["s1"], SETTINGS).await?;
     t.join("a1", SETTINGS).await?;
     let (server, output) = (t.at("s1"), "x".repeat(OUTPUT));
     let register = async |node: &str, field: &str, row: Value| {

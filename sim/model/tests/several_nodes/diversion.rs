@@ -148,7 +148,7 @@ async fn ended_waits(
 
 async fn clients_move(t: &Testbed, fault: Fault) -> Checked {
     let disks = t.mount_disks(&THREE);
-    t.found(&THREE, &[STABLE, PORTS]).await?;
+    t.bootstrap(&THREE, &[STABLE, PORTS]).await?;
     t.join("a1", &["ports { dns = 8600 }"]).await?;
     let [leader, other, server] = t.roles().await?;
     let ahead = t.at(leader);
@@ -233,7 +233,7 @@ pub async fn clients_behind_a_cut(t: &Testbed) -> Checked {
 
 /// Neither steady writes nor the replacement of a silent leader ends a wait.
 pub async fn clients_in_an_election(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE, PORTS]).await?;
+    t.bootstrap(&THREE, &[STABLE, PORTS]).await?;
     let [leader, _, server] = t.roles().await?;
     let writes = async {
         for number in 0..100 {
@@ -251,7 +251,7 @@ pub async fn clients_in_an_election(t: &Testbed) -> Checked {
 
 /// If no server is better off, stale data is still served, and only those waits end that lose nothing by it.
 pub async fn clients_without_any_leader(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE, PORTS]).await?;
+    t.bootstrap(&THREE, &[STABLE, PORTS]).await?;
     register(t, "s1").await?;
     let outage = async {
         t.cut(&THREE, &THREE);

@@ -8,7 +8,7 @@ use crate::testbed::{AGENT_TOKEN, DEFAULT_DENY, THREE, Testbed};
 use crate::{Checked, ensure};
 
 pub async fn conditional_writes_at_all_servers(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "connect { enabled = true }"]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "connect { enabled = true }"]).await?;
     let admin = t.at("s1");
     let policy = admin.create("/v1/acl/policy", json!({"Name": "p"})).await?;
     let role = admin.create("/v1/acl/role", json!({"Name": "r"})).await?;

@@ -167,8 +167,8 @@ pub async fn unfollow_never_leads_to_the_drill(t: &Testbed) -> Checked {
 /// The copy has the configuration of its original, which names the other datacenter.
 pub async fn copy_without_join_tokens_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     let wan = format!("retry_join_wan = [\"{}\"]", ip("t1"));
-    t.found(&["s1"], &[&wan]).await?;
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["s1"], &[&wan]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     t.join("a1", &[]).await?;
     t.sleep(10.0).await;
     t.kill("s1").await;
@@ -232,7 +232,7 @@ pub async fn old_copy_of_the_first_server_grants_no_lock_and_stops(t: &Testbed) 
 }
 
 pub async fn old_copy_without_join_tokens_stops(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["autopilot { min_quorum = 3 }"]).await?;
+    t.bootstrap(&["s1"], &["autopilot { min_quorum = 3 }"]).await?;
     t.kill("s1").await;
     t.copy_disk("s1", "s7").await;
     t.start("s1", &[]).await?;

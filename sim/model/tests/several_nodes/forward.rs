@@ -16,7 +16,7 @@ use crate::{Checked, ensure};
 pub const STABLE: &str = r#"autopilot { cleanup_dead_servers = false }"#;
 
 async fn cluster(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE]).await?;
     t.join("a1", &[]).await
 }
 
@@ -164,7 +164,7 @@ pub async fn queries_survive_crashes(t: &Testbed) -> Checked {
 }
 
 pub async fn relayed_requests(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE]).await?;
     let [leader, follower, other] = t.roles().await?;
     let (client, relayed) = (t.at(other), "quorate_relayed_requests_total");
     client.put("/v1/kv/a", Value::Null).await?;
@@ -189,7 +189,7 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
 
 /// A query that waits at a server follows it to another one, and keeps its deadline (R8).
 pub async fn relayed_waits(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE]).await?;
     let [leader, follower, other] = t.roles().await?;
     for key in ["a", "b", "quiet"] {
         t.at(leader).put(&format!("/v1/kv/{key}"), Value::Null).await?;
@@ -245,8 +245,8 @@ pub async fn streamed_bodies(t: &Testbed) -> Checked {
 pub async fn silent_datacenter_after_a_quiet_time(t: &Testbed) -> Checked {
     const READ: &str = "GET /v1/catalog/nodes?dc=dc2";
     const REMOTE: [&str; 3] = ["t1", "t2", "t3"];
-    t.found(&["s1"], &[WAN]).await?;
-    t.found(&REMOTE, &[]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
+    t.bootstrap(&REMOTE, &[]).await?;
     for quiet in [20.0, 20.5, 21.0, 21.5] {
         t.at("s1").soon(120.0, READ, status(200)).await?;
         t.sleep(quiet).await;

@@ -15,7 +15,7 @@ fn web(id: &str) -> Value {
 }
 
 async fn start(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await
 }
 
@@ -111,7 +111,7 @@ pub async fn registrations_over_an_outage(t: &Testbed) -> Checked {
 
 /// An agent that cannot read the target of an alias does not know that it has failed.
 pub async fn alias_in_an_outage(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     let check = json!({"AliasNode": "s1", "DeregisterCriticalServiceAfter": "1m"});
     t.at("a1").put("/v1/agent/service/register", json!({"Name": "web", "Check": check})).await?;

@@ -30,13 +30,13 @@ impl Entropy for SlowApply {
 }
 
 /// Returns the leader and a follower.
-async fn found(t: &Testbed) -> Checked<[&'static str; 2]> {
+async fn bootstrap(t: &Testbed) -> Checked<[&'static str; 2]> {
     let is_slow = Arc::<AtomicBool>::default();
     for server in THREE {
         t.change_world(server, |world| world.entropy = Arc::new(SlowApply(world.entropy.clone(), is_slow.clone())));
     }
     let settings = "ports { etcd = 2379, zookeeper = 2181 }";
-    t.found(&THREE, &[STABLE, DEFAULT_DENY, AGENT_TOKEN, settings]).await?;
+    t.bootstrap(&THREE, &[STABLE, DEFAULT_DENY, AGENT_TOKEN, settings]).await?;
     let [leader, follower, _] = t.roles().await?;
     let keys = Vec::from_iter((0..2_000).map(|number| json!({"Key": format!("a/{number}"), "Value": "YQ=="})));
     t.at(leader).put("/v1/folder/content/a/", json!({"Set": keys})).await?;
@@ -64,7 +64,7 @@ async fn beside_deletion(t: &Testbed, server: &'static str, meanwhile: impl Futu
 }
 
 pub async fn renewals_beside_a_heavy_entry(t: &Testbed) -> Checked {
-    let [_, follower] = found(t).await?;
+    let [_, follower] = bootstrap(t).await?;
     let mut holders = RECIPES.map(|recipe| Contender::new(t, recipe, follower, MANAGEMENT));
     for holder in &mut holders {
         holder.open().await?;
@@ -82,7 +82,7 @@ pub async fn renewals_beside_a_heavy_entry(t: &Testbed) -> Checked {
 
 /// The end of a session is committed and not applied, when its renewal arrives.
 pub async fn lease_ends_behind_a_heavy_entry(t: &Testbed) -> Checked {
-    let [leader, _] = found(t).await?;
+    let [leader, _] = bootstrap(t).await?;
     let client = t.at(leader);
     let id = client.create("/v1/session/create", json!({"TTL": "60s"})).await?;
     let renew = format!("PUT /v1/session/renew/{id}");
@@ -97,7 +97,7 @@ pub async fn lease_ends_behind_a_heavy_entry(t: &Testbed) -> Checked {
 
 /// A transaction would end the session, but is rolled back. The renewal waits for it beyond the end of the lease.
 pub async fn renewal_that_waits_for_a_heavy_entry(t: &Testbed) -> Checked {
-    let [leader, _] = found(t).await?;
+    let [leader, _] = bootstrap(t).await?;
     let client = t.at(leader);
     let id = client.create("/v1/session/create?exact", json!({"TTL": "6s"})).await?;
     let renew = format!("PUT /v1/session/renew/{id}");

@@ -153,7 +153,7 @@ async fn admits_only_hosts(t: &Testbed, old: &[&str]) -> Checked {
 
 pub async fn move_from_a_gossip_key(t: &Testbed) -> Checked {
     let old = [KEY, ALLOW];
-    t.found(&THREE, &old).await?;
+    t.bootstrap(&THREE, &old).await?;
     t.join("a1", &old).await?;
     t.join("a2", &old).await?;
     t.leave("a2").await?;
@@ -182,7 +182,7 @@ pub async fn move_from_own_certificates(t: &Testbed) -> Checked {
         t.write_file(host, "own.pem", certificate + &private).await;
     }
     let old = [KEY, DEFAULT_DENY, AGENT_TOKEN, CERTIFICATES];
-    t.found(&THREE, &old).await?;
+    t.bootstrap(&THREE, &old).await?;
     t.join("a1", &old).await?;
     t.join("a2", &old).await?;
     t.leave("a2").await?;
@@ -197,7 +197,7 @@ pub async fn move_from_own_certificates(t: &Testbed) -> Checked {
 }
 
 pub async fn moves_that_are_refused(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
     let server = t.at("s1");
     let restart = async |settings: &[&str]| {
         t.start("s1", settings).await?;
@@ -268,7 +268,7 @@ pub async fn move_with_crashes_and_restores(t: &Testbed) -> Checked {
     let disks = t.mount_disks(&["s1", "a1"]);
     disks.values().for_each(|disk| disk.prepare("/data".as_ref()));
     let old = [KEY, DEFAULT_DENY, AGENT_TOKEN];
-    t.found(&["s1"], &old).await?;
+    t.bootstrap(&["s1"], &old).await?;
     t.at("s1").restore(&backup).await?;
     let server = foreign.at("s1");
     server.put("/v1/acl/token", json!({"SecretID": MANAGEMENT, "Policies": [{"Name": "global-management"}]})).await?;

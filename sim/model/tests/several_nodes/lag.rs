@@ -15,7 +15,7 @@ const KEYS: &str = r#"key_prefix "" { policy = "write" }"#;
 
 /// Each request follows a change that the server does not have yet.
 pub async fn server_that_lags(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let (ahead, behind) = (t.at(leader), t.at(slow));
@@ -96,7 +96,7 @@ pub async fn server_that_lags(t: &Testbed) -> Checked {
 
 /// A permission comes through a token, a role and a policy. A change or a deletion of each ends it at once.
 pub async fn revocations_at_a_server_that_lags(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let ahead = t.at(leader);
@@ -120,7 +120,7 @@ pub async fn revocations_at_a_server_that_lags(t: &Testbed) -> Checked {
 
 /// A renewal has no log entry, yet it is refused and extends nothing once its token is deleted (G1.10).
 pub async fn renewals_at_a_server_that_lags(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "ports { etcd = 2379 }"]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let ahead = t.at(leader);
@@ -146,7 +146,7 @@ pub async fn renewals_at_a_server_that_lags(t: &Testbed) -> Checked {
 /// The token is deleted between the authorization of a write and its lookup, each of which takes 250 ms. The response must
 /// not tell which rows exist after that.
 pub async fn lookup_after_a_revocation(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let ahead = t.at(leader);
@@ -171,7 +171,7 @@ pub async fn lookup_after_a_revocation(t: &Testbed) -> Checked {
 
 /// The method changes between the two reads of a login, each of which takes 250 ms (R10).
 pub async fn login_while_its_method_changes(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let ahead = t.at(leader);
@@ -194,7 +194,7 @@ pub async fn login_while_its_method_changes(t: &Testbed) -> Checked {
 }
 
 pub async fn server_without_a_leader(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, r#"acl { tokens { agent_recovery = "recovery" } }"#]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, r#"acl { tokens { agent_recovery = "recovery" } }"#]).await?;
     let (server, unknown) = (t.at("s1"), "20000000-0000-4000-8000-000000000002");
     let (token, _) = server.create_token(KEYS).await?;
     server.put("/v1/kv/a", Value::Null).await?;
@@ -234,7 +234,7 @@ pub async fn server_without_a_leader(t: &Testbed) -> Checked {
 }
 
 pub async fn leases_at_a_server_that_lags(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, "ports { etcd = 2379 }"]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     let (ahead, behind) = (t.at(leader), t.at(slow));
@@ -264,7 +264,7 @@ pub async fn leases_at_a_server_that_lags(t: &Testbed) -> Checked {
 
 /// Without access control, so that only `auth enable` protects the keys.
 pub async fn users_at_a_server_that_lags(t: &Testbed) -> Checked {
-    t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&THREE, &["ports { etcd = 2379 }"]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(250)));
     // Each call takes the fields that it knows.
@@ -304,7 +304,7 @@ pub async fn users_at_a_server_that_lags(t: &Testbed) -> Checked {
 
 /// The request arrives before the server has any entry, and so before it knows the cluster version.
 pub async fn request_at_a_new_server(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.at("s1").put("/v1/kv/f/a", "1".into()).await?;
     t.at("s1").put("/v1/folder/report/f/", json!({"Host": "h", "Revision": 1, "Error": "why"})).await?;
     t.cut(&["s1"], &["s2"]);

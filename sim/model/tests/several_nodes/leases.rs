@@ -97,7 +97,7 @@ async fn expect_handover(
 
 /// Renewals keep a lock. The last one follows another so closely that a server may answer it alone, and then dies.
 pub async fn lease_at_a_server_that_dies(t: &Testbed) -> Checked {
-    t.found(&THREE, &SETTINGS).await?;
+    t.bootstrap(&THREE, &SETTINGS).await?;
     let [leader, follower, _] = t.roles().await?;
     let mut holders = hold(t, follower, &t.at(leader).create_token(RULES).await?.0).await?;
     for pause in [2.0, 2.0, 2.0, 2.0, 0.45] {
@@ -109,7 +109,7 @@ pub async fn lease_at_a_server_that_dies(t: &Testbed) -> Checked {
 }
 
 pub async fn lease_of_a_client_that_dies(t: &Testbed) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let mut holders = hold(t, "s1", MANAGEMENT).await?;
     t.sleep(0.4).await;
     renew(&mut holders).await?;
@@ -118,7 +118,7 @@ pub async fn lease_of_a_client_that_dies(t: &Testbed) -> Checked {
 }
 
 pub async fn lease_under_a_new_leader(t: &Testbed) -> Checked {
-    t.found(&THREE, &SETTINGS).await?;
+    t.bootstrap(&THREE, &SETTINGS).await?;
     let [leader, follower, other] = t.roles().await?;
     let mut holders = hold(t, follower, MANAGEMENT).await?;
     t.sleep(4.0).await;
@@ -128,14 +128,14 @@ pub async fn lease_under_a_new_leader(t: &Testbed) -> Checked {
 }
 
 pub async fn lease_closed_behind_requests(t: &Testbed) -> Checked {
-    t.found(&THREE, &SETTINGS).await?;
+    t.bootstrap(&THREE, &SETTINGS).await?;
     verdict(join_all(hold(t, "s2", MANAGEMENT).await?.into_iter().map(Contender::close)).await)?;
     t.sleep(0.5).await;
     hold(t, "s1", MANAGEMENT).await.map(drop)
 }
 
 pub async fn lease_of_a_deleted_token(t: &Testbed) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let (token, target) = t.at("s1").create_token(RULES).await?;
     let holders = hold(t, "s1", &token).await?;
     t.at("s1").delete(&target).await?;
@@ -144,7 +144,7 @@ pub async fn lease_of_a_deleted_token(t: &Testbed) -> Checked {
 
 /// The holders come back on new connections, and present the token again and again.
 pub async fn lease_of_a_token_deleted_in_an_outage(t: &Testbed) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let (token, target) = t.at("s1").create_token(RULES).await?;
     let holders = hold(t, "s1", &token).await?;
     t.join("s1", &[]).await?;
@@ -153,7 +153,7 @@ pub async fn lease_of_a_token_deleted_in_an_outage(t: &Testbed) -> Checked {
 }
 
 pub async fn lease_without_its_permission(t: &Testbed) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let admin = t.at("s1");
     let (token, target) = admin.create_token(RULES).await?;
     let holders = hold(t, "s1", &token).await?;
@@ -164,7 +164,7 @@ pub async fn lease_without_its_permission(t: &Testbed) -> Checked {
 
 /// First the backup has the leases without their locks, and then it has neither.
 pub async fn lease_after_a_restore(t: &Testbed) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let admin = t.at("s1");
     let empty = admin.backup().await?;
     for has_leases in [true, false] {
@@ -180,7 +180,7 @@ pub async fn lease_after_a_restore(t: &Testbed) -> Checked {
 
 /// The rivals are the holders in the backup, and their leases are still alive.
 async fn restore_former_holders(t: &Testbed, is_foreign: bool) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let mut former = hold(t, "s1", MANAGEMENT).await?;
     let backup = t.at("s1").backup().await?;
     each(&mut former, async |holder| holder.release().await).await?;
@@ -205,7 +205,7 @@ pub async fn lease_of_a_lost_cluster(t: &Testbed) -> Checked {
 
 /// The survivor knows the leases, but not their locks.
 pub async fn lease_after_a_recovery(t: &Testbed) -> Checked {
-    t.found(&THREE, &SETTINGS).await?;
+    t.bootstrap(&THREE, &SETTINGS).await?;
     let [leader, follower, survivor] = t.roles().await?;
     let mut holders = open(t, leader, MANAGEMENT).await?;
     t.sleep(0.5).await;
@@ -222,7 +222,7 @@ pub async fn lease_after_a_recovery(t: &Testbed) -> Checked {
 /// Kubernetes writes its events at once, and their leases of an hour prolong no delay. A call for a lock waits, and so
 /// does the entry of an API server, which looks like a lock.
 pub async fn kubernetes_after_a_rebuild(t: &Testbed) -> Checked {
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     let client = t.at("s1");
     let grant = async |id: u64, ttl: u64| {
         client.expect("POST /v3/lease/grant", json!({"ID": id, "TTL": ttl}), status(200)).await
@@ -237,7 +237,7 @@ pub async fn kubernetes_after_a_rebuild(t: &Testbed) -> Checked {
     grant(2, 15).await.and(create("masterleases/a", 2, 0.5).await)?;
     let backup = client.backup().await?;
     t.destroy("s1").await;
-    t.found(&["s1"], &SETTINGS).await?;
+    t.bootstrap(&["s1"], &SETTINGS).await?;
     client.restore(&backup).await?;
     create("events/default/b", 1, 0.5).await?;
     grant(3, 90).await?;

@@ -23,7 +23,7 @@ fn lock(session: &str, seconds: u64) -> String {
 }
 
 pub async fn queue_of_a_lock(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, follower, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(100)));
     let (client, mut ids) = (t.at(leader), Vec::new());
@@ -68,7 +68,7 @@ pub async fn queue_of_a_lock(t: &Testbed) -> Checked {
 
 /// More sessions and waits end at one moment than one step of the leader takes.
 pub async fn many_leases(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["limits { http_max_conns_per_client = 1000 }"]).await?;
+    t.bootstrap(&["s1"], &["limits { http_max_conns_per_client = 1000 }"]).await?;
     let client = t.at("s1");
     client.expect(&lock(&session(&client, "600s", "0s").await?, 0), Value::Null, status(200)).await?;
     let sessions = join_all((0..270).map(|_| session(&client, "3s", "0s"))).await;
@@ -84,7 +84,7 @@ pub async fn many_leases(t: &Testbed) -> Checked {
 
 /// A new leader gives each session its whole life again, and the time without a majority counts against no node.
 pub async fn leases_and_leaders(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &[]).await?;
     let ([leader, second, third], client) = (t.roles().await?, t.at("a1"));
     let endless = client.create("/v1/session/create", Value::Null).await?;
@@ -109,8 +109,8 @@ pub async fn leases_and_leaders(t: &Testbed) -> Checked {
 
 /// A session from another datacenter only borrows the name of the server that has answered.
 pub async fn remote_sessions(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN]).await?;
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     let (here, there) = (t.at("s1"), t.at("t1"));
     there
         .put(

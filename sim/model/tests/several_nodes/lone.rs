@@ -72,7 +72,7 @@ fn at_most(what: &str, cost: Cost, most: Cost) -> Checked {
 
 /// The figures include the background work of their time.
 pub async fn lone_requests(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     // Followers that always answer at the same moment would both be needed.
     let [leader, first, second] = t.roles().await?;
     t.set_links(&[second], &[leader], Link::Slow(Duration::from_millis(1)));
@@ -107,7 +107,7 @@ pub async fn lone_requests(t: &Testbed) -> Checked {
 
 /// In virtual time, only a timer delays anything.
 pub async fn commits_reach_waiting_clients_at_once(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, follower, _] = t.roles().await?;
     let (ahead, behind) = (t.at(leader), t.at(follower));
     let flow = async || pace(t, leader, ("PUT", "/v1/kv/other"), WARM_UP).await;
@@ -140,7 +140,7 @@ pub async fn commits_reach_waiting_clients_at_once(t: &Testbed) -> Checked {
 
 /// One follower is a spare. Whichever of them is cut off, a request waits for a few milliseconds at most, and only once.
 pub async fn spare_follower_steps_in(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, first, second] = t.roles().await?;
     for request @ (method, target) in [("PUT", "/v1/kv/a"), ("GET", "/v1/kv/a?consistent")] {
         let mut longest = 0.0_f64;
@@ -167,7 +167,7 @@ pub async fn spare_follower_steps_in(t: &Testbed) -> Checked {
 }
 
 pub async fn routine_renewals_cause_no_round(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let leader = t.at(t.roles().await?[0]);
     let mut renewals = Vec::new();
     for _ in 0..100 {
@@ -196,7 +196,7 @@ pub async fn routine_renewals_cause_no_round(t: &Testbed) -> Checked {
 }
 
 pub async fn new_etcd_watch_misses_no_later_write(t: &Testbed) -> Checked {
-    t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&THREE, &["ports { etcd = 2379 }"]).await?;
     let [leader, follower, _] = t.roles().await?;
     let (ahead, behind) = (t.at(leader), t.at(follower));
     let put = async || ahead.expect("POST /v3/kv/put", json!({"key": "YQ=="}), status(200)).await;
@@ -218,7 +218,7 @@ pub async fn new_etcd_watch_misses_no_later_write(t: &Testbed) -> Checked {
 /// Go's client opens its watches one after the other.
 pub async fn etcd_watches_open_without_the_leader(t: &Testbed) -> Checked {
     const WATCHES: usize = 20;
-    t.found(&THREE, &["ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&THREE, &["ports { etcd = 2379 }"]).await?;
     let [leader, follower, _] = t.roles().await?;
     t.set_links(&[leader], &[follower], Link::Slow(Duration::from_millis(10)));
     let body = json!({"create_request": {"key": "YQ=="}}).to_string().repeat(WATCHES);
@@ -238,7 +238,7 @@ pub async fn etcd_watches_open_without_the_leader(t: &Testbed) -> Checked {
 /// `docs/internals/agents.md` lists the messages. A segment here is a write, so TCP's acknowledgements do not count.
 pub async fn packets_of_an_idle_host(t: &Testbed) -> Checked {
     const SECONDS: f64 = 90.0;
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &["disable_coordinates = false"]).await?;
     t.sleep(40.0).await;
     let count = || {
@@ -257,7 +257,7 @@ pub async fn packets_of_an_idle_host(t: &Testbed) -> Checked {
 }
 
 pub async fn idle_host_talks_to_one_server(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &[]).await?;
     for used in THREE {
         t.cut(&["a1"], &Vec::from_iter(THREE.into_iter().filter(|server| *server != used)));
@@ -278,7 +278,7 @@ pub async fn idle_host_talks_to_one_server(t: &Testbed) -> Checked {
 
 /// jetcd before 0.8.6 closes a watcher in this way, and waits for the server to end the stream.
 pub async fn etcd_stream_ends_with_its_last_watch(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&["s1"], &["ports { etcd = 2379 }"]).await?;
     let body = format!("{}{}", json!({"create_request": {"key": "YQ=="}}), json!({"cancel_request": {}}));
     let head = format!("POST /v3/watch HTTP/1.1\r\nHost: s1\r\nConnection: close\r\nContent-Length: {}", body.len());
     let mut stream = t.world.net.connect(SocketAddr::new(ip("s1"), 2379)).await.unwrap();

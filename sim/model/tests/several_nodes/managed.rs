@@ -161,7 +161,7 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
 }
 
 pub async fn init_replaces_no_cluster(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY]).await?;
     t.at("s1").put("/v1/kv/k", "v".into()).await?;
     t.at("s1").refuses("PUT /v1/operator/join-token", json!({}), "created with quorate agent -init").await?;
     let refused = t.start("s1", &["init = true\nbootstrap_expect = 0"]).await;

@@ -17,7 +17,7 @@ fn is(status: &str) -> Expected {
 }
 
 pub async fn hosts_in_the_catalog(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[r#"reconnect_timeout = "30s""#]).await?;
+    t.bootstrap(&["s1"], &[r#"reconnect_timeout = "30s""#]).await?;
     let server = t.at("s1");
     for agent in ["a1", "a2", "a3"] {
         t.join(agent, &[r#"node_meta { rack = "1" }"#, r#"services = [{ name = "web" }]"#]).await?;
@@ -49,7 +49,7 @@ pub async fn hosts_in_the_catalog(t: &Testbed) -> Checked {
 }
 
 pub async fn nodes_without_a_member(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, r#"reconnect_timeout = "80s""#]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, r#"reconnect_timeout = "80s""#]).await?;
     t.join("a2", &[DEFAULT_DENY]).await?;
     let (server, alive) = (t.at("s1"), json!({"Name": "serfHealth", "Status": "passing"}));
     let (named, versioned) =
@@ -87,7 +87,7 @@ pub async fn nodes_without_a_member(t: &Testbed) -> Checked {
 pub async fn servers_in_the_catalog(t: &Testbed) -> Checked {
     let join = json!({"retry_join": THREE.map(ip)}).to_string();
     let settings = ["ports { serf_lan = -1 }", r#"node_meta { rack = "1" }"#, &join];
-    t.found(&THREE, &settings).await?;
+    t.bootstrap(&THREE, &settings).await?;
     let [leader, follower, dead] = t.roles().await?;
     let version = t.at(leader).get("/v1/agent/self").await?["Config"]["Version"].take();
     let own = t.at(leader).get("/v1/catalog/service/consul").await?;
@@ -123,7 +123,7 @@ pub async fn servers_in_the_catalog(t: &Testbed) -> Checked {
 
 /// A connection that drops all packets is replaced only after 7 s. That must not end the sessions of a server.
 pub async fn server_behind_a_broken_link(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, follower, _] = t.roles().await?;
     t.cut(&[leader], &[follower]);
     t.at(leader).stays(11.0, &health(follower), is("passing")).await?;
@@ -133,7 +133,7 @@ pub async fn server_behind_a_broken_link(t: &Testbed) -> Checked {
 }
 
 pub async fn failed_server_and_a_new_leader(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, follower, dead] = t.roles().await?;
     t.kill(dead).await;
     t.at(leader).soon(14.0, &health(dead), is("critical")).await?;
@@ -145,7 +145,7 @@ pub async fn failed_server_and_a_new_leader(t: &Testbed) -> Checked {
 
 /// The new leader has missed the failure, and still lists the host as alive.
 pub async fn failed_host_and_a_new_leader(t: &Testbed) -> Checked {
-    t.found(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
+    t.bootstrap(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
     t.join("a1", &[]).await?;
     let [leader, follower, _] = t.roles().await?;
     let id = t.read_file(follower, "node-id").await;
@@ -162,7 +162,7 @@ pub async fn failed_host_and_a_new_leader(t: &Testbed) -> Checked {
 
 /// A new leader cannot probe this host, for which the others relay.
 pub async fn recovered_host_behind_a_broken_link(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &[]).await?;
     t.kill("a1").await;
     t.at("s1").soon(15.0, &health("a1"), is("critical")).await?;
@@ -176,7 +176,7 @@ pub async fn recovered_host_behind_a_broken_link(t: &Testbed) -> Checked {
 
 pub async fn coordinates(t: &Testbed) -> Checked {
     let (on, server) = ("disable_coordinates = false", t.at("s1"));
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, on]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, on]).await?;
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN, on]).await?;
     t.join("a2", &[DEFAULT_DENY, on]).await?;
     server.soon(40.0, "GET /v1/coordinate/nodes", ok(json!([{"Node": "a1"}, {"Node": "s1"}]))).await?;
@@ -192,7 +192,7 @@ pub async fn coordinates(t: &Testbed) -> Checked {
 
 /// A prune does not wait until the leader has found the failure.
 pub async fn pruned_members(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[r#"autopilot { server_stabilization_time = "2s" }"#]).await?;
+    t.bootstrap(&["s1"], &[r#"autopilot { server_stabilization_time = "2s" }"#]).await?;
     t.join("a1", &[]).await?;
     t.join("s2", &["read_replica = true"]).await?;
     for (name, seconds) in [("a1", 5.0), ("s2", 20.0)] {
@@ -206,7 +206,7 @@ pub async fn pruned_members(t: &Testbed) -> Checked {
 
 pub async fn corrected_key(t: &Testbed) -> Checked {
     let [right, wrong] = ["AAAAAAAAAAAAAAAAAAAAAA==", "AQEBAQEBAQEBAQEBAQEBAQ=="];
-    t.found(&["s1"], &[&format!("encrypt = {right:?}")]).await?;
+    t.bootstrap(&["s1"], &[&format!("encrypt = {right:?}")]).await?;
     for key in [wrong, right] {
         t.join("a1", &[&format!("encrypt = {key:?}")]).await?;
     }
@@ -216,7 +216,7 @@ pub async fn corrected_key(t: &Testbed) -> Checked {
 
 /// The last sync of a leaving server can reach the log after the leader has removed its node.
 pub async fn late_sync_of_a_server_that_has_left(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.sleep(3.0).await;
     let [leader, leaver, _] = t.roles().await?;
     let server = t.at(leader);

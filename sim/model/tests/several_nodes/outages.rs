@@ -86,7 +86,7 @@ async fn cut_off(t: &Testbed, zone: &[&'static str], all: &[&'static str]) -> Ch
 }
 
 pub async fn queries_at_a_cut_off_server(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE]).await?;
     fill(t, "s1").await?;
     cut_off(t, &[t.roles().await?[1]], &THREE).await?;
     cut_off(t, &[t.roles().await?[0]], &THREE).await
@@ -95,7 +95,7 @@ pub async fn queries_at_a_cut_off_server(t: &Testbed) -> Checked {
 /// With five servers, a search among the silent ones would take too long.
 pub async fn queries_in_a_cut_off_zone(t: &Testbed) -> Checked {
     const ALL: [&str; 5] = ["s1", "s2", "s3", "s4", "s5"];
-    t.found(&ALL, &[STABLE]).await?;
+    t.bootstrap(&ALL, &[STABLE]).await?;
     t.join("a1", &[]).await?;
     fill(t, "s1").await?;
     for zone in [&["a1", "s1", "s2"][..], &["a1", "s3", "s4"], &["a1", "s5"], &["a1"]] {
@@ -105,7 +105,7 @@ pub async fn queries_in_a_cut_off_zone(t: &Testbed) -> Checked {
 }
 
 pub async fn queries_survive_elections(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE]).await?;
     t.join("a1", &[]).await?;
     fill(t, "s1").await?;
     let at = |nodes: &[&'static str]| Vec::from_iter(nodes.iter().flat_map(|node| QUERIES.map(|it| (*node, it, None))));
@@ -132,8 +132,8 @@ pub async fn queries_survive_elections(t: &Testbed) -> Checked {
 pub async fn queries_of_another_datacenter(t: &Testbed) -> Checked {
     const QUERY: &str = "/v1/kv/a?consistent&dc=dc2";
     const REMOTE: [&str; 3] = ["t1", "t2", "t3"];
-    t.found(&THREE, &[STABLE, WAN]).await?;
-    t.found(&REMOTE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE, WAN]).await?;
+    t.bootstrap(&REMOTE, &[STABLE]).await?;
     t.join("a1", &[]).await?;
     fill(t, "t1").await?;
     let expect = async |bound: Option<f64>, cuts: &[(&[&str], &[&str])]| {

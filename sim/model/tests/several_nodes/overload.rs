@@ -12,7 +12,7 @@ use crate::testbed::{THREE, Testbed, ip};
 use crate::{Checked, ensure};
 
 pub async fn rejected_connections(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["limits { http_max_conns_per_client = 5 }"]).await?;
+    t.bootstrap(&["s1"], &["limits { http_max_conns_per_client = 5 }"]).await?;
     let connections = join_all((0..8).map(|_| t.world.net.connect(SocketAddr::new(ip("s1"), 8500)))).await;
     t.sleep(1.0).await;
     drop(connections);
@@ -29,7 +29,7 @@ async fn has_resigned(t: &Testbed, leader: &'static str, expected: f64) -> Check
 /// It hands over only when the other disks are clearly better.
 pub async fn leader_among_busy_disks(t: &Testbed) -> Checked {
     let disks = t.mount_disks(&THREE);
-    t.found(&THREE, &[STABLE]).await?;
+    t.bootstrap(&THREE, &[STABLE]).await?;
     let roles @ [leader, ..] = t.roles().await?;
     for (syncs, writes, resignations) in
         [([2_500, 0, 0], 1, 0.0), ([0, 0, 0], 10, 0.0), ([2_500, 900, 900], 10, 0.0), ([2_500, 0, 0], 30, 1.0)]
@@ -48,7 +48,7 @@ pub async fn leader_among_busy_disks(t: &Testbed) -> Checked {
 
 /// A burst of writes takes longer than a commit may, on links that are the same for all servers.
 pub async fn leader_with_a_long_queue(t: &Testbed) -> Checked {
-    t.found(&THREE, &[STABLE, "raft_logstore { wal { segment_size_mb = 16 } }"]).await?;
+    t.bootstrap(&THREE, &[STABLE, "raft_logstore { wal { segment_size_mb = 16 } }"]).await?;
     let [leader, ..] = t.roles().await?;
     t.set_links(&THREE, &THREE, Link::Narrow(1_000_000));
     let client = t.at(leader);

@@ -22,13 +22,13 @@ async fn fill(t: &Testbed, server: &'static str, percent: u64) {
     t.sleep(1.5).await;
 }
 
-async fn found(t: &Testbed, servers: &[&'static str]) -> Checked {
+async fn bootstrap(t: &Testbed, servers: &[&'static str]) -> Checked {
     servers.iter().for_each(|server| t.set_memory_used(server, 1));
-    t.found(servers, &[STABLE]).await
+    t.bootstrap(servers, &[STABLE]).await
 }
 
 pub async fn leader_without_memory(t: &Testbed) -> Checked {
-    found(t, &THREE).await?;
+    bootstrap(t, &THREE).await?;
     let [leader, follower, _] = t.roles().await?;
     let (client, large) = (t.at(follower), json!("v".repeat(100_000)));
     let session = client.create("/v1/session/create", json!({"TTL": "60s"})).await?;
@@ -56,7 +56,7 @@ pub async fn leader_without_memory(t: &Testbed) -> Checked {
 }
 
 pub async fn leader_that_stays_without_memory(t: &Testbed) -> Checked {
-    found(t, &THREE).await?;
+    bootstrap(t, &THREE).await?;
     let [leader, also_full, fit] = t.roles().await?;
     for server in [also_full, leader] {
         fill(t, server, 99).await;
@@ -93,7 +93,7 @@ async fn receive(t: &Testbed, stream: &mut BoxStream) -> (String, bool) {
 }
 
 pub async fn stalled_list_under_pressure(t: &Testbed) -> Checked {
-    found(t, &["s1"]).await?;
+    bootstrap(t, &["s1"]).await?;
     t.join("a1", &[]).await?;
     for number in 0..24 {
         t.at("s1").put(&format!("/v1/kv/k/{number}"), json!("v".repeat(400_000))).await?;
@@ -111,7 +111,7 @@ pub async fn stalled_list_under_pressure(t: &Testbed) -> Checked {
 
 pub async fn nearly_full_server_takes_no_new_work(t: &Testbed) -> Checked {
     THREE.iter().for_each(|server| t.set_memory_used(server, 1));
-    t.found(&THREE, &[STABLE, "ports { etcd = 2379, zookeeper = 2181 }"]).await?;
+    t.bootstrap(&THREE, &[STABLE, "ports { etcd = 2379, zookeeper = 2181 }"]).await?;
     t.join("a1", &[]).await?;
     let [leader, follower, third] = t.roles().await?;
     let client = t.at(follower);
@@ -155,7 +155,7 @@ pub async fn nearly_full_server_takes_no_new_work(t: &Testbed) -> Checked {
 }
 
 pub async fn rising_use_closes_the_newest_connections(t: &Testbed) -> Checked {
-    found(t, &["s1"]).await?;
+    bootstrap(t, &["s1"]).await?;
     let mut connections = Vec::new();
     // They hold nothing that a budget knows of.
     for _ in 0..16 {
@@ -173,7 +173,7 @@ pub async fn rising_use_closes_the_newest_connections(t: &Testbed) -> Checked {
 }
 
 pub async fn rising_use_spares_a_renewal_on_a_new_connection(t: &Testbed) -> Checked {
-    found(t, &["s1"]).await?;
+    bootstrap(t, &["s1"]).await?;
     let session = t.at("s1").create("/v1/session/create", json!({"TTL": "60s"})).await?;
     let mut earlier = Vec::new();
     for _ in 0..16 {
@@ -189,7 +189,7 @@ pub async fn rising_use_spares_a_renewal_on_a_new_connection(t: &Testbed) -> Che
 }
 
 pub async fn restore_fills_the_memory_that_is_planned_for_it(t: &Testbed) -> Checked {
-    found(t, &["s1"]).await?;
+    bootstrap(t, &["s1"]).await?;
     let backup = t.at("s1").backup().await?;
     let head = format!("PUT /v1/snapshot HTTP/1.1\r\nHost: localhost\r\nContent-Length: {}\r\n\r\n", backup.len());
     for (percent, words) in [(95, "HTTP/1.1 200"), (96, "refused a restore: this node uses")] {
@@ -208,7 +208,7 @@ pub async fn restore_fills_the_memory_that_is_planned_for_it(t: &Testbed) -> Che
 }
 
 pub async fn read_beside_frozen_readers(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[STABLE, r#"limits { memory = "1GiB" }"#]).await?;
+    t.bootstrap(&["s1"], &[STABLE, r#"limits { memory = "1GiB" }"#]).await?;
     t.at("s1").put("/v1/kv/k", json!("v".repeat(500_000))).await?;
     // A connection within a machine buffers little.
     let (mut frozen, mut local) = (Vec::new(), t.world.clone());
@@ -231,7 +231,7 @@ pub async fn read_beside_frozen_readers(t: &Testbed) -> Checked {
 
 pub async fn memory_of_a_neighbour(t: &Testbed) -> Checked {
     const MIB: u64 = 1 << 20;
-    found(t, &["s1"]).await?;
+    bootstrap(t, &["s1"]).await?;
     let (client, service) = (t.at("s1"), json!({"Name": "web"}));
     let leave = async |used: u64, available: u64| {
         t.set_memory_used("s1", used * MIB);
@@ -251,7 +251,7 @@ pub async fn memory_of_a_neighbour(t: &Testbed) -> Checked {
 }
 
 pub async fn restore_that_a_full_leader_refuses(t: &Testbed) -> Checked {
-    found(t, &THREE).await?;
+    bootstrap(t, &THREE).await?;
     let [leader, follower, _] = t.roles().await?;
     let backup = t.at(follower).backup().await?;
     fill(t, leader, 97).await;

@@ -26,7 +26,7 @@ pub async fn finds(t: &Testbed, node: &'static str, seconds: u32, expected: &[&s
 }
 
 pub async fn wrong_clocks_are_named(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &[]).await?;
     finds(t, "s1", 1, &[]).await?;
     for (offset, expected) in [(600, &["a1 clock_skew", "s2 clock_skew"][..]), (0, &[])] {
@@ -38,7 +38,7 @@ pub async fn wrong_clocks_are_named(t: &Testbed) -> Checked {
 }
 
 pub async fn a_lost_majority_is_named_until_it_returns(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, other, last] = t.roles().await?;
     t.kill(other).await;
     t.kill(leader).await;
@@ -52,7 +52,7 @@ pub async fn a_lost_majority_is_named_until_it_returns(t: &Testbed) -> Checked {
 }
 
 pub async fn only_refusals_of_valid_writes_are_named(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     let stale = json!([{"KV": {"Verb": "check-index", "Key": "k", "Index": 1}}]);
     for _ in 0..3 {
@@ -69,7 +69,7 @@ pub async fn only_refusals_of_valid_writes_are_named(t: &Testbed) -> Checked {
 }
 
 pub async fn blocked_locks_are_named_without_a_request(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     client.put("/v1/operator/cluster", json!({"LockDelay": "1h"})).await?;
     finds(t, "s1", 10, &["s1 locks_delayed"]).await?;
@@ -85,11 +85,11 @@ pub async fn blocked_locks_are_named_without_a_request(t: &Testbed) -> Checked {
 }
 
 pub async fn a_feature_of_a_newer_version_is_named(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let backup = t.at("s1").backup().await?;
     t.destroy("s1").await;
     t.set_version("s1", OLDEST_RUNNING_FORMAT);
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     finds(t, "s1", 1, &[]).await?;
     let answer = t.at("s1").try_restore(&backup).await;
     ensure!(answer.status == 400, "a backup of a newer version is answered {answer:?}")?;
@@ -98,7 +98,7 @@ pub async fn a_feature_of_a_newer_version_is_named(t: &Testbed) -> Checked {
 
 pub async fn overload_is_named_if_it_hits_two_clients(t: &Testbed) -> Checked {
     t.set_memory_used("s1", 1);
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let client = t.at("s1");
     let (other, _) = client.create_token(r#"key_prefix "" { policy = "write" }"#).await?;
     t.set_memory_used("s1", MEMORY / 100 * 99);
@@ -113,7 +113,7 @@ pub async fn overload_is_named_if_it_hits_two_clients(t: &Testbed) -> Checked {
 
 /// `a2` runs, but never joins again. Only the dead `a1` loses the long grace of an unknown node (N1, N5).
 pub async fn a_host_that_died_with_the_servers_fails_in_time(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     t.join("a2", &[]).await?;
     for node in ["s1", "a1", "a2"] {
@@ -128,7 +128,7 @@ pub async fn a_host_that_died_with_the_servers_fails_in_time(t: &Testbed) -> Che
 pub async fn an_agent_that_starts_first_joins_soon(t: &Testbed) -> Checked {
     t.start("a1", &[r#"retry_interval = "30s""#]).await?;
     t.sleep(4.0).await;
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.at("s1").soon(3.0, "GET /v1/agent/members", ok(json!([{}, {}]))).await?;
     t.at("a1").soon(1.0, "GET /v1/catalog/services", status(200)).await?;
     finds(t, "a1", 1, &[]).await

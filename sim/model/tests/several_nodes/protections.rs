@@ -12,9 +12,9 @@ const CONTENT: &str = "GET /v1/folder/content/g/";
 
 /// `u1` has a copy of the copy of `t1`, and the keys become secret after they were copied.
 pub async fn protections_follow_copies(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN]).await?;
-    t.found(&["t1"], &[COPY]).await?;
-    t.found(&["u1"], &[&COPY.replace("dc1", "dc2")]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
+    t.bootstrap(&["t1"], &[COPY]).await?;
+    t.bootstrap(&["u1"], &[&COPY.replace("dc1", "dc2")]).await?;
     let [source, middle, last] = ["s1", "t1", "u1"].map(|server| t.at(server));
     let secrecy = |flags: [bool; 2]| ok(json!({"Keys": flags.map(|is_secret| json!({"Secret": is_secret}))}));
     last.put("/v1/folder/rule/g/", json!({"Versions": 9})).await?;

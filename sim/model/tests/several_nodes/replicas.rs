@@ -33,7 +33,7 @@ pub async fn reports(t: &Testbed, server: &'static str, kind: &str, words: &str)
 pub async fn rebuild(t: &Testbed, settings: &[&str]) -> Checked {
     t.destroy("s1").await;
     t.at("t1").put("/v1/agent/force-leave/s1.dc1?wan=1", Value::Null).await?;
-    t.found(&["s1"], settings).await?;
+    t.bootstrap(&["s1"], settings).await?;
     t.at("t1").soon(30.0, &format!("PUT /v1/agent/join/{}?wan=1", crate::testbed::ip("s1")), status(200)).await?;
     t.sleep(5.0).await;
     Ok(())
@@ -41,8 +41,8 @@ pub async fn rebuild(t: &Testbed, settings: &[&str]) -> Checked {
 
 /// The model is a map from keys to flags. Random writes meet each fault in turn, and only changed keys get a new index.
 pub async fn copies_follow_their_source(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN, "history { revisions = 12 }"]).await?;
-    t.found(&["t1"], &[COPY]).await?;
+    t.bootstrap(&["s1"], &[WAN, "history { revisions = 12 }"]).await?;
+    t.bootstrap(&["t1"], &[COPY]).await?;
     let (source, copy) = (t.at("s1"), t.at("t1"));
     source.put("/v1/kv/g/still", Value::Null).await?;
     let mut model = BTreeMap::from([("g/still", 0)]);
@@ -100,7 +100,7 @@ pub async fn copies_follow_their_source(t: &Testbed) -> Checked {
 
 pub async fn beginning_and_end_of_a_copy(t: &Testbed) -> Checked {
     for server in ["s1", "t1", "u1"] {
-        t.found(&[server], &[WAN]).await?;
+        t.bootstrap(&[server], &[WAN]).await?;
         t.at(server).put(&format!("/v1/kv/g/{server}"), Value::Null).await?;
     }
     let (copy, has) = (t.at("t1"), |key: &str| ok(json!([{"Key": key}])));
@@ -156,8 +156,8 @@ pub async fn beginning_and_end_of_a_copy(t: &Testbed) -> Checked {
 }
 
 pub async fn copy_above_the_quota(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN]).await?;
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     let (source, copy) = (t.at("s1"), t.at("t1"));
     for number in 0..8 {
         source.put(&format!("/v1/kv/g/{number}"), "x".repeat(400_000).into()).await?;
@@ -190,7 +190,7 @@ pub async fn copy_above_the_quota(t: &Testbed) -> Checked {
 pub async fn failback_of_keys(t: &Testbed) -> Checked {
     let part = COPY.replace("g/", "g/a/");
     for (server, settings) in [("s1", WAN), ("t1", COPY), ("u1", &part)] {
-        t.found(&[server], &[settings]).await?;
+        t.bootstrap(&[server], &[settings]).await?;
     }
     let unchanged = || ok(json!([{"Key": "g/a/x"}]));
     t.at("s1").put("/v1/kv/g/a/x?expire=60s", Value::Null).await?;
@@ -209,8 +209,8 @@ pub async fn failback_of_keys(t: &Testbed) -> Checked {
 }
 
 pub async fn lost_source(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[WAN]).await?;
-    t.found(&["t1"], &[COPY]).await?;
+    t.bootstrap(&["s1"], &[WAN]).await?;
+    t.bootstrap(&["t1"], &[COPY]).await?;
     let (source, copy, has) = (t.at("s1"), t.at("t1"), |flags: u64| ok(json!([{"Flags": flags}])));
     source.put("/v1/kv/g/a?flags=1", Value::Null).await?;
     let backup = source.backup().await?;
@@ -230,7 +230,7 @@ pub async fn lost_source(t: &Testbed) -> Checked {
     // A secondary that is rebuilt from its backup has a copy again, also while its source is away.
     t.destroy("t1").await;
     t.cut(&["s1"], &["t1"]);
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     copy.restore(&own_backup).await?;
     t.join("t1", &[COPY]).await?;
     copy.refuses("PUT /v1/kv/g/a", Value::Null, "read-only copy").await?;

@@ -27,23 +27,23 @@ async fn session(client: &Client<'_>, fields: Value) -> Checked<String> {
     client.create("/v1/session/create", fields).await
 }
 
-/// Only another founder expects a restore, so this server learns of it while the requests wait.
+/// Only another initial server expects a restore, so this server learns of it while the requests wait.
 pub async fn requests_before_the_founding(t: &Testbed) -> Checked {
     t.start("s1", &["bootstrap_expect = 2"]).await?;
     let client = t.at("s1");
     client.refuses("GET /v1/catalog/services?stale", Value::Null, "No cluster leader").await?;
     let read = client.expect("GET /v1/kv/a", Value::Null, status(503));
     let write = client.expect("PUT /v1/kv/b", "v".into(), status(503));
-    let founding = async {
+    let bootstrap = async {
         t.sleep(0.5).await;
         t.start("s2", &["bootstrap_expect = 2", "await_restore = true"]).await
     };
-    let ((read, write), founded) = join(join(read, write), founding).await;
-    founded.and(read).and(write).map(drop)
+    let ((read, write), bootstrapped) = join(join(read, write), bootstrap).await;
+    bootstrapped.and(read).and(write).map(drop)
 }
 
 pub async fn large_restore(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["limits { kv_max_value_size = 4000000 }"]).await?;
+    t.bootstrap(&["s1"], &["limits { kv_max_value_size = 4000000 }"]).await?;
     let client = t.at("s1");
     fill(&client).await?;
     // Together they are more than an entry of the log can have.
@@ -75,7 +75,7 @@ pub async fn large_restore(t: &Testbed) -> Checked {
 }
 
 pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN]).await?;
     let client = t.at("s1");
     client.put("/v1/kv/a", Value::Null).await?;
     client.put("/v1/operator/cluster", json!({"EnforceAgentTokens": false})).await?;
@@ -83,7 +83,7 @@ pub async fn restore_into_another_cluster(t: &Testbed) -> Checked {
     // Twice from the same backup, and then from one of the restored data.
     for round in 0..3 {
         t.destroy("s1").await;
-        t.found(&["s1"], &[]).await?;
+        t.bootstrap(&["s1"], &[]).await?;
         client.restore(&backup).await?;
         indexes.push(client.index("/v1/kv/a").await);
         client.with("").expect("GET /v1/kv/a", Value::Null, status(403)).await?;
@@ -130,7 +130,7 @@ async fn expect_lock_delay(client: &Client<'_>, seconds: f64) -> Checked {
 
 /// The lost cluster may have granted any lock after its backup, also if the new one begins without that backup.
 pub async fn a_rebuild_delays_all_locks(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     let empty = client.backup().await?;
     session(&client, json!({"TTL": "45s", "LockDelay": "0s"})).await?;
@@ -150,7 +150,7 @@ pub async fn a_rebuild_delays_all_locks(t: &Testbed) -> Checked {
 }
 
 pub async fn only_a_choice_for_this_restore_replaces_its_delay(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     let backup = client.backup().await?;
     let choose = async |delay: &str| client.put("/v1/operator/cluster", json!({"LockDelay": delay})).await;
@@ -177,7 +177,7 @@ pub async fn only_a_choice_for_this_restore_replaces_its_delay(t: &Testbed) -> C
 pub async fn restore_and_other_features(t: &Testbed) -> Checked {
     // From version 13 on, the key of a lock has no versions.
     t.set_version("s1", 12);
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     client.put("/v1/folder/rule/f/", json!({"Versions": 3})).await?;
     let ephemeral = session(&client, json!({"Behavior": "delete"})).await?;
@@ -214,7 +214,7 @@ async fn await_entries(t: &Testbed, leader: &'static str, count: u64) -> Checked
 }
 
 pub async fn interrupted_restore(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let [leader, _, restorer] = t.roles().await?;
     let (client, mut outcomes) = (t.at(leader), Vec::new());
     fill(&client).await?;
@@ -251,7 +251,7 @@ pub async fn interrupted_restore(t: &Testbed) -> Checked {
 /// Holders of a semaphore may still run after a restore or a recovery, and so may those of any lock after a recovery.
 pub async fn delays_after_a_recovery(t: &Testbed) -> Checked {
     const CONTENDER: u64 = 0xe0f6_9a2b_aa41_4de0;
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let client = t.at("s1");
     let contend = async |ttl: &str| {
         let id = session(&client, json!({"TTL": ttl, "LockDelay": "0s"})).await?;
@@ -292,7 +292,7 @@ pub async fn delays_after_a_recovery(t: &Testbed) -> Checked {
 
 /// The default quota follows the smallest server, also after a restore and while that server is down.
 pub async fn memory_of_the_smallest_server(t: &Testbed) -> Checked {
-    t.found(&THREE, &[r#"limits { memory = "12GiB" }"#]).await?;
+    t.bootstrap(&THREE, &[r#"limits { memory = "12GiB" }"#]).await?;
     let [leader, follower, _] = t.roles().await?;
     let client = t.at(leader);
     let has_quota = async |gib: u64| {

@@ -17,7 +17,7 @@ fn sets(keys: impl Iterator<Item = String>) -> Value {
 
 /// A folder with versions can be read behind the history, and one without them cannot.
 pub async fn short_history(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["history { revisions = 10 bytes = 1048576 }"]).await?;
+    t.bootstrap(&["s1"], &["history { revisions = 10 bytes = 1048576 }"]).await?;
     let client = t.at("s1");
     let write = async |key: &str, flags: u64| {
         client.put(&format!("/v1/kv/{key}?flags={flags}"), Value::Null).await?;
@@ -79,7 +79,7 @@ pub async fn short_history(t: &Testbed) -> Checked {
 }
 
 pub async fn rows_that_end(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[IDLE]).await?;
+    t.bootstrap(&["s1"], &[IDLE]).await?;
     let client = t.at("s1");
     let repeated = client.request_id(&format!("{}/1/1/0", t.world.entropy.uuid()));
     let without_born = client.request_id(&format!("{}/1", t.world.entropy.uuid()));
@@ -134,7 +134,7 @@ pub async fn rows_that_end(t: &Testbed) -> Checked {
 
 /// A watch goes through the history in steps, and splits no revision.
 pub async fn long_history_of_etcd(t: &Testbed) -> Checked {
-    t.found(&["s1"], &["ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&["s1"], &["ports { etcd = 2379 }"]).await?;
     let client = t.at("s1");
     // Four letters of base64 are three bytes.
     let put = |number: usize| json!({"request_put": {"key": format!("AA{}{}", (b'A' + number as u8 / 10) as char, number % 10)}});
@@ -161,7 +161,7 @@ pub async fn long_history_of_etcd(t: &Testbed) -> Checked {
 
 /// An index rises only with its own rows, and a restart from a checkpoint keeps it.
 pub async fn indexes_over_a_restart(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[r#"raft_snapshot_interval = "1s" raft_trailing_logs = 1"#]).await?;
+    t.bootstrap(&["s1"], &[r#"raft_snapshot_interval = "1s" raft_trailing_logs = 1"#]).await?;
     let (client, id) = (t.at("s1"), t.world.entropy.uuid().to_string());
     let node =
         |name: &str| json!({"Node": name, "Address": "a", "Service": {"Service": name}, "Check": {"Name": name}});

@@ -256,7 +256,7 @@ pub async fn host_gets_a_deleted_token_again(t: &Testbed) -> Checked {
 }
 
 pub async fn restore_names_earlier_passwords(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, "ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, "ports { etcd = 2379 }"]).await?;
     let server = t.at("s1");
     let call = async |call: &str, name: &str| {
         let user = json!({"name": name, "password": call});

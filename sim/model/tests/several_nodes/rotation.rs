@@ -380,7 +380,7 @@ pub async fn intermediate_ca_of_a_company(t: &Testbed) -> Checked {
 }
 
 pub async fn cluster_without_init(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     t.at("s1").shows(ROTATION, json!({"Step": "done", "CA": ""})).await?;
     t.at("s1").refuses(&format!("PUT {ROTATION}"), json!({"Secrets": ALL}), "not created with -init").await?;
     t.at("s1").refuses(&format!("PUT {ROTATION}/admin"), Value::Null, "not created with -init").await

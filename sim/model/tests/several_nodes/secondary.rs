@@ -22,7 +22,7 @@ const UNKNOWN: &str = "20000000-0000-4000-8000-000000000002";
 const READ: &str = "GET /v1/kv/none";
 
 pub async fn primary(t: &Testbed) -> Checked<Client<'_>> {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PRIMARY, WAN]).await.map(|()| t.at("s1"))
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PRIMARY, WAN]).await.map(|()| t.at("s1"))
 }
 
 pub async fn secondary<'a>(t: &'a Testbed, settings: &[&str]) -> Checked<Client<'a>> {
@@ -33,7 +33,7 @@ pub async fn secondary<'a>(t: &'a Testbed, settings: &[&str]) -> Checked<Client<
 
 /// Returns the leader first.
 async fn secondary_of_three(t: &Testbed) -> Checked<[&'static str; 3]> {
-    t.found(&["t1", "t2", "t3"], &[DEFAULT_DENY, PRIMARY, REPLICATION, TTL]).await?;
+    t.bootstrap(&["t1", "t2", "t3"], &[DEFAULT_DENY, PRIMARY, REPLICATION, TTL]).await?;
     t.roles_among(["t1", "t2", "t3"]).await
 }
 
@@ -219,7 +219,7 @@ pub async fn secondary_with_own_tokens(t: &Testbed) -> Checked {
     for (kind, row) in [("policy", json!({"Name": "own"})), ("role", json!({"Name": "own"})), ("token", json!({}))] {
         t.destroy("t1").await;
         source.send("PUT /v1/agent/force-leave/t1.dc2?wan=1", Value::Null).await;
-        t.found(&["t1"], &[DEFAULT_DENY]).await?;
+        t.bootstrap(&["t1"], &[DEFAULT_DENY]).await?;
         let copy = t.at("t1");
         copy.put(&format!("/v1/acl/{kind}"), row).await?;
         copy.put("/v1/config", json!({"Kind": "service-defaults", "Name": "own"})).await?;
@@ -345,7 +345,7 @@ pub async fn rebuilt_secondary(t: &Testbed) -> Checked {
     t.destroy("t1").await;
     t.cut(&["s1"], &["t1"]);
     source.delete(&target).await?;
-    t.found(&["t1"], &[DEFAULT_DENY]).await?;
+    t.bootstrap(&["t1"], &[DEFAULT_DENY]).await?;
     copy.restore(&backup).await?;
     t.join("t1", &[PRIMARY, TTL, REPLICATION, deny]).await?;
     t.sleep(5.0).await;
@@ -391,7 +391,7 @@ pub async fn logins_in_two_datacenters(t: &Testbed) -> Checked {
 pub async fn turning_access_control_on(t: &Testbed) -> Checked {
     const SERVERS: [&str; 3] = ["t1", "t2", "t3"];
     let (token, _) = primary(t).await?.create_token(&format!("{KEYS} etcd_{KEYS}")).await?;
-    t.found(&SERVERS, &[PRIMARY, "ports { etcd = 2379 }"]).await?;
+    t.bootstrap(&SERVERS, &[PRIMARY, "ports { etcd = 2379 }"]).await?;
     for server in SERVERS {
         t.reload(server, &[REPLICATION]).await?;
     }

@@ -10,7 +10,7 @@ use crate::{Checked, ensure};
 const CLUSTER: &str = "/v1/operator/cluster";
 
 pub async fn key_lists(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, "acl { enable_key_list_policy = true }"]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, "acl { enable_key_list_policy = true }"]).await?;
     let server = t.at("s1");
     server.put("/v1/kv/a/b", Value::Null).await?;
     for (level, listing) in [("read", 403), ("list", 200), ("write", 200)] {
@@ -25,7 +25,7 @@ pub async fn key_lists(t: &Testbed) -> Checked {
 
 /// One strict file closes the cluster, and only an operator opens it.
 pub async fn turning_access_control_off(t: &Testbed) -> Checked {
-    t.found(&THREE, &[]).await?;
+    t.bootstrap(&THREE, &[]).await?;
     let (server, allow, write) = (t.at("s1"), r#"acl { default_policy = "allow" }"#, "PUT /v1/kv/a");
     let lower = format!("PUT {CLUSTER}");
     server.shows(CLUSTER, json!({"ACL": "off", "SettingConflicts": []})).await?;
@@ -65,7 +65,7 @@ pub async fn turning_access_control_off(t: &Testbed) -> Checked {
 pub async fn query_times(t: &Testbed) -> Checked {
     let settings =
         r#"default_query_time = "4s" max_query_time = "8s" session_ttl_min = "5s" limits { sessions_per_client = 2 }"#;
-    t.found(&["s1"], &[settings]).await?;
+    t.bootstrap(&["s1"], &[settings]).await?;
     let server = t.at("s1");
     for (wait, seconds) in [("", 4.0), ("&wait=0s", 4.0), ("&wait=1s", 1.0), ("&wait=60s", 8.0)] {
         let (_, took) = server.timed(&format!("GET /v1/kv/a?index=99{wait}"), Value::Null).await;
@@ -89,7 +89,7 @@ pub async fn query_times(t: &Testbed) -> Checked {
 
 /// The root lives for ten years, and is replaced in the last one. Its predecessor stays while its certificates can.
 pub async fn ageing_root(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let (server, roots, day) = (t.at("s1"), "GET /v1/connect/ca/roots", 24 * 3600);
     let count = |count| ok(json!({"Roots": vec![json!({}); count]}));
     let first = server.soon(5.0, roots, count(1)).await?;
@@ -142,7 +142,7 @@ pub async fn first_token(t: &Testbed) -> Checked {
 
 /// A refusal says which permission is missing, and no write needs more than it changes.
 pub async fn least_rights(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY]).await?;
     let (admin, id) = (t.at("s1"), t.world.entropy.uuid());
     let rules = r#"service "web" { policy = "write" } query_prefix "" { policy = "read" } key_prefix "f/" { policy = "write" }"#;
     let [first, second] =
@@ -182,7 +182,7 @@ pub async fn least_rights(t: &Testbed) -> Checked {
 
 /// A summary wakes for each kind of data that it shows (R8).
 pub async fn waits_of_summaries(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let server = t.at("s1");
     let session = async || server.create("/v1/session/create", json!({})).await;
     let (holder, waiter) = (session().await?, session().await?);

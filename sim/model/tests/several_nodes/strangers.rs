@@ -114,7 +114,7 @@ async fn create_query(t: &Testbed) -> Checked<String> {
 }
 
 pub async fn requests_without_a_token(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, PORTS, "disable_coordinates = false"]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, PORTS, "disable_coordinates = false"]).await?;
     let manager = t.at("s1");
     let node = json!({"Node": "x", "Address": "a", "Service": {"Service": "x"}, "Check": {"Name": "x"}});
     manager.put("/v1/catalog/register", node).await?;
@@ -234,7 +234,7 @@ async fn send_opcodes(audit: &mut Audit<'_>) -> Checked {
 }
 
 pub async fn handshakes_without_a_token(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, PORTS]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, PORTS]).await?;
     let connect = async |token, earlier: Option<Hello>| -> Checked<Hello> {
         let mut session = Session::open(t, "s1", earlier.as_ref()).await?;
         session.log_in(token).await.map(|()| session.hello)
@@ -255,7 +255,7 @@ pub async fn handshakes_without_a_token(t: &Testbed) -> Checked {
 }
 
 pub async fn hidden_keys_in_transactions(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY]).await?;
     let manager = t.at("s1");
     let (writer, _) = manager.create_token(r#"key_prefix "own/" { policy = "write" }"#).await?;
     manager.put("/v1/kv/own/k", "1".into()).await?;
@@ -283,7 +283,7 @@ pub async fn hidden_keys_in_transactions(t: &Testbed) -> Checked {
 }
 
 pub async fn writes_without_an_entry(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY]).await?;
     let manager = t.at("s1");
     let (writer, _) = manager.create_token(r#"key_prefix "own/" { policy = "write" }"#).await?;
     let query = format!("/v1/query/{}", create_query(t).await?);

@@ -138,7 +138,7 @@ impl Testbed {
     }
 
     /// Starts the servers of a datacenter, and waits until all have a leader.
-    pub async fn found(&self, servers: &[&'static str], settings: &[&str]) -> Checked {
+    pub async fn bootstrap(&self, servers: &[&'static str], settings: &[&str]) -> Checked {
         let expect = format!("bootstrap_expect = {}", servers.len());
         let settings = [&[&*expect], settings].concat();
         join_all(servers.iter().map(|server| self.start(server, &settings))).await.into_iter().collect::<Checked>()?;

@@ -9,7 +9,7 @@ use crate::problems::finds;
 use crate::testbed::{THREE, Testbed};
 
 pub async fn a_forgotten_server_stops_nobody_and_is_named(t: &Testbed) -> Checked {
-    t.found(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
+    t.bootstrap(&THREE, &["autopilot { cleanup_dead_servers = false }"]).await?;
     t.stop("s3").await;
     t.at("s1").soon(30.0, "PUT /v1/kv/a", ok(json!(true))).await?;
     t.kill("s1").await;
@@ -45,7 +45,7 @@ pub async fn backups_of_releases(t: &Testbed) -> Checked {
     ];
     for backup in releases {
         t.destroy("s1").await;
-        t.found(&["s1"], &[]).await?;
+        t.bootstrap(&["s1"], &[]).await?;
         t.at("s1").restore(&backup.into()).await?;
     }
     Ok(())

@@ -25,7 +25,7 @@ fn instance(node: usize, port: u64) -> Value {
 }
 
 async fn start(t: &Testbed, servers: &[&'static str], instances: usize) -> Checked {
-    t.found(servers, ACL).await?;
+    t.bootstrap(servers, ACL).await?;
     t.join("a1", ACL).await?;
     for node in 0..instances {
         t.at("s1").put("/v1/catalog/register", instance(node, 1)).await?;

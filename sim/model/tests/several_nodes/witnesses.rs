@@ -26,9 +26,9 @@ pub async fn lock(client: &Client<'_>, key: &str) -> Checked<u64> {
 }
 
 /// Servers with the client agent `a1`.
-async fn found(t: &Testbed, servers: &[&'static str]) -> Checked<Disks> {
+async fn bootstrap(t: &Testbed, servers: &[&'static str]) -> Checked<Disks> {
     let disks = t.mount_disks(servers);
-    t.found(servers, &[NO_CHECKPOINTS]).await?;
+    t.bootstrap(servers, &[NO_CHECKPOINTS]).await?;
     t.join("a1", &[]).await?;
     t.sleep(10.0).await;
     Ok(disks)
@@ -64,7 +64,7 @@ async fn reports_a1(t: &Testbed, node: &'static str, expected: bool) -> Checked 
 }
 
 pub async fn agent_refuses_servers_that_were_rolled_back(t: &Testbed) -> Checked {
-    let saved = snapshots(&found(t, &THREE).await?);
+    let saved = snapshots(&bootstrap(t, &THREE).await?);
     let (agent, server) = (t.at("a1"), t.at("s1"));
     let held = lock(&agent, "job").await?;
 
@@ -98,8 +98,8 @@ pub async fn agent_refuses_servers_that_were_rolled_back(t: &Testbed) -> Checked
 pub async fn datacenter_refuses_servers_that_were_rolled_back(t: &Testbed) -> Checked {
     const REMOTE_READ: &str = "GET /v1/kv/k?dc=dc1";
     let disks = t.mount_disks(&["s1"]);
-    t.found(&["s1"], &[NO_CHECKPOINTS, &format!("retry_join_wan = [\"{}\"]", ip("t1"))]).await?;
-    t.found(&["t1"], &[]).await?;
+    t.bootstrap(&["s1"], &[NO_CHECKPOINTS, &format!("retry_join_wan = [\"{}\"]", ip("t1"))]).await?;
+    t.bootstrap(&["t1"], &[]).await?;
     t.at("t1").soon(60.0, "PUT /v1/kv/k?dc=dc1", status(200)).await?;
     let saved = snapshots(&disks);
     t.at("t1").put("/v1/kv/k?dc=dc1", json!("lost")).await?;
@@ -111,7 +111,7 @@ pub async fn datacenter_refuses_servers_that_were_rolled_back(t: &Testbed) -> Ch
 }
 
 pub async fn stopped_agent_remembers_its_last_response(t: &Testbed) -> Checked {
-    let disks = found(t, &["s1"]).await?;
+    let disks = bootstrap(t, &["s1"]).await?;
     // The agent stores this point at once, and then pauses.
     t.sleep(30.0).await;
     t.at("a1").put("/v1/kv/k", Value::Null).await?;
@@ -126,7 +126,7 @@ pub async fn stopped_agent_remembers_its_last_response(t: &Testbed) -> Checked {
 
 pub async fn rollback_without_a_witness(t: &Testbed) -> Checked {
     let disks = t.mount_disks(&["s1"]);
-    t.found(&["s1"], &[NO_CHECKPOINTS]).await?;
+    t.bootstrap(&["s1"], &[NO_CHECKPOINTS]).await?;
     let (saved, server) = (snapshots(&disks), t.at("s1"));
     let held = lock(&server, "job").await?;
     roll_back(t, &saved).await?;
@@ -138,7 +138,7 @@ pub async fn rollback_without_a_witness(t: &Testbed) -> Checked {
 }
 
 pub async fn clone_of_the_only_server_takes_no_agent(t: &Testbed) -> Checked {
-    let saved = snapshots(&found(t, &["s1"]).await?);
+    let saved = snapshots(&bootstrap(t, &["s1"]).await?);
     t.at("s1").put("/v1/kv/k", json!("production")).await?;
     boot_clone(t, &saved).await?;
     t.sleep(15.0).await;
@@ -150,7 +150,7 @@ pub async fn clone_of_the_only_server_takes_no_agent(t: &Testbed) -> Checked {
 
 /// The clone of a stopped server has all that the agent has seen, so it looks like that server at a new address.
 pub async fn agent_that_has_used_a_clone_goes_back(t: &Testbed) -> Checked {
-    let disks = found(t, &["s1"]).await?;
+    let disks = bootstrap(t, &["s1"]).await?;
     t.kill("s1").await;
     boot_clone(t, &snapshots(&disks)).await?;
     t.at("a1").soon(60.0, "PUT /v1/kv/k", status(200)).await?;
@@ -170,7 +170,7 @@ pub async fn agent_that_has_used_a_clone_goes_back(t: &Testbed) -> Checked {
 
 /// The agent has seen more than the only server that it still reaches.
 pub async fn lagging_follower_is_no_rollback(t: &Testbed) -> Checked {
-    found(t, &THREE).await?;
+    bootstrap(t, &THREE).await?;
     let ([leader, other, behind], agent) = (t.roles().await?, t.at("a1"));
     t.cut(&[behind], &[leader, other, "a1"]);
     agent.soon(20.0, "PUT /v1/kv/k", status(200)).await?;

@@ -9,7 +9,7 @@ use crate::{Checked, ensure};
 
 /// Every generated transaction that writes also sets or deletes a key. That hides a verb which is taken for a read.
 pub async fn transactions_of_one_verb(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     client.put("/v1/catalog/register", json!({"Node": "n", "SkipNodeUpdate": true})).await?;
     let session = client.create("/v1/session/create", json!({"Node": "n", "NodeChecks": []})).await?;
@@ -43,7 +43,7 @@ pub async fn transactions_of_one_verb(t: &Testbed) -> Checked {
 }
 
 pub async fn writes_without_a_change(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let client = t.at("s1");
     client.put("/v1/kv/f/stays", "1".into()).await?;
     client.put("/v1/kv/f/expires?expire=5s", "1".into()).await?;
@@ -60,7 +60,7 @@ pub async fn writes_without_a_change(t: &Testbed) -> Checked {
 
 /// The check of the canaries is background work, which can wait for seconds.
 pub async fn canary_fails_while_a_publish_waits(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let (client, machine) = (t.at("s1"), t.machine("s1"));
     let draft = json!({"Draft": "d", "Canary": "Host == h", "Set": [{"Key": "f/a", "Value": "MQ=="}]});
     let revision = client.put("/v1/folder/content/f/", draft).await?["Revision"].clone();

@@ -96,7 +96,7 @@ impl<'a> Session<'a> {
 }
 
 pub async fn znodes_at_a_server_that_lags(t: &Testbed) -> Checked {
-    t.found(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
     let [leader, _, slow] = t.roles().await?;
     t.set_links(&[leader], &[slow], Link::Slow(Duration::from_millis(150)));
     let (admin, mut session) = (t.at(leader), Session::open(t, slow, None).await?);
@@ -145,7 +145,7 @@ pub async fn znodes_at_a_server_that_lags(t: &Testbed) -> Checked {
 }
 
 pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
-    t.found(&THREE, &[PORT]).await?;
+    t.bootstrap(&THREE, &[PORT]).await?;
     let [leader, follower, other] = t.roles().await?;
     let (observer, children) = (t.at(leader), |names: &[&str]| ok(json!({"Children": names})));
     // A session that moves loses its old connection, and keeps its nodes. They are more than one entry removes.
@@ -184,7 +184,7 @@ pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
 
 /// Only a client that speaks gets renewals, and a server without a majority stops answering pings.
 pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
-    t.found(&THREE, &[PORT]).await?;
+    t.bootstrap(&THREE, &[PORT]).await?;
     let [leader, follower, _] = t.roles().await?;
     let (mut silent, mut writer) = (Session::open(t, follower, None).await?, Session::open(t, leader, None).await?);
     silent.create(0, "/own", EPHEMERAL).await?;
@@ -211,7 +211,7 @@ pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
 
 /// An event does not wait for the next ping.
 pub async fn events_between_pings(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[PORT]).await?;
+    t.bootstrap(&["s1"], &[PORT]).await?;
     let mut watcher = Session::open(t, "s1", None).await?;
     t.sleep(2.0).await;
     watcher.expect(0, opcode::GET_DATA, |out| out.bytes("/").flag(true)).await?;
@@ -224,7 +224,7 @@ pub async fn events_between_pings(t: &Testbed) -> Checked {
 /// kazoo sends no ping while it reads, here for three timeouts.
 pub async fn large_reply_on_a_slow_link(t: &Testbed) -> Checked {
     const DATA: usize = 1_000_000;
-    t.found(&["s1"], &[PORT]).await?;
+    t.bootstrap(&["s1"], &[PORT]).await?;
     let mut session = Session::open(t, "s1", None).await?;
     session.expect(0, opcode::SET_DATA, |out| out.bytes("/").bytes("x".repeat(DATA)).int(-1)).await?;
     // The link buffers four such replies.
@@ -240,7 +240,7 @@ pub async fn large_reply_on_a_slow_link(t: &Testbed) -> Checked {
 /// A client sets its watches again before its token and its digest. Their nodes change before, between and after these.
 pub async fn watches_before_credentials(t: &Testbed) -> Checked {
     const PATHS: [&str; 3] = ["/before", "/between", "/after"];
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
     let (token, _) = t.at("s1").create_token(ZNODES).await?;
     let mut writer = Session::open(t, "s1", None).await?;
     writer.log_in(MANAGEMENT).await?;
@@ -270,7 +270,7 @@ pub async fn watches_before_credentials(t: &Testbed) -> Checked {
 
 /// A sealed restore may end all sessions at any moment. So no protocol renews one until the restore is given up (G1.8).
 pub async fn renewals_in_a_sealed_restore(t: &Testbed) -> Checked {
-    t.found(&THREE, &[PORT]).await?;
+    t.bootstrap(&THREE, &[PORT]).await?;
     let [leader, follower, _] = t.roles().await?;
     let client = t.at(leader);
     let id = client.create("/v1/session/create", json!({"TTL": "60s", "NodeChecks": []})).await?;
@@ -308,7 +308,7 @@ pub async fn watches_without_the_primary(t: &Testbed) -> Checked {
 /// An open connection follows the default token. A watch that is set again without the permission fires once that is
 /// back.
 pub async fn rights_of_open_connections(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, PORT]).await?;
     let set_default = async |token: &str| t.at("s1").put("/v1/agent/token/default", json!({"Token": token})).await;
     let (mut session, mut writer) = (Session::open(t, "s1", None).await?, Session::open(t, "s1", None).await?);
     writer.log_in(MANAGEMENT).await?;
@@ -328,7 +328,7 @@ pub async fn rights_of_open_connections(t: &Testbed) -> Checked {
 /// An event arrives before the new default token does. The watches of ZooKeeper and of etcd still get it.
 pub async fn default_token_at_a_server_that_lags(t: &Testbed) -> Checked {
     let default = |token: &str| format!("acl {{ tokens {{ default = {token:?} }} }}");
-    t.found(&THREE, &[DEFAULT_DENY, PORT, "ports { etcd = 2379 }", &default(MANAGEMENT)]).await?;
+    t.bootstrap(&THREE, &[DEFAULT_DENY, PORT, "ports { etcd = 2379 }", &default(MANAGEMENT)]).await?;
     let [leader, _, slow] = t.roles().await?;
     let (mut session, mut writer) = (Session::open(t, slow, None).await?, Session::open(t, leader, None).await?);
     session.expect(0, opcode::GET_DATA, |out| out.bytes("/").flag(true)).await?;

@@ -29,7 +29,7 @@ const SEMAPHORE: Semaphore = Semaphore { prefix: "recovered-pool", limit: 1 };
 /// A minority continues with `peers.json`. Returns false if this cluster has too few servers for that.
 pub async fn recover(calm: &Calm) -> Result<bool, String> {
     let (shared, mut client) = (&calm.shared, calm.client());
-    if shared.setup.founders < 3 {
+    if shared.setup.initial_servers < 3 {
         return Ok(false);
     }
     let raft: RaftConfiguration = client.get("/v1/operator/raft/configuration").await?;
@@ -89,7 +89,7 @@ pub async fn rebuild(calm: &Calm, backup: Bytes, book: &Mutex<Book>) -> Result<(
     // A cluster that does not wait for its data is like any other new one, so the rival comes only after the restore.
     let awaits = client.rng.chance(500);
     replace_servers(calm, awaits).await;
-    let restoring = async { restore_into(&mut await_founding(calm, awaits).await?, backup.clone()).await };
+    let restoring = async { restore_into(&mut await_bootstrap(calm, awaits).await?, backup.clone()).await };
     if awaits {
         tokio::join!(restoring, contend(calm, book, lease_end)).0?;
     } else {
@@ -117,7 +117,7 @@ pub async fn rebuild(calm: &Calm, backup: Bytes, book: &Mutex<Book>) -> Result<(
 async fn rebuild_without_delay(calm: &Calm, backup: Bytes) -> Result<u64, String> {
     let awaits = calm.client().rng.chance(500);
     replace_servers(calm, awaits).await;
-    let mut client = await_founding(calm, awaits).await?;
+    let mut client = await_bootstrap(calm, awaits).await?;
     if awaits {
         end_lock_delay(&mut client).await?;
     }
@@ -175,7 +175,7 @@ async fn replace_servers(calm: &Calm, awaits: bool) {
 }
 
 /// Returns a client of the new cluster, once that has a leader.
-async fn await_founding(calm: &Calm, awaits: bool) -> Result<Client, String> {
+async fn await_bootstrap(calm: &Calm, awaits: bool) -> Result<Client, String> {
     let (mut client, retry) = (calm.client_of(calm.shared.nodes[0]), calm.retry(TIME));
     if awaits {
         while retry.again(client.get::<Value>("/v1/operator/cluster").await.map(drop)).await? {}

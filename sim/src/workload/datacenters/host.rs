@@ -102,8 +102,8 @@ async fn start(
     let data = format!("{DATA}{}", host.disk);
     client.machine.disk.prepare(Path::new(&data));
     let (shared, setup) = (&client.shared, &client.shared.setup);
-    let founders: Vec<String> =
-        shared.hosts.iter().filter(|node| node.founds()).map(|node| node.ip.to_string()).collect();
+    let initial_servers: Vec<String> =
+        shared.hosts.iter().filter(|node| node.bootstraps()).map(|node| node.ip.to_string()).collect();
     let mut keys: Vec<(&'static str, Value)> = vec![
         ("server", json!(true)),
         ("bootstrap", json!(true)),
@@ -116,7 +116,7 @@ async fn start(
         ("ports.serf_lan", json!(if setup.gossip { 8301 } else { -1 })),
         ("raft_logstore.wal.segment_size_mb", json!(quorate::limits::MIN_SEGMENT_BYTES / quorate::limits::MIB)),
         ("history.revisions", json!(setup.history)),
-        ("retry_join_wan", json!(founders)),
+        ("retry_join_wan", json!(initial_servers)),
         ("retry_interval_wan", json!("1s")),
         ("replication.prefixes", json!({format!("{HOME}/"): HOME})),
     ];

@@ -35,7 +35,7 @@ pub struct Admin(pub Client);
 
 impl Admin {
     /// Waits for the first server, creates the token of all other clients, and adds the hosts.
-    pub async fn found(&mut self) {
+    pub async fn bootstrap(&mut self) {
         let shared = self.0.shared.clone();
         self.0.http.token = admin_token(&self.0, &shared.hosts[0]).await;
         hold(&shared.secrets).admin.clone_from(&self.0.http.token);

@@ -149,7 +149,7 @@ pub(super) async fn expand(
         has_token_file: path("join_token_file").is_some(),
     };
 
-    let founds = managed.init && joined.is_none();
+    let bootstraps = managed.init && joined.is_none();
     let identity = identity(&read, &managed, joined)?;
     let required = match in_place {
         true => in_place::required(world, &read, (&managed.dir, stage), &identity, has_joined).await?,
@@ -169,9 +169,8 @@ pub(super) async fn expand(
     }
     let defaults = match in_place {
         true => Settings::new(),
-        false => {
-            check_unsupported(&read, &identity, founds).and_then(|()| defaults(&read, &managed.dir, identity.server))?
-        }
+        false => check_unsupported(&read, &identity, bootstraps)
+            .and_then(|()| defaults(&read, &managed.dir, identity.server))?,
     };
     // An empty variable in a template must not turn a protection off. Only backups are turned off in that way.
     let is_unset = |key: &str| read.value(key).is_none_or(|value| value == "" && key != "backup.dir");
@@ -259,7 +258,7 @@ fn required(dir: &Path, identity: &HostIdentity) -> Settings {
     ]
 }
 
-fn check_unsupported(read: &Read, identity: &HostIdentity, founds: bool) -> Result<()> {
+fn check_unsupported(read: &Read, identity: &HostIdentity, bootstraps: bool) -> Result<()> {
     let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
     let is_off = |key| read.value(key).is_some_and(|port| port == -1);
     let is_secondary = crate::config::acl::other_primary(read, &identity.datacenter.to_ascii_lowercase()).is_some();
@@ -271,8 +270,8 @@ fn check_unsupported(read: &Read, identity: &HostIdentity, founds: bool) -> Resu
     refuse(&["tls.defaults.ca_path", "tls.internal_rpc.ca_path"], &is_set, "nodes trust only the cluster's CA")?;
     refuse(&["ports.serf_lan", "ports.server"], &is_off, "hosts need this port")?;
     let further = "a further datacenter begins with a join token of the primary one";
-    refuse(&["retry_join_wan", "start_join_wan"], &|key| founds && is_set(key), further)?;
-    refuse(&["primary_datacenter"], &|_| founds && is_secondary, further)?;
+    refuse(&["retry_join_wan", "start_join_wan"], &|key| bootstraps && is_set(key), further)?;
+    refuse(&["primary_datacenter"], &|_| bootstraps && is_secondary, further)?;
     let names = ["auto_encrypt.dns_san", "auto_encrypt.ip_san"];
     refuse(&names, &|key| !identity.server && is_set(key), "only servers choose the names in their certificates")
 }

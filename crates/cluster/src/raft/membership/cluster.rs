@@ -1,8 +1,8 @@
 //! The two ids in a server's data directory: its own, and that of its cluster.
 //!
-//! The server that founds a cluster creates the cluster's id. Every other server gets it from the answer to its request
-//! to join, or from the first member that sends it a message. It stores the id before it answers. From then on it talks
-//! to no other cluster. So two clusters can never mix.
+//! The server that bootstraps a cluster creates the cluster's id. Every other server gets it from the answer to its
+//! request to join, or from the first member that sends it a message. It stores the id before it answers. From then on
+//! it talks to no other cluster. So two clusters can never mix.
 //!
 //! A server that has left the cluster keeps the id, because its log can still name it as a member.
 
@@ -29,10 +29,10 @@ pub struct Cluster {
     /// Prevents two tasks from storing an id at the same time.
     keeping: Arc<Mutex<()>>,
     left: Arc<AtomicBool>,
-    /// Whether this server has founded its cluster in the place of a server of another one.
+    /// Whether this server has bootstrapped its cluster in the place of a server of another one.
     is_displacing: Arc<AtomicBool>,
     supported_version: u8,
-    /// Whether a cluster that this server helps to found waits for a restore.
+    /// Whether a cluster that this server helps to bootstrap waits for a restore.
     expects_restore: bool,
 }
 
@@ -45,7 +45,7 @@ pub(crate) const LEFT: &str = "left-cluster-id";
 const DISPLACED: &str = "displaced-cluster-id";
 /// The position of [`Cluster::first_version`] in the id.
 const VERSION_BYTE: usize = 7;
-/// The end of the id of a cluster that was founded to wait for a restore.
+/// The end of the id of a cluster that was bootstrapped to wait for a restore.
 const FOR_RESTORE: &[u8] = b"await";
 
 impl Cluster {
@@ -79,13 +79,14 @@ impl Cluster {
         Cluster { supported_version: version.min(STATE_FORMAT), ..self }
     }
 
-    /// Says whether a cluster that this server helps to found waits for a restore. It changes no cluster that exists.
+    /// Says whether a cluster that this server helps to bootstrap waits for a restore. It changes no cluster that
+    /// exists.
     pub fn expecting_restore(self, expects_restore: bool) -> Self {
         Cluster { expects_restore, ..self }
     }
 
-    /// Whether the cluster was founded to wait for a restore, or will be. This is part of the id, so a server knows it
-    /// before it has any entry, and at every start.
+    /// Whether the cluster was bootstrapped to wait for a restore, or will be. This is part of the id, so a server
+    /// knows it before it has any entry, and at every start.
     pub(crate) fn is_for_restore(&self) -> bool {
         self.id().map_or(self.expects_restore, |id| id.as_bytes().ends_with(FOR_RESTORE))
     }
@@ -169,7 +170,7 @@ impl Cluster {
     }
 
     /// Creates an id for a new cluster whose servers support this version, if there is none yet.
-    pub(crate) async fn found(&self, version: u8, for_restore: bool) -> Result<()> {
+    pub(crate) async fn bootstrap(&self, version: u8, for_restore: bool) -> Result<()> {
         let new = || {
             let mut bytes = self.world.entropy.uuid().into_bytes();
             bytes[VERSION_BYTE] = version;

@@ -1,9 +1,9 @@
-//! Finds the cluster of a server, or founds a new one with others (`bootstrap_expect`).
+//! Finds the cluster of a server, or bootstraps a new one with others (`bootstrap_expect`).
 //!
 //! A server without a cluster sends hellos to the configured addresses, and to all servers that it learns of. If one
-//! of them is in a cluster, it asks to join. Otherwise the servers found a new cluster: when exactly N servers all see
-//! the same N servers, the one with the lowest id founds the cluster with all of them. If the numbers or the lists
-//! differ, nothing happens. So the same servers can never found two clusters.
+//! of them is in a cluster, it asks to join. Otherwise the servers bootstrap a new cluster: when exactly N servers all
+//! see the same N servers, the one with the lowest id bootstraps the cluster with all of them. If the numbers or the
+//! lists differ, nothing happens. So the same servers can never bootstrap two clusters.
 //!
 //! A member may be removed while it is away, and then nobody can tell it. So after a long time without a leader, a
 //! member asks to join like a new server. If it is still a member, nothing changes.
@@ -36,7 +36,7 @@ const NAME_TAKEN: &str = "a running server has this name already";
 /// How a server finds the others.
 #[derive(Debug, Clone, Default)]
 pub struct Discovery {
-    /// The number of servers that found the cluster together. 0 if this one only joins.
+    /// The number of servers that bootstrap the cluster together. 0 if this one only joins.
     pub expect: u32,
     /// The addresses of other servers, `host[:port]`.
     pub addresses: Vec<String>,
@@ -106,7 +106,7 @@ impl Joining {
         *self.answered.locked() = members;
     }
 
-    /// Remembers a server that can found a cluster, for a while. Ignores a server that only joins.
+    /// Remembers a server that can bootstrap a cluster, for a while. Ignores a server that only joins.
     fn meet(&self, world: &World, BootstrapHello { id, member, expect, .. }: &BootstrapHello) {
         if *expect == 0 {
             return;
@@ -332,19 +332,19 @@ impl Raft {
         outcome
     }
 
-    /// Founds the cluster if this server is the one to do it.
-    async fn found(&self, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+    /// Bootstraps the cluster if this server is the one to do it.
+    async fn bootstrap(&self, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
         let own = self.hello();
-        check_founder_names(&own, hellos)?;
-        check_founder_count(&own, hellos)?;
-        let Some(members) = founders(&own, hellos) else { return Ok(()) };
+        check_bootstrap_names(&own, hellos)?;
+        check_bootstrap_count(&own, hellos)?;
+        let Some(members) = initial_members(&own, hellos) else { return Ok(()) };
         debug_assert!(
             !own.initialized && members.len() == own.expect as usize,
             "a cluster is founded twice, or by the wrong number"
         );
         debug_assert_eq!(members.keys().next(), Some(&own.id), "another server must found the cluster");
         let version = self.common_version(members.clone().into_iter().collect()).await?;
-        self.inner.links.cluster.found(version, self.any_expects_restore(&members).await?).await?;
+        self.inner.links.cluster.bootstrap(version, self.any_expects_restore(&members).await?).await?;
         tracing::info!(servers = members.len(), "founding the cluster");
         probe!("a founder has stored the id of its cluster, and has no log yet");
         match self.inner.raft.initialize(members).await {
@@ -375,8 +375,8 @@ impl From<Error> for JoinError {
     }
 }
 
-/// Refuses to found a cluster while two of its servers have one name.
-fn check_founder_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+/// Refuses to bootstrap a cluster while two of its servers have one name.
+fn check_bootstrap_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
     let all = hellos.iter().map(|(_, hello)| hello).chain([own]);
     let members = Vec::from_iter(all.filter(|hello| hello.expect > 1).map(|hello| &hello.member));
     for one in &members {
@@ -391,8 +391,9 @@ fn check_founder_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHel
     Ok(())
 }
 
-/// Says why waiting founds no cluster. With more servers than expected, two groups of them could each found one.
-fn check_founder_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
+/// Says why waiting bootstraps no cluster. With more servers than expected, two groups of them could each bootstrap
+/// one.
+fn check_bootstrap_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
     let (expect, seen) = (own.expect, own.sees.len());
     let mut others = hellos.iter().map(|(_, hello)| hello);
     let why = match others.find(|other| ![0, expect].contains(&other.expect)) {
@@ -407,11 +408,12 @@ fn check_founder_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHel
     )))
 }
 
-/// The members of the new cluster, if the server `own` has to found it. There must be exactly as many as expected. Each
-/// of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not count.
-fn founders(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Option<BTreeMap<Uuid, Member>> {
+/// The members of the new cluster, if the server `own` has to bootstrap it. There must be exactly as many as expected.
+/// Each of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not
+/// count.
+fn initial_members(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Option<BTreeMap<Uuid, Member>> {
     let members: BTreeMap<Uuid, Member> = own.sees.iter().cloned().collect();
-    // A server that only joins cannot found another cluster, so it does not matter whether others see it.
+    // A server that only joins cannot bootstrap another cluster, so it does not matter whether others see it.
     let answered = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.expect > 0);
     let answered: BTreeMap<Uuid, &BootstrapHello> = answered.map(|hello| (hello.id, hello)).collect();
     let agrees = |hello: &BootstrapHello| !hello.initialized && hello.expect == own.expect && hello.ids() == own.ids();
@@ -423,8 +425,8 @@ fn founders(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Op
     (all && members.keys().next() == Some(&own.id)).then_some(members)
 }
 
-/// Finds or founds the cluster. Later, reports a new address, and joins again if the server was removed. Runs until the
-/// node stops or leaves.
+/// Finds or bootstraps the cluster. Later, reports a new address, and joins again if the server was removed. Runs until
+/// the node stops or leaves.
 pub(crate) async fn run(raft: Raft) {
     let (world, joining) = (&raft.inner.world, &raft.inner.joining);
     let has_left = || raft.inner.links.cluster.has_left();
@@ -462,7 +464,7 @@ pub(crate) async fn run(raft: Raft) {
             // The leader itself has a new address.
             _ if raft.lead().is_ok() => raft.join(raft.wish(lost)).await.map_err(JoinError::from),
             false => raft.ask_any_to_join(&members, &raft.wish(lost)).await,
-            true if !raft.initialized() => raft.found(&hellos).await.map_err(JoinError::from),
+            true if !raft.initialized() => raft.bootstrap(&hellos).await.map_err(JoinError::from),
             true => Ok(()),
         };
         if let Err(JoinError::NameTaken(error)) = &tried {
@@ -478,8 +480,8 @@ pub(crate) async fn run(raft: Raft) {
             return;
         }
         drop(leaving);
-        // Servers that found a cluster must see each other at the same time. So a server that waits for others pauses
-        // only briefly.
+        // Servers that bootstrap a cluster must see each other at the same time. So a server that waits for others
+        // pauses only briefly.
         let alone = hellos.is_empty() && joining.discovery.expect < 2;
         let pause = match looks {
             true if alone => joining.discovery.interval.max(limits::HELLO_INTERVAL),
@@ -507,25 +509,25 @@ mod tests {
     #[test]
     fn servers_say_why_they_found_no_cluster() {
         let other = |expect| [("10.0.0.2:8300".parse().unwrap(), BootstrapHello { expect, ..hello(2, &[]) })];
-        let why = |sees: &[u128], expect| check_founder_count(&hello(1, sees), &other(expect)).err();
+        let why = |sees: &[u128], expect| check_bootstrap_count(&hello(1, sees), &other(expect)).err();
         assert!(why(&[1, 2, 3], 3).or(why(&[1], 0)).is_none());
         assert!(why(&[1, 2, 3, 4], 3).unwrap().to_string().contains("4 servers have bootstrap_expect"));
         assert!(why(&[1, 2], 5).unwrap().to_string().contains("n2 has bootstrap_expect 5"));
     }
 
-    fn founds(own: &BootstrapHello, others: &[BootstrapHello]) -> bool {
+    fn bootstraps(own: &BootstrapHello, others: &[BootstrapHello]) -> bool {
         let address = SocketAddr::from(([10, 0, 0, 1], 8300));
         let hellos: Vec<_> = others.iter().map(|hello| (address, hello.clone())).collect();
-        founders(own, &hellos).is_some_and(|members| members.len() == 3)
+        initial_members(own, &hellos).is_some_and(|members| members.len() == 3)
     }
 
     #[test]
     fn exactly_as_many_as_expected_that_see_each_other_found_a_cluster_and_the_lowest_does_it() {
         let all = [1, 2, 3];
         let [one, two, three] = all.map(|id| hello(id, &all));
-        assert!(founds(&one, &[two.clone(), three.clone()]));
-        assert!(!founds(&two, &[one.clone(), three.clone()]), "it is not the lowest");
-        assert!(!founds(&one, std::slice::from_ref(&two)), "one was not heard in this round");
+        assert!(bootstraps(&one, &[two.clone(), three.clone()]));
+        assert!(!bootstraps(&two, &[one.clone(), three.clone()]), "it is not the lowest");
+        assert!(!bootstraps(&one, std::slice::from_ref(&two)), "one was not heard in this round");
         let wrong: [(&str, BootstrapHello); 4] = [
             ("it sees one more", hello(3, &[1, 2, 3, 4])),
             ("it does not see all", hello(3, &[1, 3])),
@@ -533,13 +535,13 @@ mod tests {
             ("it expects another number", BootstrapHello { expect: 5, ..three.clone() }),
         ];
         for (why, third) in wrong {
-            assert!(!founds(&one, &[two.clone(), third]), "{why}");
+            assert!(!bootstraps(&one, &[two.clone(), third]), "{why}");
         }
-        assert!(!founds(&one, &[two.clone(), three, hello(4, &[1, 2, 3])]), "a fourth is there");
+        assert!(!bootstraps(&one, &[two.clone(), three, hello(4, &[1, 2, 3])]), "a fourth is there");
         let joins = BootstrapHello { expect: 0, ..hello(4, &[4]) };
-        assert!(founds(&one, &[two.clone(), hello(3, &all), joins]), "a fourth waits to join");
+        assert!(bootstraps(&one, &[two.clone(), hello(3, &all), joins]), "a fourth waits to join");
         let alone = BootstrapHello { expect: 0, ..one };
-        assert!(!founds(&alone, &[two]), "it only joins");
+        assert!(!bootstraps(&alone, &[two]), "it only joins");
     }
 
     #[test]
@@ -547,7 +549,7 @@ mod tests {
         let [one, two, mut three] = [1, 2, 3].map(|id| hello(id, &[1, 2, 3]));
         let check = |third: &BootstrapHello| {
             let address = SocketAddr::from(([10, 0, 0, 1], 8300));
-            check_founder_names(&one, &[(address, two.clone()), (address, two.clone()), (address, third.clone())])
+            check_bootstrap_names(&one, &[(address, two.clone()), (address, two.clone()), (address, third.clone())])
         };
         assert_eq!(check(&three), Ok(()), "one server may answer at two addresses");
         three.member.name = "N2".into();

@@ -165,8 +165,9 @@ fn no_cluster_is_founded_with_an_outdated_server() {
     run_bounded(async |world| {
         let new = start(&new_machine(world), 1, false, Discovery::default()).await.unwrap();
         let old = start(&new_machine(world), 2, true, Discovery::default()).await.unwrap();
-        let founders = [&new, &old].map(|node| (node.raft.inner.joining.id, node.raft.inner.joining.member.clone()));
-        let refusal = new.raft.common_version(founders.into()).await.unwrap_err().to_string();
+        let initial_members =
+            [&new, &old].map(|node| (node.raft.inner.joining.id, node.raft.inner.joining.member.clone()));
+        let refusal = new.raft.common_version(initial_members.into()).await.unwrap_err().to_string();
         assert!(refusal.contains("server n2 is older"), "{refusal}");
     });
 }

@@ -144,7 +144,7 @@ mod tests {
         let token = acl::Token { secret: Secret("reader".into()), grants, ..acl::Token::default() };
         let mut state = State::default();
         for change in [
-            crate::acl::founded(Some((manager, Secret("manager".into()))), 0),
+            crate::acl::initial_acl(Some((manager, Secret("manager".into()))), 0),
             Change::SetToken { accessor: reader, new: true, token, life: None },
         ] {
             let entry = Entry::new(LogTime(0), Command::Acl(change.into()));

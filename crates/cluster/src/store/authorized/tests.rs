@@ -83,8 +83,8 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
         min_quorum: 0,
         server_stabilization_time: Duration::from_secs(10),
     };
-    let founded = Some(acl::founded(None, 0));
-    let settings = leader::Settings { history: Default::default(), autopilot, founded };
+    let initial_acl = Some(acl::initial_acl(None, 0));
+    let settings = leader::Settings { history: Default::default(), autopilot, initial_acl };
     let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &news, None);
     let store = Store::new(world, identity, Default::default(), (raft.clone(), leader.clone()), waits);
     let (access, (stop, stopping)) = (AccessControl::new(Access::Deny, false, "dc1"), watch::channel(false));

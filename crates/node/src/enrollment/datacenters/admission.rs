@@ -27,7 +27,7 @@ struct Observed<'a> {
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     /// Uses the join token, and records the applicant as the first server of a new datacenter.
-    Found,
+    Bootstrap,
     /// Gives that server its first report and the gossip keys.
     Welcome,
     /// Uses the join token, and records the ticket of a further server.
@@ -59,7 +59,7 @@ fn next_step(application: &Application, key: &PublicKey, seen: Observed<'_>) -> 
              datacenter. If it is lost, revoke {name} with the flag -whole-datacenter of join-token revoke, and \
              create a new join token"
         ))),
-        None if seen.has_room => Ok(Step::Found),
+        None if seen.has_room => Ok(Step::Bootstrap),
         None => Err(EnrollError::Rejected("there are too many datacenters: revoke one first".into())),
     }
 }
@@ -88,16 +88,16 @@ impl OtherDatacenters {
             let (known, token_refusal) = (view.datacenters(), view.authorize_server(&token, now).err());
             let seen = Observed { row: known.get(name), token_refusal, has_room: !known.is_full(), now };
             let change = match next_step(&application, &proof.key, seen)? {
-                Step::Found => {
+                Step::Bootstrap => {
                     self.wan.open().await?;
                     let roll = Roll { servers: [(id, proof.key.clone())].into(), ..Roll::default() }.into();
-                    let datacenter = Datacenter { name: name.clone(), founder: id, roll, ..Datacenter::default() };
-                    DatacenterChange::Found { token, now, datacenter }
+                    let datacenter = Datacenter { name: name.clone(), first_server: id, roll, ..Datacenter::default() };
+                    DatacenterChange::Bootstrap { token, now, datacenter }
                 }
                 Step::Welcome => {
                     self.wan.open().await?;
                     let report = self.report_to(&state, name, self.describe(&state).await?);
-                    return Ok(DatacenterResponse::Found(Base64Encoded((report, self.keyring.export()?))));
+                    return Ok(DatacenterResponse::Bootstrap(Base64Encoded((report, self.keyring.export()?))));
                 }
                 Step::IssueTicket => DatacenterChange::Admit { token, now, name: name.clone(), ticket },
                 Step::Refer { servers, ca } => return Ok(DatacenterResponse::Referred { servers, ca }),
@@ -130,7 +130,7 @@ mod tests {
         };
         let invalid = Refusal::InvalidJoinToken.to_string();
         let cases = [
-            ("a new datacenter", None, true, true, "Found"),
+            ("a new datacenter", None, true, true, "Bootstrap"),
             ("a full table", None, true, false, "there are too many datacenters"),
             ("a stranger", None, false, false, &invalid),
             ("the first server again", row(0, 1, 0), false, true, "Welcome"),

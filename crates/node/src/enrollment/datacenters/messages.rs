@@ -33,7 +33,8 @@ pub(in crate::enrollment) struct Application {
 #[derive(Serialize, Deserialize)]
 pub(in crate::enrollment) enum DatacenterResponse {
     /// The applicant is the first server. It gets its first report, with the gossip keys.
-    Found(Base64Encoded<(Report, Vec<u8>)>),
+    #[serde(rename = "Found")]
+    Bootstrap(Base64Encoded<(Report, Vec<u8>)>),
     Referred {
         servers: Vec<String>,
         ca: [u8; 32],

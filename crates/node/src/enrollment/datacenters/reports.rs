@@ -113,7 +113,7 @@ impl OtherDatacenters {
         let servers = self.store.servers(true).await?.into_iter().map(|server| server.member.address);
         Ok(Datacenter {
             name: self.store.identity().datacenter.clone(),
-            founder: Uuid::nil(),
+            first_server: Uuid::nil(),
             wan: self.addresses_in_pool(&row.roll).iter().map(ToString::to_string).collect(),
             roll: Roll { revoked: Vec::new(), ..Roll::clone(&row.roll) }.into(),
             servers: servers.collect(),
@@ -196,7 +196,7 @@ impl OtherDatacenters {
         // Each datacenter decides for itself whether it follows the fork of a third one.
         for other in report.directory.iter_mut().flat_map(|directory| &mut directory.others) {
             if let Some(DatacenterRow { datacenter: own, .. }) = known.get(&other.name)
-                && own.founder == other.founder
+                && own.first_server == other.first_server
                 && own.roll.version > 0
                 && own.roll.recovered_at != other.roll.recovered_at
             {

@@ -180,7 +180,7 @@ impl Host {
         for token in self.credentials.first_join_tokens.clone() {
             commit(store, Command::Enrollment(Change::CreateToken { token, now: world.clock.wall().0 }.into())).await?;
         }
-        commit(store, Command::Acl(acl::founded(Some(admin.clone()), world.clock.wall().0).into())).await
+        commit(store, Command::Acl(acl::initial_acl(Some(admin.clone()), world.clock.wall().0).into())).await
     }
 
     /// Writes `admin.env` once the API listens at these addresses, so that a script can wait for the file.

@@ -3,14 +3,14 @@
 //! A host stores each secret before it uses it, and every later step can be repeated. So the same command line continues
 //! after a crash or a lost response. The certificate goes into a file, which the node serves like any other.
 //!
-//! Start with [`Host::open`]. `init.rs` creates a cluster, `founding.rs` a further datacenter, and `join.rs` enrolls.
+//! Start with [`Host::open`]. `init.rs` creates a cluster, `bootstrap.rs` a further datacenter, and `join.rs` enrolls.
 //! `renewal.rs` repeats that while the host runs. `following.rs` decides which servers, and which cluster, may enroll it.
 
+mod bootstrap;
 mod cas;
 mod certificate;
 mod credentials;
 mod following;
-mod founding;
 mod in_place;
 mod init;
 mod join;

@@ -26,7 +26,8 @@ use crate::state::{Command, Key, State};
 pub struct Datacenter {
     pub name: String,
     /// The node id of its first server, which tells it from a revoked one with the same name. Nil for the primary one.
-    pub founder: Uuid,
+    #[serde(rename = "founder")]
+    pub first_server: Uuid,
     /// Without the revoked hosts. It has version 0 until the first report, and no servers after a revocation.
     pub roll: Arc<Roll>,
     /// The addresses of its WAN ports.
@@ -58,7 +59,7 @@ impl DatacenterRow {
         let mut former = Vec::from_iter(known.copied().filter(|id| !servers.contains_key(id)));
         former.drain(..former.len().saturating_sub(MAX_REVOKED_HOSTS));
         // A leader whose own WAN port is closed knows no addresses.
-        if datacenter.wan.is_empty() && datacenter.founder == self.datacenter.founder {
+        if datacenter.wan.is_empty() && datacenter.first_server == self.datacenter.first_server {
             datacenter.wan.clone_from(&self.datacenter.wan);
         }
         DatacenterRow { datacenter, former, ..self.clone() }
@@ -132,15 +133,17 @@ impl Datacenters {
 
     /// The rows that a report changes, the revoked ones first.
     fn changed_by(&self, Report { sender, directory }: &Report) -> Vec<DatacenterRow> {
-        let founder = self.get(&sender.name).map_or(sender.founder, |row| row.datacenter.founder);
-        let (mut own, mut rows) = (self.replaced(Datacenter { founder, ..sender.clone() }), Vec::new());
+        let first_server = self.get(&sender.name).map_or(sender.first_server, |row| row.datacenter.first_server);
+        let (mut own, mut rows) = (self.replaced(Datacenter { first_server, ..sender.clone() }), Vec::new());
         if let Some(Directory { others, tickets, .. }) = directory {
             own.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
             let is_listed = |name: &String| *name == sender.name || others.iter().any(|other| other.name == *name);
             rows.extend(self.admitted().filter(|row| !is_listed(&row.datacenter.name)).map(DatacenterRow::revoked));
             let is_news = |other: &&Datacenter| {
                 let known = self.get(&other.name).map(|row| &row.datacenter);
-                known.is_none_or(|known| known.founder != other.founder || known.roll.version < other.roll.version)
+                known.is_none_or(|known| {
+                    known.first_server != other.first_server || known.roll.version < other.roll.version
+                })
             };
             rows.extend(others.iter().filter(is_news).map(|other| self.replaced(other.clone())));
         }
@@ -154,7 +157,7 @@ impl Datacenters {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DatacenterChange {
     /// Uses a join token for the first server of a datacenter.
-    Found {
+    Bootstrap {
         token: SecretHash,
         now: u64,
         datacenter: Datacenter,
@@ -192,10 +195,12 @@ impl State {
     pub(super) fn change_datacenters(&mut self, change: &DatacenterChange) -> Result<bool> {
         let known = self.enrollment().datacenters();
         let row = match change {
-            DatacenterChange::Found { datacenter, .. } if known.get(&datacenter.name).is_some() || known.is_full() => {
+            DatacenterChange::Bootstrap { datacenter, .. }
+                if known.get(&datacenter.name).is_some() || known.is_full() =>
+            {
                 return Ok(false);
             }
-            DatacenterChange::Found { token, now, datacenter } => {
+            DatacenterChange::Bootstrap { token, now, datacenter } => {
                 self.use_join_token(token, &applicant(token, *now))?;
                 known.replaced(datacenter.clone())
             }
@@ -247,10 +252,10 @@ impl State {
         Ok(true)
     }
 
-    /// Gives a datacenter an earlier roll again, unless it was revoked or founded anew since.
+    /// Gives a datacenter an earlier roll again, unless it was revoked or bootstrapped anew since.
     pub(in crate::state) fn put_back_datacenter(&mut self, former: Datacenter) -> bool {
         let known = self.enrollment().datacenters();
-        let is_same = known.get(&former.name).is_some_and(|row| row.datacenter.founder == former.founder);
+        let is_same = known.get(&former.name).is_some_and(|row| row.datacenter.first_server == former.first_server);
         if is_same {
             self.set_datacenter(known.replaced(former));
         }

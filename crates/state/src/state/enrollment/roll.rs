@@ -401,12 +401,12 @@ impl State {
         let is_news = |it: &&Revoked| it.by_operator && self.is_stranger(it.id);
         let revoked = Vec::from_iter(revoked.filter(is_news).copied());
         self.edit_roll(|_, roll| revoked.into_iter().for_each(|revoked| roll.revoke(revoked)));
-        let founder = |state: &State| state.cluster_ca().map(|ca| ca.admin);
-        let saved = founder(at.backup)
+        let admin_of = |state: &State| state.cluster_ca().map(|ca| ca.admin);
+        let saved = admin_of(at.backup)
             .into_iter()
             .chain(at.backup.enrollment().roll().into_iter().flat_map(|row| row.admins.clone()));
         let (known, foreign): (Vec<_>, Vec<_>) =
-            saved.partition(|it| founder(at.own) == founder(at.backup) || own.admins.contains(it));
+            saved.partition(|it| admin_of(at.own) == admin_of(at.backup) || own.admins.contains(it));
         for accessor in known.iter().chain(&own.admins) {
             self.acl.drop_token(*accessor);
             self.carry_over_token(*accessor, at);

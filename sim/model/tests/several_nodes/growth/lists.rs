@@ -44,7 +44,7 @@ async fn visits(t: &Testbed, token: &str, target: &str) -> (u64, u16) {
 }
 
 async fn watchers_share(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, SERVER]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, SERVER]).await?;
     let server = t.at("s1");
     post(&server, "/v3/lease/grant", json!({"ID": FULL_LEASE, "TTL": 3600})).await?;
     let mut zookeeper = watches::session(t).await?;
@@ -75,7 +75,7 @@ async fn watchers_share(t: &Testbed) -> Checked {
 }
 
 async fn rows_are_kept(t: &Testbed) -> Checked {
-    t.found(&["s1"], &[]).await?;
+    t.bootstrap(&["s1"], &[]).await?;
     let server = t.at("s1");
     for number in 0..ROWS {
         server.put("/v1/catalog/register", registration(&format!("n{number}"), "web", "passing")).await?;

@@ -33,7 +33,7 @@ const OWN: &str = "row-own";
 
 /// Starts a cluster with so many unrelated rows of each kind, and measures all operations.
 pub(super) async fn run(t: &Testbed, size: u64) -> Checked<Vec<Sample>> {
-    t.found(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, EVERY_NODE, SERVER]).await?;
+    t.bootstrap(&["s1"], &[DEFAULT_DENY, AGENT_TOKEN, EVERY_NODE, SERVER]).await?;
     let server = t.at("s1");
     post(&server, "/v3/lease/grant", json!({"ID": FULL_LEASE, "TTL": 3600})).await?;
     let mut zookeeper = watches::session(t).await?;

@@ -23,7 +23,7 @@ async fn hear_second_leader(server: &Raft, term: u64) -> Result<Bytes> {
 #[test]
 fn a_server_that_is_rolled_back_to_when_it_was_alone_stops_and_the_others_continue() {
     run(1, |world, mut servers| async move {
-        // Two disks on which the same server has founded the same cluster. The first one stays as it is.
+        // Two disks on which the same server has bootstrapped the same cluster. The first one stays as it is.
         let cluster = servers[0].raft.cluster().unwrap();
         let (old_disk, at) = stop(servers.remove(0)).await;
         let disk = Arc::<stuck::StickingDisk>::default();

@@ -59,7 +59,7 @@ fn a_directory_brings_back_no_server_and_revokes_what_it_omits() {
     hear(state, None, &[datacenter("dc3", 5, 2)], &[]);
     hear(state, Some(1), &[datacenter("dc3", 4, 3)], &[]);
     assert_eq!(third(state).datacenter, datacenter("dc3", 5, 2));
-    let successor = Datacenter { founder: Uuid::max(), ..datacenter("dc3", 0, 4) };
+    let successor = Datacenter { first_server: Uuid::max(), ..datacenter("dc3", 0, 4) };
     hear(state, Some(1), std::slice::from_ref(&successor), &[]);
     assert_eq!(third(state).datacenter, successor);
     hear(state, Some(1), &[], &[]);

@@ -42,9 +42,9 @@ impl Host {
         let digest = Sha256::new_with_prefix("quorate ticket\0").chain_update(&self.credentials.secret.0).finalize();
         let ticket = Secret(crate::codec::hex(&digest));
         match self.apply((token, primary), SecretHash::of(&ticket)).await? {
-            DatacenterResponse::Found(Base64Encoded((report, keys))) => {
+            DatacenterResponse::Bootstrap(Base64Encoded((report, keys))) => {
                 keyring.merge(&keys).await?;
-                Ok(self.become_founder(report).await?)
+                Ok(self.become_first_server(report).await?)
             }
             DatacenterResponse::Referred { servers, ca } => {
                 let referral = JoinToken { fingerprint: ca, secret: ticket, addresses: servers, ..token.clone() };
@@ -91,7 +91,7 @@ impl Host {
         Err(EnrollError::Unavailable(failures.join("; ")))
     }
 
-    async fn become_founder(&mut self, report: Report) -> Result<()> {
+    async fn become_first_server(&mut self, report: Report) -> Result<()> {
         let (Issued { certificate, key }, pinned) = (cluster_ca::create(&self.world)?, self.pinned_ca());
         let stored = self.update(|credentials| {
             credentials.set_cas(certificate, OtherCas::default(), pinned);
@@ -117,7 +117,7 @@ impl Host {
 
     /// Writes the CA, this host, the roll and the other datacenters to the log of a new datacenter. It has no administrator
     /// of its own.
-    pub async fn commit_founding(&mut self, store: &Store) -> Result<()> {
+    pub async fn commit_bootstrap(&mut self, store: &Store) -> Result<()> {
         let (Some(Base64Encoded(report)), Some((ca, key))) =
             (self.credentials.first_report.clone(), self.credentials.signer())
         else {
