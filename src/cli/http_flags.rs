@@ -425,8 +425,8 @@ fn with_scheme(cx: &Context, mut address: Address) -> anyhow::Result<Address> {
 
 /// Asks an agent for the name of its datacenter.
 pub(super) async fn agent_datacenter(http: &Http) -> anyhow::Result<String> {
-    if let Ok(facts) = http.facts().await {
-        return Ok(facts.datacenter);
+    if let Ok(agent_info) = http.facts().await {
+        return Ok(agent_info.datacenter);
     }
     // The token may lack agent:read. This list needs a server, but no right, and begins with the server's datacenter.
     let names = http.another().in_datacenter(None).catalog_datacenters(&ReadOptions::default()).await?;

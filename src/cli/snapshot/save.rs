@@ -31,7 +31,7 @@ use crate::world::{FileType, OpenMode};
 pub struct Save {
     /// Add these details to the file name, before the extension
     #[arg(long, value_name = "FACTS", value_delimiter = ',')]
-    append_filename: Vec<Fact>,
+    append_filename: Vec<NamePart>,
     /// Encrypt the backup for this public key from age-keygen; can be repeated
     #[arg(long, value_name = "KEY")]
     recipient: Vec<String>,
@@ -45,7 +45,7 @@ pub struct Save {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-enum Fact {
+enum NamePart {
     /// The version of the agent
     Version,
     /// The datacenter of the backup
@@ -85,12 +85,14 @@ async fn place(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
     if save.append_filename.is_empty() {
         return Ok(save.file.clone());
     }
-    let facts = client.facts().await?;
-    let fact = |fact: &Fact| match fact {
-        Fact::Version => facts.version.clone(),
-        Fact::Dc => save.http.datacenter.clone().filter(|named| !named.is_empty()).unwrap_or(facts.datacenter.clone()),
+    let agent_info = client.facts().await?;
+    let text_of = |part: &NamePart| match part {
+        NamePart::Version => agent_info.version.clone(),
+        NamePart::Dc => {
+            save.http.datacenter.clone().filter(|named| !named.is_empty()).unwrap_or(agent_info.datacenter.clone())
+        }
     };
-    Ok(extended(&save.file, &save.append_filename.iter().map(fact).collect::<Vec<_>>()))
+    Ok(extended(&save.file, &save.append_filename.iter().map(text_of).collect::<Vec<_>>()))
 }
 
 /// A rename would replace a pipe or a device, and not write to it.
@@ -110,11 +112,11 @@ async fn check_replaceable(cx: &Context, path: &Path) -> anyhow::Result<()> {
 }
 
 /// `a/b.snap` with `1` and `2` becomes `a/b-1-2.snap`.
-fn extended(path: &Path, facts: &[String]) -> PathBuf {
+fn extended(path: &Path, parts: &[String]) -> PathBuf {
     let mut name = path.file_stem().unwrap_or_default().to_os_string();
-    for fact in facts {
+    for part in parts {
         name.push("-");
-        name.push(fact);
+        name.push(part);
     }
     if let Some(ending) = path.extension() {
         name.push(".");
@@ -206,13 +208,13 @@ mod tests {
 
     #[test]
     fn facts_stand_before_the_ending_of_a_name() {
-        let facts = ["1.2.3".to_string(), "dc1".to_string()];
+        let parts = ["1.2.3".to_string(), "dc1".to_string()];
         for (path, extended_path) in [
             ("backup.snap", "backup-1.2.3-dc1.snap"),
             ("/a.b/backup", "/a.b/backup-1.2.3-dc1"),
             ("a/b.c.snap", "a/b.c-1.2.3-dc1.snap"),
         ] {
-            assert_eq!(extended(Path::new(path), &facts), Path::new(extended_path));
+            assert_eq!(extended(Path::new(path), &parts), Path::new(extended_path));
         }
     }
 }

@@ -35,12 +35,12 @@ pub struct Part {
     pub is_hidden: bool,
     /// An object with the further fields of the JSON.
     #[serde(flatten)]
-    facts: Value,
+    details: Value,
 }
 
 impl Part {
-    fn new(level: Level, summary: String, facts: Value) -> Part {
-        Part { level, summary, lines: Vec::new(), is_hidden: false, facts }
+    fn new(level: Level, summary: String, details: Value) -> Part {
+        Part { level, summary, lines: Vec::new(), is_hidden: false, details }
     }
 
     fn hidden(summary: &str) -> Part {
@@ -117,7 +117,7 @@ fn leader(read: &Readings) -> Part {
         Err(error) => error,
     };
     let voters = read.voters.as_ref().ok().map(|voters| &voters.data);
-    let facts = json!({ "Address": address, "Voters": voters.map(Vec::len) });
+    let details = json!({ "Address": address, "Voters": voters.map(Vec::len) });
     if !address.is_empty() {
         // An agent names its leader for some time after that server has lost its quorum.
         let (level, doubt) = match failure {
@@ -125,7 +125,7 @@ fn leader(read: &Readings) -> Part {
             error if error.to_string().contains(NO_LEADER) => (Level::Error, " has no quorum, or cannot be reached"),
             _ => (Level::Unknown, " has not confirmed that it leads"),
         };
-        return Part::new(level, format!("the server at {address}{doubt}"), facts);
+        return Part::new(level, format!("the server at {address}{doubt}"), details);
     }
     let members = read.members.as_ref().ok().filter(|members| members.doubt.is_none());
     let cause = match (voters, members) {
@@ -138,7 +138,7 @@ fn leader(read: &Readings) -> Part {
             format!(": {alive} of {} voters alive, and a quorum needs {}", voters.len(), voters.len() / 2 + 1)
         }
     };
-    Part::new(Level::Error, format!("none{cause}"), facts)
+    Part::new(Level::Error, format!("none{cause}"), details)
 }
 
 fn quorum(address: &str, health: &Health, read_replicas: usize) -> Part {
@@ -153,10 +153,10 @@ fn quorum(address: &str, health: &Health, read_replicas: usize) -> Part {
         waiting => format!("; {} without a vote yet", counted(waiting, "server")),
     };
     let level = if healthy == voters && doubt.is_empty() { Level::Ok } else { Level::Warning };
-    let facts = json!({
+    let details = json!({
         "Node": leader, "Address": address, "Voters": voters, "HealthyVoters": healthy, "FailureTolerance": spare,
     });
-    Part::new(level, format!("{}; {healthy} of {voters} voters healthy, {margin}{doubt}", name(leader)), facts)
+    Part::new(level, format!("{}; {healthy} of {voters} voters healthy, {margin}{doubt}", name(leader)), details)
 }
 
 fn servers(read: &Readings) -> Part {
@@ -172,7 +172,7 @@ fn servers(read: &Readings) -> Part {
         (false, true) => "follower",
         (false, false) => "non-voter",
     };
-    let (mut rows, mut facts) = (Vec::new(), Vec::new());
+    let (mut rows, mut details) = (Vec::new(), Vec::new());
     for server in all {
         let lag = newest - server.last_index;
         let contact = span(server.last_contact.to_std().unwrap_or_default());
@@ -181,7 +181,7 @@ fn servers(read: &Readings) -> Part {
             false => format!("lag {lag}, unhealthy, last contact {contact} ago"),
         };
         rows.push([name(&server.name), role(server).into(), version(&server.version), state]);
-        facts.push(json!({
+        details.push(json!({
             "Node": server.name, "Address": server.address, "Role": role(server), "Version": version(&server.version),
             "Healthy": server.healthy, "Lag": lag, "LastContact": server.last_contact,
         }));
@@ -191,7 +191,7 @@ fn servers(read: &Readings) -> Part {
     let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate operator autopilot state" } else { "" };
     let summary = format!("{healthy} of {} healthy{rest}", rows.len());
     rows.truncate(limits::STATUS_SERVERS);
-    Part::new(level, summary, json!({ "Servers": facts })).with_lines(aligned(&rows))
+    Part::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
 }
 
 /// Only the leader knows the lag. Gossip knows the rest.
@@ -201,16 +201,16 @@ fn servers_of_gossip(read: &Readings, error: &Error) -> Part {
     let mut all = Vec::from_iter(members.data.iter().filter(is_server));
     all.sort_by_key(|member| life(member) == "alive");
     let level = if all.iter().any(|member| life(member) == "failed") { Level::Warning } else { Level::Unknown };
-    let (mut rows, mut facts) = (Vec::new(), Vec::new());
+    let (mut rows, mut details) = (Vec::new(), Vec::new());
     for member in all {
         let version = version(member.tags.get("build").map_or("unknown", String::as_str));
-        facts.push(json!({ "Node": member.name, "Status": life(member), "Version": version }));
+        details.push(json!({ "Node": member.name, "Status": life(member), "Version": version }));
         rows.push([name(&member.name), life(member).into(), version]);
     }
     let rest = if rows.len() > limits::STATUS_SERVERS { "; see all with quorate members" } else { "" };
     rows.truncate(limits::STATUS_SERVERS);
     let summary = format!("lag unknown: {}{rest}", reason(error));
-    Part::new(level, summary, json!({ "Servers": facts })).with_lines(aligned(&rows))
+    Part::new(level, summary, json!({ "Servers": details })).with_lines(aligned(&rows))
 }
 
 fn hosts(read: &Readings) -> Part {
@@ -222,12 +222,12 @@ fn hosts(read: &Readings) -> Part {
         Vec::from_iter(members.data.iter().filter(|member| life(member) == wanted).map(|member| member.name.as_str()))
     };
     let (alive, failed, unknown) = (with_life("alive").len(), with_life("failed"), with_life(STATUS[0]).len());
-    let facts = json!({ "Alive": alive, "Failed": failed, "Unknown": unknown });
+    let details = json!({ "Alive": alive, "Failed": failed, "Unknown": unknown });
     let part = if failed.is_empty() {
-        Part::new(Level::Ok, format!("{alive} alive"), facts)
+        Part::new(Level::Ok, format!("{alive} alive"), details)
     } else {
         let summary = format!("{alive} alive, {} failed; see quorate members -status=failed", failed.len());
-        Part::new(Level::Warning, summary, facts).with_lines([format!("failed: {}", names(&failed))])
+        Part::new(Level::Warning, summary, details).with_lines([format!("failed: {}", names(&failed))])
     };
     part.doubted((unknown > 0).then_some("the status of others is unknown")).doubted(members.doubt)
 }
@@ -244,13 +244,13 @@ fn services(read: &Readings) -> Part {
         let Instances { passing, warning, critical } = service.instances;
         [name(&service.name), format!("instances: {critical} critical, {warning} warning, {passing} passing")]
     }));
-    let facts = json!({ "Total": list.total, "FailingCount": list.failing, "Failing": failing });
+    let details = json!({ "Total": list.total, "FailingCount": list.failing, "Failing": failing });
     let level = if list.rows.iter().any(is_down) { Level::Error } else { Level::Warning };
     let is_leaderless = read.leader.as_ref().is_ok_and(|leader| leader.data.is_empty());
     let command = if is_leaderless { "quorate services health -stale" } else { "quorate services health" };
     let part = match list.failing {
-        0 => Part::new(Level::Ok, format!("{} passing", list.total), facts),
-        count => Part::new(level, format!("{count} of {} failing; see {command}", list.total), facts),
+        0 => Part::new(Level::Ok, format!("{} passing", list.total), details),
+        count => Part::new(level, format!("{count} of {} failing; see {command}", list.total), details),
     };
     part.with_lines(aligned(&rows)).doubted(doubt)
 }
@@ -283,19 +283,19 @@ fn quota(read: &Readings) -> Part {
         Err(error) => return Part::unknown(error),
     };
     let (stored, quota) = (cluster.base.stored_bytes, cluster.base.quota_bytes);
-    let facts = json!({ "StoredBytes": stored, "QuotaBytes": quota });
+    let details = json!({ "StoredBytes": stored, "QuotaBytes": quota });
     if cluster.await_restore {
-        return Part::new(Level::Error, "no data: the cluster waits for quorate snapshot restore".into(), facts);
+        return Part::new(Level::Error, "no data: the cluster waits for quorate snapshot restore".into(), details);
     }
     let Some(percent) = stored.saturating_mul(100).checked_div(quota) else {
-        return Part::new(Level::Off, format!("{} stored, without a quota", HumanBytes(stored)), facts);
+        return Part::new(Level::Off, format!("{} stored, without a quota", HumanBytes(stored)), details);
     };
     let (level, cure) = match percent {
         100.. => (Level::Error, "; writes that add data are refused"),
         _ if percent >= limits::STATUS_QUOTA_PERCENT => (Level::Warning, "; see quorate doctor"),
         _ => (Level::Ok, ""),
     };
-    Part::new(level, format!("{percent}% used: {} of {}{cure}", HumanBytes(stored), HumanBytes(quota)), facts)
+    Part::new(level, format!("{percent}% used: {} of {}{cure}", HumanBytes(stored), HumanBytes(quota)), details)
 }
 
 /// Says how many hosts have sent no details, if there are any.
@@ -331,7 +331,7 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
     };
     let age = Duration::from_millis(now.0.saturating_sub(time));
     let plain = Vec::from_iter(scheduled.iter().filter(|(_, it)| !it.encrypted).map(|(node, _)| node.as_str()));
-    let facts = json!({
+    let details = json!({
         "Node": node, "Directory": backups.directory, "Name": file.name, "Time": file.time, "Size": file.size,
         "AgeSeconds": age.as_secs(), "Outdated": backups.outdated, "UnencryptedServers": plain,
     });
@@ -355,7 +355,7 @@ fn backup(diagnosis: &Diagnosis, now: WallTime) -> Part {
     let level = if faults.is_empty() { Level::Ok } else { Level::Warning };
     let encryption = if plain.is_empty() && is_encrypted { ", encrypted" } else { "" };
     let summary = format!("{} ago on {}, {}{encryption}", span(age), name(node), HumanBytes(file.size));
-    Part::new(level, summary, facts).with_lines(faults)
+    Part::new(level, summary, details).with_lines(faults)
 }
 
 /// Until a rotation is done, the old secrets can be valid.
@@ -393,10 +393,10 @@ fn certificates(diagnosis: &Diagnosis, now: WallTime) -> Part {
         Level::Ok
     };
     let manual = all.iter().find(|(_, _, certificate)| !certificate.renewed).filter(|_| next.renewed);
-    let facts =
+    let data =
         json!({ "Node": node, "Name": next.name, "ExpirationTime": next.expiration_time, "Renewed": next.renewed });
     let lines = manual.map(|&(end, node, certificate)| describe(end, node, certificate));
-    Part::new(level, describe(end, node, next), facts).with_lines(lines).doubted(missing_details(diagnosis).as_deref())
+    Part::new(level, describe(end, node, next), data).with_lines(lines).doubted(missing_details(diagnosis).as_deref())
 }
 
 /// Counts as `quorate doctor` does.
@@ -407,20 +407,20 @@ fn problems(diagnosis: &Diagnosis) -> Part {
         kinds.entry((is_mild, problem.kind.as_str())).or_default().push(problem);
     }
     let count = kinds.values().map(Vec::len).sum::<usize>() + diagnosis.omitted;
-    let (mut lines, mut facts) = (Vec::new(), Vec::new());
+    let (mut lines, mut details) = (Vec::new(), Vec::new());
     for all in kinds.values() {
         let (first, nodes) = (all[0], BTreeSet::from_iter(all.iter().map(|problem| &problem.node)).len());
         let reporters = if nodes == 1 { name(&first.node) } else { counted(nodes, "host") };
         lines.push(format!("{} ({} reported by {reporters})", first.summary, all.len()));
-        facts.push(
+        details.push(
             json!({ "Kind": first.kind, "Severity": first.severity, "Summary": first.summary, "Count": all.len() }),
         );
     }
     lines.truncate(limits::STATUS_ROWS);
-    let facts = json!({ "Count": count, "Kinds": facts });
+    let details = json!({ "Count": count, "Kinds": details });
     let level = if kinds.keys().any(|(is_mild, _)| !*is_mild) { Level::Error } else { Level::Warning };
     match count {
-        0 => Part::new(Level::Ok, "none".into(), facts),
-        _ => Part::new(level, format!("{count} open; see quorate doctor"), facts).with_lines(lines),
+        0 => Part::new(Level::Ok, "none".into(), details),
+        _ => Part::new(level, format!("{count} open; see quorate doctor"), details).with_lines(lines),
     }
 }

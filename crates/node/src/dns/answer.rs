@@ -29,7 +29,7 @@ use crate::state::{Catalog, State};
 pub type Aliases = BTreeMap<Name, Vec<Record>>;
 
 /// What an answer depends on, besides the question.
-pub struct Facts<'a> {
+pub struct AnswerContext<'a> {
     pub settings: &'a Settings,
     pub state: &'a State,
     /// The node that gets the question.
@@ -71,22 +71,23 @@ pub enum Better {
     Failover(Box<Query>),
 }
 
-pub fn answer(question: &Question, facts: &Facts<'_>) -> Reply {
-    let luck = StdRng::seed_from_u64(facts.seed);
-    let most = question.most(facts.settings);
+pub fn answer(question: &Question, context: &AnswerContext<'_>) -> Reply {
+    let luck = StdRng::seed_from_u64(context.seed);
+    let most = question.most(context.settings);
     // A resolver can pass on the network of its client.
-    let client = question.subnet.map(|subnet| subnet.addr()).or(facts.client);
-    let asking = near::Asking { agent: facts.node, client };
+    let client = question.subnet.map(|subnet| subnet.addr()).or(context.client);
+    let asking = near::Asking { agent: context.node, client };
     let followed = vec![question.name.clone()];
-    let mut search = Search { facts, asking, luck, most, followed, unknown: Vec::new(), local: false, failover: None };
+    let mut search =
+        Search { context, asking, luck, most, followed, unknown: Vec::new(), local: false, failover: None };
     let (answer, better) = match search.name(&question.name, question.kind) {
         Some(answer) if let Some(query) = search.failover.take() => (answer, Better::Failover(query)),
         Some(answer) if search.unknown.is_empty() => (answer, Better::Nothing),
         Some(answer) => (answer, Better::Aliases(search.unknown)),
-        None => return foreign(question, facts.settings),
+        None => return foreign(question, context.settings),
     };
     let answer = Answer { local: search.local, ..answer };
-    Reply { alone: encode(question, &answer, facts.settings), better }
+    Reply { alone: encode(question, &answer, context.settings), better }
 }
 
 /// The reply for a name that is not ours. It needs no state.
@@ -103,7 +104,7 @@ pub fn reverse_lookup(name: &Name, kind: Rtype) -> Option<IpAddr> {
 }
 
 struct Search<'a> {
-    facts: &'a Facts<'a>,
+    context: &'a AnswerContext<'a>,
     asking: near::Asking<'a>,
     luck: StdRng,
     /// The largest number of records that is useful.
@@ -135,13 +136,13 @@ struct Instance<'a> {
 impl<'a> Search<'a> {
     /// Answers a question about a name. `None` if the name is not in our zones.
     fn name(&mut self, name: &Name, kind: Rtype) -> Option<Answer> {
-        let Some(zone) = self.facts.settings.zone_of(name) else { return self.owner(name, kind) };
+        let Some(zone) = self.context.settings.zone_of(name) else { return self.owner(name, kind) };
         if matches!(kind, Rtype::SOA | Rtype::NS) {
             return Some(self.zone(&zone, kind));
         }
-        let settings = self.facts.settings;
+        let settings = self.context.settings;
         let answer = match names::in_zone(name, &zone, kind, &settings.datacenter) {
-            _ if let Some(query) = self.facts.query.filter(|_| self.followed.len() == 1) => {
+            _ if let Some(query) = self.context.query.filter(|_| self.followed.len() == 1) => {
                 self.execute(name, &zone, kind, query)
             }
             Some(Asked::Service { name, tag: None }) if ["_tcp", "_udp"].contains(&&*name.to_ascii_lowercase()) => {
@@ -164,11 +165,11 @@ impl<'a> Search<'a> {
     /// `NODE.node.consul`
     fn node(&mut self, name: &Name, kind: Rtype, node: &str) -> Option<Answer> {
         let node =
-            &self.facts.state.catalog().node(node).filter(|row| self.facts.authorizer.node(&row.node.name))?.node;
-        let ttl = self.facts.settings.dns.node_ttl;
+            &self.context.state.catalog().node(node).filter(|row| self.context.authorizer.node(&row.node.name))?.node;
+        let ttl = self.context.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::CNAME) {
-            let place = place_of_node(node, kind, self.facts.translate);
+            let place = place_of_node(node, kind, self.context.translate);
             answer.records = self.reach(name, kind, place, ttl).into_iter().map(AnswerRecord::from).collect();
         }
         match kind {
@@ -182,8 +183,8 @@ impl<'a> Search<'a> {
     /// `TAG.SERVICE.service.consul`
     fn service(&mut self, name: &Name, zone: &Name, kind: Rtype, asked: (&str, Option<&str>)) -> Option<Answer> {
         let (service, tag) = asked;
-        let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
-        let (mut luck, authorizer) = (StdRng::from_rng(&mut self.luck), self.facts.authorizer);
+        let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
+        let (mut luck, authorizer) = (StdRng::from_rng(&mut self.luck), self.context.authorizer);
         let rows = catalog.shuffled_instances(service, move |bound| luck.random_range(..bound));
         let rows = rows.map(|row| &**row).filter(|row| authorizer.instance(row));
         let tagged =
@@ -196,7 +197,7 @@ impl<'a> Search<'a> {
     /// `QUERY.query.consul`
     fn query(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &str) -> Option<Answer> {
         // Resolvers can change the case of letters, and templates use parts of the name.
-        let query = prepared_query::resolve(self.facts.state, &query.to_ascii_lowercase()).ok().flatten()?;
+        let query = prepared_query::resolve(self.context.state, &query.to_ascii_lowercase()).ok().flatten()?;
         let answer = self.execute(name, zone, kind, &query);
         if answer.is_none() && self.followed.len() == 1 && query.service.failover != Default::default() {
             self.failover = Some(query.into());
@@ -205,16 +206,16 @@ impl<'a> Search<'a> {
     }
 
     fn execute(&mut self, name: &Name, zone: &Name, kind: Rtype, query: &Query) -> Option<Answer> {
-        let (state, settings) = (self.facts.state, self.facts.settings);
+        let (state, settings) = (self.context.state, self.context.settings);
         let ttl = prepared_query::ttl(&query.dns).ok().flatten();
         let ttl = ttl.unwrap_or_else(|| settings.dns.service_ttl(&query.service.service));
         self.local |= query.service.near == near::CLIENT;
         let rows = prepared_query::find(state.catalog(), &query.service, self.asking, &mut self.luck);
         // The query has already decided which checks count.
-        let facts = self.facts;
+        let context = self.context;
         let own = (!query.token.is_empty())
-            .then(|| facts.access.authorizer_or_deny(state, &query.token, &Filtered::default()));
-        let rows = rows.into_iter().filter(|row| own.as_ref().unwrap_or(facts.authorizer).instance(row));
+            .then(|| context.access.authorizer_or_deny(state, &query.token, &Filtered::default()));
+        let rows = rows.into_iter().filter(|row| own.as_ref().unwrap_or(context.authorizer).instance(row));
         let instances = rows.filter_map(|row| instance(state.catalog(), row, Status::Critical));
         self.instances(name, zone, kind, ttl, instances)
     }
@@ -253,11 +254,11 @@ impl<'a> Search<'a> {
         ttl: u32,
         instances: impl Iterator<Item = Instance<'a>>,
     ) -> Vec<Record> {
-        let limit = self.facts.settings.dns.a_record_limit;
+        let limit = self.context.settings.dns.a_record_limit;
         let most = if limit == 0 { self.most } else { self.most.min(limit) };
         let (mut seen, mut records, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
-            match place_of(&instance, name, kind, self.facts.translate) {
+            match place_of(&instance, name, kind, self.context.translate) {
                 Some(Place::At(address)) => {
                     if let Some(record) = address_record(name, kind, address, ttl).filter(|_| seen.insert(address)) {
                         records.push(record);
@@ -285,15 +286,15 @@ impl<'a> Search<'a> {
         instances: impl Iterator<Item = Instance<'a>>,
         answer: &mut Answer,
     ) {
-        let datacenter = &self.facts.settings.datacenter;
+        let datacenter = &self.context.settings.datacenter;
         let (mut seen, mut extra_bytes) = (BTreeSet::new(), 0);
         for Instance { row, node, weight } in instances {
             let service = &row.service;
-            let wan = service.tagged_addresses.get("wan").filter(|_| self.facts.translate);
+            let wan = service.tagged_addresses.get("wan").filter(|_| self.context.translate);
             let port = wan.map(|wan| wan.port).filter(|port| *port > 0).unwrap_or(service.port);
-            let has_address = own_address(row, name, Rtype::SRV, self.facts.translate).is_some();
+            let has_address = own_address(row, name, Rtype::SRV, self.context.translate).is_some();
             let host = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
-            let place = place_of(&Instance { row, node, weight }, name, Rtype::SRV, self.facts.translate);
+            let place = place_of(&Instance { row, node, weight }, name, Rtype::SRV, self.context.translate);
             let target = match &place {
                 // If the node's name is invalid in DNS, its address becomes the name.
                 Some(Place::At(address)) => host
@@ -326,7 +327,7 @@ impl<'a> Search<'a> {
 
     /// `7f000001.addr.consul`
     fn address(&self, name: &Name, kind: Rtype, address: IpAddr) -> Answer {
-        let ttl = self.facts.settings.dns.node_ttl;
+        let ttl = self.context.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         match address_record(name, kind, address, ttl) {
             Some(record) => answer.records.push(record.into()),
@@ -338,17 +339,17 @@ impl<'a> Search<'a> {
     /// Finds the node with an address, or an instance that has the address itself.
     fn owner(&self, name: &Name, kind: Rtype) -> Option<Answer> {
         let address = reverse_lookup(name, kind)?;
-        let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
+        let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let node = || {
             catalog
                 .nodes_at(address)
-                .find(|row| self.facts.authorizer.node(&row.node.name))
+                .find(|row| self.context.authorizer.node(&row.node.name))
                 .map(|row| (&row.node.name, "node"))
         };
         let service = || {
             catalog
                 .services_at(address)
-                .find(|row| self.facts.authorizer.instance(row))
+                .find(|row| self.context.authorizer.instance(row))
                 .map(|row| (&row.service.name, "service"))
         };
         let (owner, what) = node().or_else(service)?;
@@ -358,21 +359,21 @@ impl<'a> Search<'a> {
 
     /// The records of a zone itself.
     fn zone(&mut self, zone: &Name, kind: Rtype) -> Answer {
-        let (catalog, settings) = (self.facts.state.catalog(), self.facts.settings);
+        let (catalog, settings) = (self.context.state.catalog(), self.context.settings);
         let ttl = settings.dns.node_ttl;
         let well = |row: &&ServiceRow| {
             catalog.checks_of(&row.node_name, &row.service.id).all(|check| check.check.status != Status::Critical)
         };
         let mut servers: Vec<&ServiceRow> = {
             let servers = catalog.instances("consul").map(|row| &**row);
-            servers.filter(|row| well(row) && self.facts.authorizer.instance(row)).collect()
+            servers.filter(|row| well(row) && self.context.authorizer.instance(row)).collect()
         };
         servers.shuffle(&mut self.luck);
         let (mut names, mut addresses) = (Vec::new(), Vec::new());
         for row in servers.into_iter().take(limits::DNS_NAME_SERVERS) {
             let server = names::within(zone.as_slice(), &[&row.node_name, "node", &settings.datacenter]);
             let (Some(server), Some(node)) = (server, catalog.node(&row.node_name)) else { continue };
-            if let Some(Place::At(address)) = place_of_node(&node.node, Rtype::ANY, self.facts.translate) {
+            if let Some(Place::At(address)) = place_of_node(&node.node, Rtype::ANY, self.context.translate) {
                 addresses.extend(address_record(&server, Rtype::ANY, address, ttl));
             }
             names.push(record(zone, ttl, Ns::new(server).into()));
@@ -386,11 +387,11 @@ impl<'a> Search<'a> {
 
     /// The zone's `SOA` record. Every answer without records contains it. It says how long the answer is valid.
     fn start(&self, zone: &Name) -> Record {
-        let soa = &self.facts.settings.dns.soa;
+        let soa = &self.context.settings.dns.soa;
         let [server, mail] =
             ["ns", "hostmaster"].map(|name| names::within(zone.as_slice(), &[name]).unwrap_or_else(|| zone.clone()));
         let [refresh, retry, expire, min_ttl] = [soa.refresh, soa.retry, soa.expire, soa.min_ttl].map(Ttl::from_secs);
-        let data = Soa::new(server, mail, Serial(self.facts.now as u32), refresh, retry, expire, min_ttl);
+        let data = Soa::new(server, mail, Serial(self.context.now as u32), refresh, retry, expire, min_ttl);
         record(zone, soa.min_ttl, data.into())
     }
 
@@ -421,7 +422,7 @@ impl<'a> Search<'a> {
                 .filter(|record| record.rtype() != Rtype::TXT)
                 .collect(),
             None => {
-                let known = self.facts.aliases.get(alias);
+                let known = self.context.aliases.get(alias);
                 if known.is_none() && self.unknown.len() < limits::DNS_ALIASES && !self.unknown.contains(alias) {
                     self.unknown.push(alias.clone());
                 }
@@ -434,7 +435,7 @@ impl<'a> Search<'a> {
 
     /// The `TXT` records of a node. The operator can restrict them to explicit questions.
     fn notes(&self, name: &Name, node: &Node, ttl: u32) -> Vec<Record> {
-        if self.facts.settings.dns.node_meta_txt { notes(name, node, ttl).collect() } else { Vec::new() }
+        if self.context.settings.dns.node_meta_txt { notes(name, node, ttl).collect() } else { Vec::new() }
     }
 }
 

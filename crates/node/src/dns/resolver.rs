@@ -7,7 +7,7 @@ use domain::base::Header;
 use domain::base::header::HeaderCounts;
 use domain::base::iana::Rcode;
 
-use super::answer::{Aliases, Better, Facts, Reply, answer};
+use super::answer::{Aliases, AnswerContext, Better, Reply, answer};
 use super::question::Question;
 use super::settings::Settings;
 use super::{distant, names};
@@ -73,9 +73,20 @@ impl<'a> Resolver<'a> {
         };
         resolve_token((self.store, access), &token).await?;
         let look = |state: &State, authorizer: &Authorizer| {
-            let facts =
-                Facts { settings, state, node, client, seed, now, aliases, authorizer, access, translate, query };
-            answer(question, &facts)
+            let context = AnswerContext {
+                settings,
+                state,
+                node,
+                client,
+                seed,
+                now,
+                aliases,
+                authorizer,
+                access,
+                translate,
+                query,
+            };
+            answer(question, &context)
         };
         match self.store.glance_as(access, caller, &freshness(settings), look).await? {
             Reply { alone, better: Better::Failover(query) } => {

@@ -26,7 +26,7 @@ use domain::rdata::ZoneRecordData;
 use proptest::prelude::*;
 use quorate_testkit::script::Arguments;
 
-use super::answer::{Aliases, Better, Facts, answer};
+use super::answer::{Aliases, AnswerContext, Better, answer};
 use super::names;
 use super::question::{Question, Way};
 use super::settings::Settings;
@@ -65,7 +65,7 @@ impl Runner {
         let (settings, state, aliases) = (&self.settings, &self.state, &self.aliases);
         let (authorizer, access) = (&Authorizer::open(), &AccessControl::off(""));
         let client = Some([10, 0, 0, 1].into());
-        let facts = Facts {
+        let context = AnswerContext {
             settings,
             state,
             node: "n1",
@@ -80,7 +80,7 @@ impl Runner {
         };
         match Question::read(message, way, &self.settings) {
             Ok(question) => {
-                let reply = answer(&question, &facts);
+                let reply = answer(&question, &context);
                 Some((reply.alone, reply.better))
             }
             Err(reply) => reply.map(|reply| (reply, Better::Nothing)),

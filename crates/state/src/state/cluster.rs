@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::digest::RowHash;
-use super::facts::{Facts, RestoreOrigin};
 use super::formats::UNSTORED_FORMAT;
+use super::metadata::{ClusterMetadata, RestoreOrigin};
 use super::recovery::check_lock_delay;
 use super::refusal::{Refusal, Result};
 use super::restore::RestorePlan;
@@ -139,7 +139,10 @@ impl State {
             ClusterChange::RaiseAcl(mode) => self.set_acl_mode(mode.max(self.acl_mode()), step)?,
             ClusterChange::LowerAcl(mode) => self.set_acl_mode(mode.min(self.acl_mode()), step)?,
             ClusterChange::PrepareRestore { id, time, cluster } => {
-                self.set_facts(Facts { restore: Some(RestoreOrigin { id, time, cluster }), ..self.facts() })?;
+                self.set_metadata(ClusterMetadata {
+                    restore: Some(RestoreOrigin { id, time, cluster }),
+                    ..self.metadata()
+                })?;
             }
             ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota } => {
                 if lock_delay.is_some() && self.rival().is_some() {

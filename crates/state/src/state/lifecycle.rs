@@ -157,7 +157,7 @@ pub(super) struct Restoring<'a> {
     pub is_stamped: bool,
     pub now: LogTime,
     pub jump: super::restore::Jump,
-    pub origin: Option<super::facts::RestoreOrigin>,
+    pub origin: Option<super::metadata::RestoreOrigin>,
     /// The delay of all locks that this restore begins.
     pub delay: Option<super::RestoreDelay>,
     /// Whether another cluster has made the backup.

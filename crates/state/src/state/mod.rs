@@ -30,7 +30,6 @@ mod digest;
 pub mod enrollment;
 pub mod etag;
 pub mod etcd;
-mod facts;
 mod fence;
 pub mod folder;
 mod footprint;
@@ -46,6 +45,7 @@ mod kv;
 mod lease_ends;
 mod lifecycle;
 pub mod memory_plan;
+mod metadata;
 pub mod migration;
 pub mod obstacles;
 pub mod query;
@@ -103,7 +103,6 @@ pub use cluster::ClusterChange;
 pub use command::{Command, Entry, LogTime, Origin, Registration, Reply, RequestId, Response};
 pub use comparison::{Difference, Mismatch};
 pub use digest::Digest;
-pub use facts::AclMode;
 pub use fence::Fence;
 pub use formats::{EncodedResponse, GROWN, OLDEST_RUNNING_FORMAT, STATE_FORMAT};
 pub use guard::{Guard, IdempotencyKey};
@@ -111,6 +110,7 @@ pub use history::{Change, History};
 pub use key::Key;
 pub use kv::{Holder, KvRow, KvTable};
 pub use lease_ends::LeaseEnds;
+pub use metadata::AclMode;
 pub use query::{Query, QueryRow, QueryTable};
 pub use queue::{Queues, Waiter};
 pub use quota::Quota;
@@ -156,7 +156,7 @@ pub struct State {
     /// `None` until a leader has stored the cluster version.
     cluster: Option<cluster::ClusterSettings>,
     /// At most one row, with the empty key.
-    facts: table::Table<facts::Facts>,
+    metadata: table::Table<metadata::ClusterMetadata>,
     /// The same.
     sizing: Arc<table::Table<sizing::Sizing>>,
     migrations: Arc<table::Table<migration::Migration>>,

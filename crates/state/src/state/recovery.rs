@@ -11,9 +11,9 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::facts::{Facts, RestoreOrigin};
 use super::formats::RECOVERED_FORMAT;
 use super::lifecycle::Restoring;
+use super::metadata::{ClusterMetadata, RestoreOrigin};
 use super::refusal::{self, Refusal};
 use super::{Key, LogTime, State, Step, Subject};
 use crate::error::Result;
@@ -54,26 +54,26 @@ impl State {
             return None;
         }
         let running = self.delays.all().map_or(Duration::ZERO, |until| remaining(until, self.log_time));
-        let is_chosen = self.facts().chosen_delay.is_some();
+        let is_chosen = self.metadata().chosen_delay.is_some();
         let duration = if is_chosen { running } else { running.max(backup.recovery_delay()) };
         Some(RestoreDelay { duration, is_chosen })
     }
 
     /// The delay with which the last restore has begun, if its backup was of another cluster.
     pub fn last_restore_delay(&self) -> Option<RestoreDelay> {
-        self.facts().restore_delay
+        self.metadata().restore_delay
     }
 
     /// Whether an operator has set the delay for the restore that this cluster waits for.
     pub fn is_lock_delay_chosen(&self) -> bool {
-        self.facts().chosen_delay.is_some()
+        self.metadata().chosen_delay.is_some()
     }
 
     /// Sets the delay of all locks, so that the first restore keeps it. If that restore was faster, this replaces its delay.
     pub(super) fn choose_lock_delay(&mut self, delay: Duration, step: &mut Step<'_>) -> refusal::Result<()> {
         check_lock_delay(delay)?;
         if self.epoch == 0 {
-            self.set_facts(Facts { chosen_delay: Some(delay), ..self.facts() })?;
+            self.set_metadata(ClusterMetadata { chosen_delay: Some(delay), ..self.metadata() })?;
         }
         self.delay_all_locks(delay, step);
         Ok(())
@@ -83,7 +83,7 @@ impl State {
     pub(super) fn delay_unknown_locks(&mut self, at: &Restoring<'_>) {
         let Some(delay) = at.delay else { return };
         // A choice of zero does the same before the restore as after it.
-        if at.own.facts().chosen_delay == Some(Duration::ZERO) {
+        if at.own.metadata().chosen_delay == Some(Duration::ZERO) {
             self.end_claim_delays();
         }
         self.delays.set_all(at.now + delay.duration);

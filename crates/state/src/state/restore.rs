@@ -27,10 +27,10 @@ use serde::{Deserialize, Deserializer, Serialize, de};
 use uuid::Uuid;
 
 use super::digest::{Digest, RowHash};
-use super::facts::RestoreOrigin;
 use super::fork::BackupPosition;
 use super::kv::{KvRow, KvTable};
 use super::lifecycle::Restoring;
+use super::metadata::RestoreOrigin;
 use super::refusal::{Diagnostic, Refusal, Result};
 use super::session::Behavior;
 use super::subject::Indexes;
@@ -334,7 +334,7 @@ impl State {
     }
 
     fn origin_of(&self, restore: Uuid) -> Option<RestoreOrigin> {
-        self.facts().restore.filter(|origin| origin.id == restore)
+        self.metadata().restore.filter(|origin| origin.id == restore)
     }
 
     /// Replaces the content with a backup, each table as it is declared. `stamped` is the revision of a [`RestorePlan`].
@@ -346,7 +346,7 @@ impl State {
         stamped: Option<u64>,
         step: &mut Step<'_>,
     ) -> Result<()> {
-        let jump = Jump::new(foreign, backup.facts().jumped_at, origin);
+        let jump = Jump::new(foreign, backup.metadata().jumped_at, origin);
         let revision = jump.revision(step.revision, backup.revision).max(stamped.unwrap_or_default());
         let is_stamped = stamped == Some(revision);
         if stamped.is_some() && !is_stamped {

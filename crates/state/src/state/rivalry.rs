@@ -88,7 +88,7 @@ impl State {
     /// of operators, the later one counts. Fences jump when an operator recovers this cluster, or takes a host back to it.
     pub fn yields_to_declaration(&self, declared: u64) -> bool {
         let own_declaration = ForkView::of(self).row().and_then(|row| row.declared).unwrap_or(0);
-        self.was_down_at(declared) && self.accepted_at().max(own_declaration).max(self.facts().jumped_at) < declared
+        self.was_down_at(declared) && self.accepted_at().max(own_declaration).max(self.metadata().jumped_at) < declared
     }
 
     /// Whether the leader of a cluster that yields should extend the delay of all locks.

@@ -206,12 +206,12 @@ impl Loader {
         self.state.footprint() + self.state.rounding()
     }
 
-    /// Takes the rows out, except the facts, which the plan of a restore needs. They still count for the digest that
+    /// Takes the rows out, except the metadata, which the plan of a restore needs. They still count for the digest that
     /// [`Loader::finish`] checks.
     pub(crate) fn take_rows(&mut self) -> State {
         let mut rows = std::mem::take(&mut self.state);
-        if let Some(facts) = rows.facts.remove(b"") {
-            self.state.facts.insert(Key::from(""), facts);
+        if let Some(metadata) = rows.metadata.remove(b"") {
+            self.state.metadata.insert(Key::from(""), metadata);
         }
         self.since.add(TABLES.iter().map(|table| table.digest(&rows)).sum());
         rows

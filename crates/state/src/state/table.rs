@@ -72,8 +72,8 @@ pub(super) mod id {
     pub const ETCD_HISTORY: u8 = 32;
     /// The URL at which each server speaks etcd's protocol.
     pub const ETCD_ENDPOINTS: u8 = 33;
-    /// One row with the facts of the cluster.
-    pub const FACTS: u8 = 34;
+    /// One row with the metadata of the cluster.
+    pub const CLUSTER_METADATA: u8 = 34;
     /// Whose data each copy is.
     pub const LINEAGES: u8 = 35;
     /// The rules of folders.

@@ -576,11 +576,11 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &Rows {
         name: "facts of the cluster",
         kind: "Cluster",
-        of: |state| &state.facts,
-        load: |state, key, row| drop(state.facts.insert(key, row)),
+        of: |state| &state.metadata,
+        load: |state, key, row| drop(state.metadata.insert(key, row)),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
-            restore: Restore::Merge(State::merge_facts),
+            restore: Restore::Merge(State::merge_metadata),
             rebuild: Rebuild::Servers,
             import: Import::Skipped,
             replication: Replication::Local,

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::declared::Rows;
-use super::facts::Facts;
 use super::lifecycle::{Lifecycle, Restore};
+use super::metadata::ClusterMetadata;
 use super::refusal::Result;
 use super::restore::Jump;
 use super::table::{self, Row, Table};
@@ -148,14 +148,17 @@ impl State {
     /// The revision after a jump at this time, if that passes `seen`. The clock decides how far it goes, and not the host
     /// that has seen a revision, so that no host can use up the revisions.
     pub fn lifted_revision(&self, seen: u64, time: u64) -> Option<u64> {
-        let jump = Jump::foreign(self.facts().jumped_at, time);
+        let jump = Jump::foreign(self.metadata().jumped_at, time);
         Some(jump.beyond(0, self.revision)).filter(|lifted| jump.time > 0 && self.revision < seen && seen < *lifted)
     }
 
     /// Makes all later fences higher than `seen`. Returns whether it has changed the revision.
     pub(super) fn lift_fences(&mut self, seen: u64, time: u64, step: &mut Step<'_>) -> Result<bool> {
         let Some(revision) = self.lifted_revision(seen, time) else { return Ok(false) };
-        self.set_facts(Facts { jumped_at: Jump::foreign(self.facts().jumped_at, time).time, ..self.facts() })?;
+        self.set_metadata(ClusterMetadata {
+            jumped_at: Jump::foreign(self.metadata().jumped_at, time).time,
+            ..self.metadata()
+        })?;
         step.revision = revision;
         self.wake_timekeeper(step);
         Ok(true)

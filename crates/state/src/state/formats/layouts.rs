@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec::{self, CodecError, Grown, Stored};
 use crate::state::enrollment::roll::RollRow;
-use crate::state::facts::Facts;
 use crate::state::folder::{Incident, ReportRow, RuleRow};
+use crate::state::metadata::ClusterMetadata;
 use crate::state::stored::Header;
 use crate::state::subject::Indexes;
 use crate::state::table::id;
@@ -108,7 +108,7 @@ impl Stored for restore::Plan {
         &[Grown { name: "Plan", until: 10, fields: 3 }, Grown { name: "Plan", until: 12, fields: 4 }];
 }
 
-impl Stored for Facts {
+impl Stored for ClusterMetadata {
     const NAME: &'static str = "facts of the cluster";
     const VERSION: u8 = 13;
     const OLDEST: u8 = 9;

@@ -8,7 +8,7 @@
 //! | 6 | the oldest one that opens |
 //! | 7 | a header with any number of subjects |
 //! | 8 | a stored cluster version and the quota, config entries, auth methods, replicas, and etcd's keys |
-//! | 9 | the facts of the cluster, semaphores, folders, and ZooKeeper's nodes |
+//! | 9 | the metadata of the cluster, semaphores, folders, and ZooKeeper's nodes |
 //! | 10 | codes of refusals, guards, a quota that counts memory, join tokens, etcd's users, and imports |
 //! | 11 | one ceiling for all tables, request ids that a token can only evict itself, and the roll of hosts |
 //! | 12 | forks that know that they are one, and labels of join tokens |

@@ -5,8 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::facts::Facts;
 use crate::state::fork::BackupPosition;
+use crate::state::metadata::ClusterMetadata;
 use crate::state::{Acl, State};
 
 /// The cluster version from which on a restore can do that.
@@ -24,7 +24,7 @@ impl State {
     /// Whether a backup is from the history of this state. `is_same_cluster` says whether this cluster has made it, or
     /// the one that it was recovered from.
     pub fn descends_from(&self, backup: BackupPosition, is_same_cluster: bool) -> bool {
-        let Some(Adoption { backup: adopted, revision }) = self.facts().adoption else { return is_same_cluster };
+        let Some(Adoption { backup: adopted, revision }) = self.metadata().adoption else { return is_same_cluster };
         (is_same_cluster && backup.revision >= revision)
             || (backup.cluster == adopted.cluster && backup.revision <= adopted.revision)
     }
@@ -32,8 +32,8 @@ impl State {
     /// Records that the restore which has just ended was of such a backup.
     pub(super) fn adopt_history(&mut self, backup: BackupPosition) {
         let adoption = Some(Adoption { backup, revision: self.epoch });
-        // Only a format without facts refuses them.
-        let _ = self.set_facts(Facts { adoption, ..self.facts() });
+        // Only a format without metadata refuses it.
+        let _ = self.set_metadata(ClusterMetadata { adoption, ..self.metadata() });
     }
 
     /// Prepares this backup, so that its restore leaves a cluster its access control, users, intentions and protections.

@@ -31,9 +31,9 @@ pub struct RestorePlan {
 }
 
 impl RestorePlan {
-    /// `backup` needs no rows but its facts. `headroom` is the number of revisions that are left to other writes.
+    /// `backup` needs no rows but its metadata. `headroom` is the number of revisions that are left to other writes.
     pub fn new(id: Uuid, backup: &State, headroom: u64) -> RestorePlan {
-        RestorePlan { id, backup_revision: backup.revision, backup_jumped_at: backup.facts().jumped_at, headroom }
+        RestorePlan { id, backup_revision: backup.revision, backup_jumped_at: backup.metadata().jumped_at, headroom }
     }
 }
 

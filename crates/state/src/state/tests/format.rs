@@ -431,19 +431,19 @@ fn the_mesh_keeps_its_format() {
 
 #[test]
 fn the_delay_of_a_restore_keeps_its_format() {
-    use crate::state::facts::Facts;
+    use crate::state::metadata::ClusterMetadata;
     use crate::state::{ClusterChange, RestoreDelay};
     let duration = Duration::from_secs(7);
     let restore_delay = Some(RestoreDelay { duration, is_chosen: true });
-    let facts = Facts { chosen_delay: Some(duration), restore_delay, ..Facts::default() };
+    let metadata = ClusterMetadata { chosen_delay: Some(duration), restore_delay, ..ClusterMetadata::default() };
     let command = entry(Command::Cluster(ClusterChange::ChooseLockDelay(duration)));
-    let encoded = [codec::encode(&command), codec::encode(&facts)].map(|bytes| codec::hex(&bytes.unwrap()));
+    let encoded = [codec::encode(&command), codec::encode(&metadata)].map(|bytes| codec::hex(&bytes.unwrap()));
     assert_eq!(encoded, ["048632d55d00001908070000", "0d734bd6aa000000000107000107000100"]);
 }
 
 #[test]
 fn facts_and_lineages_keep_their_format() {
-    use crate::state::facts::{Facts, RestoreOrigin};
+    use crate::state::metadata::{ClusterMetadata, RestoreOrigin};
     use crate::state::replica::{Ancestor, Dataset, Lineage, ReplicaChange};
     use crate::state::{AclMode, ClusterChange};
     let owner = Ancestor { datacenter: "d".into(), id: id() };
@@ -458,8 +458,14 @@ fn facts_and_lineages_keep_their_format() {
     ]
     .map(|command| codec::hex(&codec::encode(&entry(command)).unwrap()));
     let restore = Some(RestoreOrigin { id: id(), time: 7, cluster: None });
-    let facts = Facts { acl: AclMode::Deny, first_cluster: Some(id()), jumped_at: 8, restore, ..Facts::default() };
-    let rows = [codec::encode(&facts), codec::encode(&lineage)].map(|row| codec::hex(&row.unwrap()));
+    let metadata = ClusterMetadata {
+        acl: AclMode::Deny,
+        first_cluster: Some(id()),
+        jumped_at: 8,
+        restore,
+        ..ClusterMetadata::default()
+    };
+    let rows = [codec::encode(&metadata), codec::encode(&lineage)].map(|row| codec::hex(&row.unwrap()));
     assert_eq!(
         format!("{} {}", entries.join(" "), rows.join(" ")),
         "043cb591b4000019020200 04db8f3725000019030100 04b175004500001904100102030405060708090a0b0c0d0e0f1007\

@@ -166,7 +166,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
             .into(),
         ),
         (id::REPORTS, FolderChange::Report { prefix, host: name.clone(), report: Some(Report::default()) }.into()),
-        (id::FACTS, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Allow))),
+        (id::CLUSTER_METADATA, Command::Cluster(ClusterChange::RaiseAcl(AclMode::Allow))),
         (id::KV, set(mark, "v")),
         (id::KV, set(&format!("{mark}/deleted"), "v")),
         (id::TOMBSTONES, Command::KvDelete { key: format!("{mark}/deleted").as_str().into(), cas: None }),

@@ -114,7 +114,7 @@ fn servers_of_version_8_get_the_same_state_so_no_semaphore_is_delayed() {
     let mut state = restore(state.clone(), &state, NOW);
     let new = contend(&mut state, 2);
     assert!(list(&mut state, 0, &[new]));
-    assert!(rows(&state).iter().all(|row| row.table < table::id::FACTS));
+    assert!(rows(&state).iter().all(|row| row.table < table::id::CLUSTER_METADATA));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Facts of the cluster that no configuration file can change by being forgotten, and that a backup carries.
+//! Metadata of the cluster that no configuration file can change by being forgotten, and that a backup carries.
 
 use std::fmt;
 use std::str::FromStr;
@@ -49,7 +49,8 @@ impl FromStr for AclMode {
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Facts {
+#[serde(rename = "Facts")]
+pub(super) struct ClusterMetadata {
     pub acl: AclMode,
     /// The cluster in which the data began, if they came from a backup.
     pub first_cluster: Option<Uuid>,
@@ -77,36 +78,36 @@ pub(super) struct RestoreOrigin {
     pub cluster: Option<Uuid>,
 }
 
-impl Row for Facts {
-    const TABLE: u8 = table::id::FACTS;
+impl Row for ClusterMetadata {
+    const TABLE: u8 = table::id::CLUSTER_METADATA;
 }
 
 impl State {
-    pub(super) fn facts(&self) -> Facts {
-        self.facts.get(b"").map_or_else(Facts::default, |facts| **facts)
+    pub(super) fn metadata(&self) -> ClusterMetadata {
+        self.metadata.get(b"").map_or_else(ClusterMetadata::default, |metadata| **metadata)
     }
 
     /// The access control that every server enforces at least.
     pub fn acl_mode(&self) -> AclMode {
-        self.facts.get(b"").map_or(AclMode::Off, |facts| facts.acl)
+        self.metadata.get(b"").map_or(AclMode::Off, |metadata| metadata.acl)
     }
 
     /// The cluster in which the data began, if they came from a backup.
     pub fn first_cluster(&self) -> Option<Uuid> {
-        self.facts().first_cluster
+        self.metadata().first_cluster
     }
 
-    pub(super) fn set_facts(&mut self, facts: Facts) -> Result<()> {
+    pub(super) fn set_metadata(&mut self, metadata: ClusterMetadata) -> Result<()> {
         if !self.semantics().stores_facts() {
             return Err(Refusal::FactsNeedUpgrade);
         }
-        self.facts.insert(Key::from(""), facts);
+        self.metadata.insert(Key::from(""), metadata);
         Ok(())
     }
 
     pub(super) fn set_acl_mode(&mut self, acl: AclMode, step: &mut Step<'_>) -> Result<()> {
         if acl != self.acl_mode() {
-            self.set_facts(Facts { acl, ..self.facts() })?;
+            self.set_metadata(ClusterMetadata { acl, ..self.metadata() })?;
             step.touch(Subject::Acl, Key::from(""));
             step.touch(Subject::Revoked, Key::from(""));
             // As after a change of a rule, clients that follow a folder must read all of it again.
@@ -116,13 +117,14 @@ impl State {
     }
 
     /// A restore never weakens access control, and never opens the data of a backup that had it.
-    pub(super) fn merge_facts(&mut self, at: &Restoring<'_>) {
-        let (own, backup) = (at.own.facts(), at.backup.facts());
+    pub(super) fn merge_metadata(&mut self, at: &Restoring<'_>) {
+        let (own, backup) = (at.own.metadata(), at.backup.metadata());
         let first_cluster = backup.first_cluster.or(at.origin.and_then(|origin| origin.cluster)).or(own.first_cluster);
         let jumped_at = own.jumped_at.max(backup.jumped_at).max(at.jump.time);
         let (acl, restore_delay) = (own.acl.max(backup.acl), at.delay);
-        let facts = Facts { acl, first_cluster, jumped_at, restore: None, chosen_delay: None, restore_delay, ..own };
-        // Only a format without facts refuses them.
-        let _ = self.set_facts(facts);
+        let metadata =
+            ClusterMetadata { acl, first_cluster, jumped_at, restore: None, chosen_delay: None, restore_delay, ..own };
+        // Only a format without metadata refuses it.
+        let _ = self.set_metadata(metadata);
     }
 }
