@@ -453,8 +453,8 @@ fn damage_is_harmless_or_refused_without_a_change_of_any_file() {
                 };
                 match found {
                     Ok(found) => assert_eq!(found, whole, "{} at {at:?}", path.display()),
-                    Err(Error::Operator(why)) => {
-                        assert!(why.contains(CURE) || why.contains("another format"), "{why}");
+                    Err(Error::Operator(reason)) => {
+                        assert!(reason.contains(CURE) || reason.contains("another format"), "{reason}");
                         assert_eq!(files(image.path()), before, "{} at {at:?}", path.display());
                         refused += 1;
                     }

@@ -100,8 +100,8 @@ impl Drop for Network {
 /// Runs `ip` with these arguments.
 pub fn ip(arguments: &str) -> io::Result<()> {
     let output = Command::new("ip").args(arguments.split(' ')).output()?;
-    let why = String::from_utf8_lossy(&output.stderr);
-    if output.status.success() { Ok(()) } else { Err(io::Error::other(format!("ip {arguments}: {}", why.trim()))) }
+    let reason = String::from_utf8_lossy(&output.stderr);
+    if output.status.success() { Ok(()) } else { Err(io::Error::other(format!("ip {arguments}: {}", reason.trim()))) }
 }
 
 /// Makes a TUN device. Reading from the file gives what its host sends, and its host receives what is written to it.

@@ -111,7 +111,7 @@ pub struct Delete {
 /// The document in a file, or in standard input for `-`.
 pub(super) async fn document(cx: &mut Context, file: &str) -> anyhow::Result<Value> {
     let text = cx.hcl_text(&if file == "-" { file.into() } else { format!("@{file}") }).await?;
-    hcl::parse(&text).map_err(|why| anyhow!("{file}: {why}"))
+    hcl::parse(&text).map_err(|reason| anyhow!("{file}: {reason}"))
 }
 
 async fn entry_in(cx: &mut Context, file: &str) -> anyhow::Result<ConfigEntry> {

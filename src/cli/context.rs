@@ -174,7 +174,7 @@ impl Context {
     /// # Errors
     /// As [`Context::data`].
     pub async fn text(&mut self, arg: &str) -> anyhow::Result<String> {
-        quorate_base::text::decode(&self.data(arg).await?).map_err(|why| anyhow!("{arg} {why}"))
+        quorate_base::text::decode(&self.data(arg).await?).map_err(|reason| anyhow!("{arg} {reason}"))
     }
 
     /// Reads [`Context::text`] that is JSON, without its comments and trailing commas.

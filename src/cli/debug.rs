@@ -112,7 +112,7 @@ pub async fn run(cx: &mut Context, debug: Debug) -> anyhow::Result<ExitCode> {
     files.extend(wants(Target::Logs).then(|| ("quorate.log".into(), log.into())));
     let archive = packed(&name, &files, world.clock.wall().0 / 1000)?;
     small::replace(&world, &path, |_| archive).await.with_context(|| format!("cannot write {}", path.display()))?;
-    missing.iter().try_for_each(|why| writeln!(cx.err, "Warning: the archive lacks {why}"))?;
+    missing.iter().try_for_each(|reason| writeln!(cx.err, "Warning: the archive lacks {reason}"))?;
     let file = path.display().to_string();
     cx.print(&json!({ "File": file, "Missing": missing }), |out| writeln!(out, "Saved debug archive: {file}"))?;
     Ok(ExitCode::SUCCESS)

@@ -357,7 +357,8 @@ impl HttpFlags {
             bail!("use -token or -token-file, not both");
         }
         let Some(file) = self.token_file(cx) else { return Ok(self.token_text(cx)) };
-        let text = quorate_base::text::decode(&cx.file(&file).await?).map_err(|why| anyhow!("the token file {why}"))?;
+        let text =
+            quorate_base::text::decode(&cx.file(&file).await?).map_err(|reason| anyhow!("the token file {reason}"))?;
         Ok(Some(text.trim().to_owned()).filter(|token| !token.is_empty()))
     }
 

@@ -202,7 +202,7 @@ impl Create {
                 }
             }
             [source, destination] => {
-                let name = |text| service_in(text).map_err(|why| anyhow!(why));
+                let name = |text| service_in(text).map_err(|reason| anyhow!(reason));
                 let mut new = Intention::new(name(source)?, name(destination)?, if self.deny { DENY } else { ALLOW });
                 new.meta = self.meta.iter().cloned().collect();
                 all.push(new);

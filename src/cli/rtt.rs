@@ -66,7 +66,7 @@ pub async fn run(cx: &mut Context, rtt: Rtt) -> anyhow::Result<ExitCode> {
         let place = place.with_context(|| {
             format!("{node} has no coordinate. An agent publishes it about 20 seconds after it has joined other agents: see quorate members")
         })?;
-        Coordinate::try_from(place.coord.clone()).map_err(|why| anyhow::anyhow!("{node}: {why}"))
+        Coordinate::try_from(place.coord.clone()).map_err(|reason| anyhow::anyhow!("{node}: {reason}"))
     };
     let took = place(&one)?.round_trip(&place(&other)?) * 1000.0;
     let network = if rtt.wan { "WAN" } else { "LAN" };

@@ -243,7 +243,7 @@ fn a_former_leader_proclaims_nothing() {
         http.session_destroy(&first.guard().keeper().session().to_string()).await.unwrap();
         let second = election.campaign("two", None).await.unwrap().unwrap();
         let refused = first.proclaim("me").await.unwrap_err();
-        assert!(matches!(&refused, Error::Request(why) if why.contains("held under fence")), "{refused}");
+        assert!(matches!(&refused, Error::Request(reason) if reason.contains("held under fence")), "{refused}");
         let leader = election.observe().next().await.unwrap().unwrap();
         assert_eq!(leader.value, "two");
         assert!(!first.resign().await.unwrap(), "it led no more");
@@ -260,7 +260,7 @@ fn a_candidate_whose_value_the_quota_refuses_lets_the_next_one_lead() {
     let test = |world: World| async move {
         let election = Election::new(&http(&world, &agent), "e");
         let refused = election.campaign("x".repeat(5_000), Some(HANG)).await.err().unwrap();
-        assert!(matches!(&refused, Error::Request(why) if why.contains("quota")), "{refused}");
+        assert!(matches!(&refused, Error::Request(reason) if reason.contains("quota")), "{refused}");
         assert!(election.campaign("small", Some(HANG)).await.unwrap().is_some());
     };
     real::block_on(test).unwrap();

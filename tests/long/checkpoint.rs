@@ -73,7 +73,7 @@ impl Writer {
                 self.changed.clear();
                 self.possible.clear();
             }
-            Err(Error::Operator(why)) if !why.contains("damaged") => self.refused += 1,
+            Err(Error::Operator(reason)) if !reason.contains("damaged") => self.refused += 1,
             Err(error) => panic!("checkpoint {}: {error}", self.number),
         }
         self.possible.insert(self.number, self.content.clone());

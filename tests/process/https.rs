@@ -123,7 +123,7 @@ fn only_who_shows_a_certificate_is_served_and_certificates_are_renewed_without_d
     assert_eq!(put(&ours, &[("CONSUL_CACERT", ""), ("CONSUL_HTTP_SSL_VERIFY", "false")], "3"), Ok(()));
     assert_eq!(put(&ours, &[("CONSUL_TLS_SERVER_NAME", "server.dc1.consul")], "4"), Ok(()));
     let foreign = path(other.path(), CA);
-    for (change, why) in [
+    for (change, reason) in [
         (&[("CONSUL_TLS_SERVER_NAME", "server.dc2.consul")][..], "not valid for name"),
         (&[("CONSUL_CACERT", "")], "not signed by a trusted authority; a command needs CONSUL_CACERT"),
         (&[("CONSUL_CACERT", &foreign)], "certificate"),
@@ -132,7 +132,7 @@ fn only_who_shows_a_certificate_is_served_and_certificates_are_renewed_without_d
         (&[("CONSUL_HTTP_ADDR", &plain)], ""),
     ] {
         let refused = put(&ours, change, "never").unwrap_err();
-        assert!(refused.contains(why), "{change:?}: {refused}");
+        assert!(refused.contains(reason), "{change:?}: {refused}");
     }
     assert_eq!(agent.get("/v1/kv/k?raw").text(), "4");
 
@@ -310,9 +310,9 @@ fn watches_and_remote_commands_need_no_http_port_and_get_no_more_rights() {
         wait_until("the first result", || last().is_some());
         assert!(command(agent, &["kv", "put", "open", name]).status.success());
         wait_until("the change", || last() == Some(name.into()));
-        for (key, why) in [("blocked", "block_endpoints"), ("secret", "Permission denied")] {
-            let refused = |line: &str| line.contains("a watch gets no answer") && line.contains(why);
-            wait_until(why, || agent.log().lines().any(refused));
+        for (key, reason) in [("blocked", "block_endpoints"), ("secret", "Permission denied")] {
+            let refused = |line: &str| line.contains("a watch gets no answer") && line.contains(reason);
+            wait_until(reason, || agent.log().lines().any(refused));
             assert!(!Path::new(&file(&format!("{name}-{key}"))).exists(), "{name} has read {key}");
         }
     }

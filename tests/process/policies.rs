@@ -34,8 +34,8 @@ fn put(agent: &Agent, path: &str, body: &Value) -> Value {
 }
 
 #[track_caller]
-fn assert_refused(response: &Response, why: &str) {
-    assert!(response.status >= 400 && response.text().contains(why), "{} {}", response.status, response.text());
+fn assert_refused(response: &Response, reason: &str) {
+    assert!(response.status >= 400 && response.text().contains(reason), "{} {}", response.status, response.text());
 }
 
 fn text(value: &Value) -> &str {
@@ -60,13 +60,13 @@ fn no_deny_rule_is_dropped() {
         let statuses = ["kv/a", "kv/secret/a"].map(|path| send(&agent, &token, "PUT", path, &json!(1)).status);
         assert_eq!(statuses, [200, 403], "{rules}");
     }
-    for (rules, why) in [
+    for (rules, reason) in [
         (r#"/* key "a" { policy = "deny" }"#, "*/, is missing"),
         (r#"key_prefx "a" { policy = "deny" }"#, r#"meant "key_prefix""#),
         (r#"Key "a" { policy = "read" }"#, "lower case"),
         ("\u{feff}{}", "byte order mark"),
     ] {
-        assert_refused(&send(&agent, ROOT, "PUT", "acl/policy", &json!({"Name": "wrong", "Rules": rules})), why);
+        assert_refused(&send(&agent, ROOT, "PUT", "acl/policy", &json!({"Name": "wrong", "Rules": rules})), reason);
     }
 }
 

@@ -46,11 +46,11 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
     ];
     let agent = start();
     for route in routes::all() {
-        let assert_refused = |query: &str, body: &str, why: &str| {
+        let assert_refused = |query: &str, body: &str, reason: &str| {
             let path = format!("{}?{query}", example(route));
             let response = agent.request(route.method.as_str(), &path, body.as_bytes());
             let (status, text) = (response.status, response.text());
-            assert!(status >= 400 && text.contains(why), "{} {path} {body}: {status} {text}", route.method);
+            assert!(status >= 400 && text.contains(reason), "{} {path} {body}: {status} {text}", route.method);
         };
         for name in
             "ns partition peer sameness-group segment wan connect servicename authmethod authmethod-ns".split(' ')
@@ -69,8 +69,8 @@ fn every_route_refuses_a_target_that_it_cannot_honour() {
         if matches!(route.body, Content::Json(_)) {
             // A push is too large to be searched for a target, and has no such field.
             let is_push = ["/v1/folder/content/", "/v1/folder/amend/"].iter().any(|path| route.path.starts_with(path));
-            let why = if is_push { "unknown field" } else { "No path to datacenter" };
-            assert_refused("dc=dc1", r#"{"datacenter": "dc2"}"#, why);
+            let reason = if is_push { "unknown field" } else { "No path to datacenter" };
+            assert_refused("dc=dc1", r#"{"datacenter": "dc2"}"#, reason);
         }
     }
 }

@@ -397,13 +397,13 @@ fn the_log_says_whether_the_token_or_the_access_list_has_refused_a_request() {
         ["reader", "writer", "creator"].map(|name| log_in_with_rules(&server, name, rules));
     let identity = Identity { scheme: "world".into(), id: "anyone".into() };
     creator.create("/app", &Acl::from(vec![Grant { permissions: 1, identity }]), 0).unwrap();
-    for (result, accessor, why) in [
+    for (result, accessor, reason) in [
         (reader.read(opcode::EXISTS, "/", false), first, r#"lacks the right znode:read on "/""#),
         (writer.set("/other"), second, r#"lacks the right znode:write on "/other""#),
         (creator.create("/app/a", &Acl::default(), 0), third, r#"znode "/app" does not give it the permission Create"#),
     ] {
         assert_eq!(result, refused(Code::NoAuth));
-        wait_until(why, || server.agent.log().lines().any(|line| line.contains(&accessor) && line.contains(why)));
+        wait_until(reason, || server.agent.log().lines().any(|line| line.contains(&accessor) && line.contains(reason)));
     }
 }
 

@@ -97,9 +97,9 @@ impl<'a> Reader<'a> {
         if is_json(text) {
             return serde_json::from_str(text).map_err(|error| error.to_string());
         }
-        self.body(false, 0).map_err(|why| {
+        self.body(false, 0).map_err(|reason| {
             let read = &text[..text.len() - self.rest.len()];
-            format!("line {}: {why}", read.matches('\n').count() + 1)
+            format!("line {}: {reason}", read.matches('\n').count() + 1)
         })
     }
 
@@ -126,9 +126,9 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn swallow(&mut self, text: &'a str, why: &str) -> Result<()> {
+    fn swallow(&mut self, text: &'a str, reason: &str) -> Result<()> {
         self.unclosed.push(text);
-        if self.lenient { Ok(()) } else { Err(why.into()) }
+        if self.lenient { Ok(()) } else { Err(reason.into()) }
     }
 
     /// Whether this comes next; if so it is read.
@@ -345,7 +345,7 @@ mod tests {
 
     #[test]
     fn what_is_wrong_is_told_with_its_line() {
-        for (text, why) in [
+        for (text, reason) in [
             ("a = 1\nb = c", "line 2: \"c\" is not a value: write strings in quotes"),
             ("a = ", "line 1: \"\" is not a value: write strings in quotes"),
             ("a", "line 1: a key, = or { is missing before '\\n'"),
@@ -360,7 +360,7 @@ mod tests {
             ("a = 1e999", "line 1: 1e999 is too large for a number"),
             ("a = inf", "line 1: \"inf\" is not a value: write strings in quotes"),
         ] {
-            assert_eq!(parse(text), Err(why.into()), "{text}");
+            assert_eq!(parse(text), Err(reason.into()), "{text}");
         }
         for deep in ["a {", "a = [", "a = {a = ", "a "] {
             assert!(parse(&format!("a = {}", &deep.repeat(100_000)[4..])).is_err());

@@ -49,7 +49,7 @@ impl ConfigEntry {
     fn validate_resolver(&self) -> Checked {
         let fields = Value::Object(self.fields.clone());
         for (name, own) in named(&fields["Subsets"]) {
-            subset(name, own).map_err(|why| format!("Subsets[{name:?}]: {why}"))?;
+            subset(name, own).map_err(|reason| format!("Subsets[{name:?}]: {reason}"))?;
         }
         let redirect = &fields["Redirect"];
         forbid(count(&fields, &["Redirect", "Failover"]) > 1, "Redirect and Failover cannot both be set")?;
@@ -57,12 +57,12 @@ impl ConfigEntry {
             has(redirect, "ServiceSubset") && !has(redirect, "Service"),
             "Redirect.ServiceSubset needs Redirect.Service",
         )?;
-        self.validate_target(redirect).map_err(|why| format!("Redirect: {why}"))?;
+        self.validate_target(redirect).map_err(|reason| format!("Redirect: {reason}"))?;
         for (name, own) in named(&fields["Failover"]) {
-            self.validate_failover(name, own).map_err(|why| format!("Failover[{name:?}]: {why}"))?;
+            self.validate_failover(name, own).map_err(|reason| format!("Failover[{name:?}]: {reason}"))?;
         }
         forbid(has(&fields, "PrioritizeByLocality"), "PrioritizeByLocality belongs to Consul Enterprise: remove it")?;
-        load_balancer(&fields["LoadBalancer"]).map_err(|why| format!("LoadBalancer: {why}"))
+        load_balancer(&fields["LoadBalancer"]).map_err(|reason| format!("LoadBalancer: {reason}"))
     }
 
     /// A target within the resolver's own service must name one of its subsets.
@@ -177,8 +177,8 @@ fn route(route: &Value) -> Checked {
     )
 }
 
-fn forbid(is_wrong: bool, why: &str) -> Checked {
-    if is_wrong { Err(why.into()) } else { Ok(()) }
+fn forbid(is_wrong: bool, reason: &str) -> Checked {
+    if is_wrong { Err(reason.into()) } else { Ok(()) }
 }
 
 /// An empty value stands for the default.
@@ -191,7 +191,7 @@ fn one_of(field: &str, value: &str, allowed: &[&str]) -> Checked {
 
 /// Checks the elements of a list, and names the one that fails.
 fn each<'a>(field: &str, list: impl Iterator<Item = &'a Value>, check: impl Fn(&Value) -> Checked) -> Checked {
-    list.enumerate().try_for_each(|(number, one)| check(one).map_err(|why| format!("{field}[{number}]: {why}")))
+    list.enumerate().try_for_each(|(number, one)| check(one).map_err(|reason| format!("{field}[{number}]: {reason}")))
 }
 
 fn has(object: &Value, field: &str) -> bool {

@@ -55,7 +55,7 @@ impl FromStr for Address {
     type Err = Error;
 
     fn from_str(text: &str) -> Result<Self> {
-        let wrong = |why: &str| Error::Request(format!("the address \"{text}\" {why}"));
+        let wrong = |reason: &str| Error::Request(format!("the address \"{text}\" {reason}"));
         let (secure, rest) = match text.split_once("://") {
             None => (false, text),
             Some(("http" | "tcp", rest)) => (false, rest),
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn what_is_not_supported_is_said() {
-        for (text, why) in [
+        for (text, reason) in [
             ("unix://", "has no path"),
             ("ftp://a", "unknown scheme ftp"),
             ("http://a:8500/prefix", "has a path"),
@@ -131,7 +131,7 @@ mod tests {
             (":8500", "not of the form HOST:PORT"),
         ] {
             let error = text.parse::<Address>().expect_err(text).to_string();
-            assert!(error.contains(why), "{text}: {error}");
+            assert!(error.contains(reason), "{text}: {error}");
         }
     }
 }

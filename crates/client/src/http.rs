@@ -357,8 +357,8 @@ impl Http {
             Err(error) => error,
         };
         let unsent = error.take_message().is_some();
-        let why = connection.cause(&self.world, error.into_error()).await;
-        Err(if unsent { Failure::Unsent(why) } else { Failure::Lost(why) })
+        let reason = connection.cause(&self.world, error.into_error()).await;
+        Err(if unsent { Failure::Unsent(reason) } else { Failure::Lost(reason) })
     }
 
     async fn body(&self, mut body: Incoming) -> std::result::Result<Bytes, Failure> {
@@ -420,10 +420,12 @@ impl Http {
         let address = &self.address;
         match failure {
             Failure::Known(error) => error,
-            Failure::Unsent(why) => Error::Retry(format!("cannot reach {address}: {why}")),
-            Failure::Lost(why) if method.is_safe() => Error::Retry(format!("lost the answer of {address}: {why}")),
-            Failure::Lost(why) => Error::Unknown(format!(
-                "lost the answer of {address}: {why}; the write may or may not have been applied, read to find out"
+            Failure::Unsent(reason) => Error::Retry(format!("cannot reach {address}: {reason}")),
+            Failure::Lost(reason) if method.is_safe() => {
+                Error::Retry(format!("lost the answer of {address}: {reason}"))
+            }
+            Failure::Lost(reason) => Error::Unknown(format!(
+                "lost the answer of {address}: {reason}; the write may or may not have been applied, read to find out"
             )),
         }
     }

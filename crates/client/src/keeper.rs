@@ -72,7 +72,7 @@ impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Loss::Ended => f.write_str("its session was ended"),
-            Loss::RanOut(why) => write!(f, "its lease ended before it was renewed: {why}"),
+            Loss::RanOut(reason) => write!(f, "its lease ended before it was renewed: {reason}"),
             Loss::Taken(what) => f.write_str(what),
         }
     }

@@ -235,8 +235,8 @@ impl Places {
                 return Err(wrong(format!("is used by a lock, which one may hold (lock -n=1), not {}", self.limit)));
             }
             _ => {
-                let why = "is not a semaphore: the key contains other data. Choose another name, or delete the key if nobody needs it";
-                return Err(wrong(why.into()));
+                let reason = "is not a semaphore: the key contains other data. Choose another name, or delete the key if nobody needs it";
+                return Err(wrong(reason.into()));
             }
         }
         if pair.value.is_empty() {

@@ -123,8 +123,11 @@ impl Download {
     /// `Retry` if the transfer breaks off, or stands still for two minutes.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         loop {
-            if let Some(why) = &self.failure {
-                return Err(Error::Retry(format!("the backup from {} broke off: {why}; save it again", self.address)));
+            if let Some(reason) = &self.failure {
+                return Err(Error::Retry(format!(
+                    "the backup from {} broke off: {reason}; save it again",
+                    self.address
+                )));
             }
             match self.world.timeout(limits::SNAPSHOT_STALL, self.body.frame()).await {
                 Some(None) => return Ok(None),
@@ -172,7 +175,7 @@ impl Upload {
                 Ok(()) = self.pieces.send(piece) => None,
             }
         };
-        let why = match self.world.timeout(limits::SNAPSHOT_STALL, sending).await {
+        let reason = match self.world.timeout(limits::SNAPSHOT_STALL, sending).await {
             Some(None) => {
                 self.left = left;
                 return Ok(());
@@ -183,7 +186,7 @@ impl Upload {
             None => self.broken(&format!("it took nothing for {:?}", limits::SNAPSHOT_STALL)),
         };
         self.reply = None;
-        Err(why)
+        Err(reason)
     }
 
     /// Waits until the cluster has restored the backup. Returns the index of that moment, or 0 if the agent is not
@@ -207,8 +210,8 @@ impl Upload {
         self.world.timeout(time, reply).await.ok_or_else(late)?
     }
 
-    fn broken(&self, why: &str) -> Error {
-        Error::Retry(format!("cannot send the backup to {}: {why}; nothing was restored", self.address))
+    fn broken(&self, reason: &str) -> Error {
+        Error::Retry(format!("cannot send the backup to {}: {reason}; nothing was restored", self.address))
     }
 }
 

@@ -249,7 +249,8 @@ impl EventStream {
 impl Connection {
     /// The next complete line.
     async fn line(&mut self) -> Result<Option<Bytes>> {
-        let lost = |address: &Address, why: &str| Error::Retry(format!("lost the event stream of {address}: {why}"));
+        let lost =
+            |address: &Address, reason: &str| Error::Retry(format!("lost the event stream of {address}: {reason}"));
         loop {
             if let Some(line) = self.lines.next()? {
                 return Ok(Some(line));

@@ -96,11 +96,11 @@ fn a_lost_answer_is_unknown_for_a_write_and_never_sent_twice() {
             fake.requests();
             fake.fail_next(fault);
             let error = client.kv_put("k", Bytes::new(), &PutOptions::default()).await.unwrap_err();
-            assert!(matches!(&error, Error::Unknown(why) if why.contains("may or may not")), "{error}");
+            assert!(matches!(&error, Error::Unknown(reason) if reason.contains("may or may not")), "{error}");
             assert_eq!(fake.requests().len(), 1);
             fake.fail_next(fault);
             let error = client.snapshot_restore(Bytes::new(), Some("dc2")).await.unwrap_err();
-            assert!(matches!(&error, Error::Unknown(why) if why.contains("may or may not")), "{error}");
+            assert!(matches!(&error, Error::Unknown(reason) if reason.contains("may or may not")), "{error}");
             assert_eq!(fake.requests(), ["PUT /v1/snapshot?dc=dc2 token=secret"]);
             fake.fail_next(fault);
             let error = client.snapshot_save(true, None).await.unwrap_err();
@@ -153,7 +153,9 @@ fn who_cannot_be_reached_is_named_with_a_cure() {
         let world = Fake::default().world();
         let http = |address: &str| Http::new(world.clone(), address.parse::<Address>().unwrap(), None).unwrap();
         let refused = http("127.0.0.1:1").leader().await.unwrap_err();
-        assert!(matches!(&refused, Error::Retry(why) if why.contains("refused at 127.0.0.1:1: is the agent running?")));
+        assert!(
+            matches!(&refused, Error::Retry(reason) if reason.contains("refused at 127.0.0.1:1: is the agent running?"))
+        );
         let unknown = http("nowhere:1").leader().await.unwrap_err().to_string();
         assert!(unknown.contains("cannot connect to nowhere:1"), "{unknown}");
         let forbidden = Http::new(world.clone(), "a".parse().unwrap(), Some("line\nbreak"));

@@ -41,7 +41,7 @@ impl Sources {
             let path = hunks.next().and_then(|head| head.lines().find_map(|line| line.strip_prefix("+++ b/")));
             let path = path.ok_or("it names no file")?;
             let file = self.file(path).map_err(|error| format!("{path}: {error}"))?;
-            hunks.try_for_each(|hunk| file.apply(hunk)).map_err(|why| format!("{path}: {why}"))?;
+            hunks.try_for_each(|hunk| file.apply(hunk)).map_err(|reason| format!("{path}: {reason}"))?;
         }
         Ok(())
     }
@@ -144,10 +144,10 @@ mod tests {
     #[test]
     fn a_hunk_fits_in_one_place_or_not_at_all() {
         assert_eq!(patched("abcabd", &[" a, b,+1, d"]).unwrap(), "abcab1d");
-        for (hunk, why) in
+        for (hunk, reason) in
             [(" a,+1, b", "2 places"), (" b,+1, a", "0 places"), (" d,+1, a", "0 places"), ("+1", "6 places")]
         {
-            assert!(patched("abcabd", &[hunk]).unwrap_err().starts_with(why), "{hunk}");
+            assert!(patched("abcabd", &[hunk]).unwrap_err().starts_with(reason), "{hunk}");
         }
     }
 

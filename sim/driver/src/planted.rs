@@ -267,7 +267,7 @@ fn choose<'a>(bugs: &'a [Bug], names: &[String]) -> io::Result<Vec<&'a Bug>> {
 /// The sources with all bugs.
 fn plant(bugs: &[Bug]) -> io::Result<Sources> {
     let mut sources = Sources::new(workspace::root());
-    let planted = bugs.iter().map(|bug| bug.plant(&mut sources).map_err(|why| format!("\n{}: {why}", bug.name)));
+    let planted = bugs.iter().map(|bug| bug.plant(&mut sources).map_err(|reason| format!("\n{}: {reason}", bug.name)));
     let refused: Vec<String> = planted.filter_map(Result::err).collect();
     if !refused.is_empty() {
         let text = format!("{} known bugs cannot be planted any more:{}", refused.len(), refused.concat());

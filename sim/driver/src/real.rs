@@ -64,7 +64,7 @@ fn unshare() -> io::Result<Command> {
     if !Path::new("/dev/net/tun").exists() {
         return missing("/dev/net/tun", "`modprobe tun`, or give this container the device");
     }
-    let mut why = String::new();
+    let mut reason = String::new();
     for more in [&[][..], &ROOTLESS] {
         let command = || {
             let mut command = Command::new("unshare");
@@ -73,9 +73,9 @@ fn unshare() -> io::Result<Command> {
         };
         match command().arg("true").output() {
             Ok(output) if output.status.success() => return Ok(command()),
-            Ok(output) => why = String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+            Ok(output) => reason = String::from_utf8_lossy(&output.stderr).trim().to_owned(),
             Err(_) => return missing("`unshare`", "install util-linux"),
         }
     }
-    Err(io::Error::other(format!("this machine gives you no namespaces ({why}): try again as root")))
+    Err(io::Error::other(format!("this machine gives you no namespaces ({reason}): try again as root")))
 }

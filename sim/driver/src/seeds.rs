@@ -57,7 +57,7 @@ impl Seeds {
     /// # Errors
     /// If the file cannot be read, or has a malformed or repeated line.
     pub fn read(file: PathBuf) -> io::Result<Self> {
-        let invalid = |why: String| io::Error::other(format!("{}: {why}", file.display()));
+        let invalid = |reason: String| io::Error::other(format!("{}: {reason}", file.display()));
         let text = fs::read_to_string(&file).map_err(|error| invalid(error.to_string()))?;
         let mut by_bug = BTreeMap::new();
         for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -149,10 +149,10 @@ mod tests {
     #[test]
     fn a_malformed_or_repeated_line_is_refused() {
         let file = TemporaryFile::new("read");
-        for (text, why) in
+        for (text, reason) in
             [("a", "found \"a\""), ("a none", "found \"a none\""), ("a sweep 1\na sweep 2", "a has two lines")]
         {
-            assert!(file.with(text).map(drop).unwrap_err().to_string().ends_with(why), "{text}");
+            assert!(file.with(text).map(drop).unwrap_err().to_string().ends_with(reason), "{text}");
         }
     }
 }

@@ -34,7 +34,8 @@ fn name(tape: &Tape) -> String {
 
 /// What contradicts itself within a tape.
 fn chain(tape: &Tape) -> Option<String> {
-    let wrong = |index: u64, change: &Change, why: &str| Some(format!("{}: at {index} {why}: {change}", name(tape)));
+    let wrong =
+        |index: u64, change: &Change, reason: &str| Some(format!("{}: at {index} {reason}: {change}", name(tape)));
     let mut known: BTreeMap<&str, Option<&Row>> = BTreeMap::new();
     let mut last = tape.begin;
     for (index, changes) in &tape.records {

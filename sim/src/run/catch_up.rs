@@ -93,7 +93,7 @@ async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: Socke
 /// A comparison that fails adds to the log, and not to the state.
 async fn grow_log(writer: &mut Client) -> Result<(), String> {
     let written = writer.put("/v1/kv/catch-up/load?cas=1", value()).await;
-    written.map(drop).map_err(|why| format!("R9: while a follower is behind, {why}"))
+    written.map(drop).map_err(|reason| format!("R9: while a follower is behind, {reason}"))
 }
 
 fn value() -> Value {

@@ -135,9 +135,9 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
             }
             if waited > TOGETHER {
                 let views: Vec<String> = views.iter().map(shown).collect();
-                let why = if settled { "" } else { " (the operator's errand or the stop of a node does not end)" };
+                let reason = if settled { "" } else { " (the operator's errand or the stop of a node does not end)" };
                 let views = views.join("\n  ");
-                return Err(format!("after {TOGETHER:?} of calm the servers do not agree{why}:\n  {views}"));
+                return Err(format!("after {TOGETHER:?} of calm the servers do not agree{reason}:\n  {views}"));
             }
         }
         world.sleep(INTERVAL).await;

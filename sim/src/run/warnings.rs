@@ -25,8 +25,8 @@ pub fn judge(shared: &Shared, now: Duration) {
                 shared.hosts.iter().find(|node| line.ends_with(&format!(" name={}", node.machine.name)))
         {
             shared.machines.remove(server.ip);
-            if let Err(why) = may_remove(shared, server, now) {
-                shared.contradict("N6", format!("autopilot on {host} removes {}, {why}", server.machine.name));
+            if let Err(reason) = may_remove(shared, server, now) {
+                shared.contradict("N6", format!("autopilot on {host} removes {}, {reason}", server.machine.name));
             }
         }
     }

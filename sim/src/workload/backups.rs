@@ -124,7 +124,7 @@ impl Workload for Backups {
         if semaphore.try_acquire(&mut client).await?.is_some() {
             return Err("G1: after a restore, a slot is granted that its holder still relies on".into());
         }
-        compare(calm, &tables, &saved, SOON).await.map_err(|why| format!("R4: after a restore, {why}"))?;
+        compare(calm, &tables, &saved, SOON).await.map_err(|reason| format!("R4: after a restore, {reason}"))?;
         let recovered = match self.disaster {
             Disaster::None => false,
             Disaster::MajorityLost => recovery::recover(calm).await?,
@@ -135,7 +135,7 @@ impl Workload for Backups {
         if recovered {
             compare(calm, &tables, &saved, recovery::TIME)
                 .await
-                .map_err(|why| format!("R4: after a recovery, {why}"))?;
+                .map_err(|reason| format!("R4: after a recovery, {reason}"))?;
         }
         Ok(())
     }
@@ -153,8 +153,8 @@ impl Workload for Backups {
 pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, State), String> {
     let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", TIMEOUT).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply}")) };
-    let archive = archive::read(&mut &body[..]).map_err(|why| format!("a backup cannot be read: {why}"));
-    let archive = archive.inspect_err(|why| client.shared.contradict("R4", why.clone()))?;
+    let archive = archive::read(&mut &body[..]).map_err(|reason| format!("a backup cannot be read: {reason}"));
+    let archive = archive.inspect_err(|reason| client.shared.contradict("R4", reason.clone()))?;
     Ok((body, archive.state))
 }
 

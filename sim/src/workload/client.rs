@@ -212,7 +212,9 @@ impl Calm {
         loop {
             match so() {
                 Ok(()) => return Ok(()),
-                Err(why) if self.world.clock.now().since(began) > time => return Err(format!("after {time:?} {why}")),
+                Err(reason) if self.world.clock.now().since(began) > time => {
+                    return Err(format!("after {time:?} {reason}"));
+                }
                 Err(_) => self.world.sleep(Duration::from_millis(20)).await,
             }
         }
@@ -232,9 +234,9 @@ impl Retry {
     /// # Errors
     /// The outcome, when time is up.
     pub async fn again<T>(&self, outcome: Result<T, String>) -> Result<bool, String> {
-        let Err(why) = outcome else { return Ok(false) };
+        let Err(reason) = outcome else { return Ok(false) };
         if self.world.clock.now().since(self.began) > self.time {
-            return Err(format!("after {:?} {why}", self.time));
+            return Err(format!("after {:?} {reason}", self.time));
         }
         self.world.sleep(AGAIN).await;
         Ok(true)

@@ -209,8 +209,9 @@ impl Crowd {
             }
             if calm.world.clock.now().since(began) > HEARD {
                 let [passing, critical] = found;
-                let why = format!("{passing} nodes that live and {critical} that do not, and not {alive} and {dead}");
-                return Err(format!("N2: after {HEARD:?} the catalog has {why}"));
+                let reason =
+                    format!("{passing} nodes that live and {critical} that do not, and not {alive} and {dead}");
+                return Err(format!("N2: after {HEARD:?} the catalog has {reason}"));
             }
             calm.world.sleep(AGAIN).await;
         }

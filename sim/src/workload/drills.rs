@@ -133,7 +133,7 @@ impl Workload for Drills {
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
-        self.all_show(calm, ORIGINAL).await.map_err(|why| format!("{why}, when the faults are over"))?;
+        self.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, when the faults are over"))?;
         self.has_all_hosts.store(true, Ordering::Relaxed);
         let is_prepared = || self.is_prepared.load(Ordering::Relaxed).then_some(()).ok_or("no drill starts".into());
         calm.until(SOON, is_prepared).await?;
@@ -170,7 +170,7 @@ impl Drills {
         grants_no_lock(admin_of(&calm.client(), first), LOCK_DELAY + Duration::from_secs(20)).await;
         swap_disk(calm, first, own_disk, false).await;
         probe!("an old copy has run at the address of its server");
-        self.all_show(calm, ORIGINAL).await.map_err(|why| format!("{why}, after an old copy has run"))
+        self.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, after an old copy has run"))
     }
 
     /// All servers are down for longer than any timeout, and come back.
@@ -202,7 +202,7 @@ impl Drills {
             shared.machines.switch(server.ip, Switch::On);
             client.pause(1, 5_000).await;
         }
-        self.all_show(calm, ORIGINAL).await.map_err(|why| format!("{why}, after an outage beside a drill"))
+        self.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, after an outage beside a drill"))
     }
 
     /// While the servers are down, all other hosts follow the declared drill. Then the operator ends it, and takes them back.
@@ -211,7 +211,7 @@ impl Drills {
         calm.client_of(spare(shared).http_addr()).put(SUCCESSOR, Value::Null).await?;
         self.await_side(calm, followers(shared).collect(), FORK)
             .await
-            .map_err(|why| format!("{why}, after its declaration"))?;
+            .map_err(|reason| format!("{reason}, after its declaration"))?;
         probe!("all hosts follow a declared drill");
         // Without join tokens, an agent that has not stored the change yet would have nothing to undo.
         if !shared.setup.managed {
@@ -251,7 +251,9 @@ impl Drills {
             client.put(SUCCESSOR, Value::Null).await?;
         }
         probe!("an only server goes on with a copy");
-        self.all_show(calm, FORK).await.map_err(|why| format!("{why}, after the only server has booted from a copy"))
+        self.all_show(calm, FORK)
+            .await
+            .map_err(|reason| format!("{reason}, after the only server has booted from a copy"))
     }
 
     /// Soon all nodes and the other datacenter get their answers from this cluster.
@@ -263,7 +265,7 @@ impl Drills {
         let retry = calm.retry(SOON);
         for host in hosts {
             let is_wanted = |side: String| if side == wanted { Ok(()) } else { Err(format!("it is with the {side}")) };
-            let wrong = |why| format!("N7: {} is not with the {wanted}: {why}", host.machine.name);
+            let wrong = |reason| format!("N7: {} is not with the {wanted}: {reason}", host.machine.name);
             while retry.again(side(calm, host).await.and_then(is_wanted).map_err(wrong)).await? {}
             self.looks.fetch_add(1, Ordering::Relaxed);
         }

@@ -143,7 +143,10 @@ impl Workload for Freshness {
             };
             let (woken, changed) = join(join_all(waits), changes).await;
             changed?;
-            woken.into_iter().collect::<Result<(), _>>().map_err(|why| format!("S5: after {verb} {change}, {why}"))?;
+            woken
+                .into_iter()
+                .collect::<Result<(), _>>()
+                .map_err(|reason| format!("S5: after {verb} {change}, {reason}"))?;
         }
         Ok(())
     }

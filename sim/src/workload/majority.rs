@@ -166,7 +166,7 @@ impl Majority {
                 Reply::Answer { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
                 Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
             };
-            let why = match trace::now() - began {
+            let reason = match trace::now() - began {
                 waited if waited >= BOUND => format!("for {BOUND:?}"),
                 _ if !client.shared.is_agent(node) && self.has_led(&client.shared, sent) => {
                     "although one of them leads".into()
@@ -178,7 +178,7 @@ impl Majority {
                 }
             };
             let details = mismatch(&format!("{method} {path}"), "200", failure);
-            let sentence = format!("a majority is healthy, but a request fails at {node} {why}{details}");
+            let sentence = format!("a majority is healthy, but a request fails at {node} {reason}{details}");
             return client.shared.contradict("R9", sentence);
         }
     }

@@ -241,7 +241,7 @@ impl Judge {
     async fn ask<T: DeserializeOwned>(&mut self, node: usize, path: &str) -> Result<T, String> {
         let (name, address) = &self.nodes[node];
         self.client.http.turn_to(*address);
-        self.client.get(path).await.map_err(|why| format!("{name}: {why}"))
+        self.client.get(path).await.map_err(|reason| format!("{name}: {reason}"))
     }
 
     /// Returns null for an answer without JSON.
@@ -270,7 +270,7 @@ impl Judge {
         self.wait(Fate::Died, true, MISSED).await?;
         for verb in ["renew", "destroy"] {
             let answer = self.put(self.other(), &format!("/v1/session/{verb}/{id}"), String::new()).await;
-            answer.map_err(|why| format!("G1: the host of a session with a TTL has died, and {why}"))?;
+            answer.map_err(|reason| format!("G1: the host of a session with a TTL has died, and {reason}"))?;
         }
         Ok(())
     }
@@ -375,8 +375,8 @@ impl Judge {
         loop {
             match self.look(fate, serves).await {
                 Ok(()) => return Ok(()),
-                Err(why) if self.client.world.clock.now().since(began) > time => {
-                    return Err(format!("after {time:?} {why}"));
+                Err(reason) if self.client.world.clock.now().since(began) > time => {
+                    return Err(format!("after {time:?} {reason}"));
                 }
                 Err(_) => self.client.world.sleep(AGAIN).await,
             }

@@ -81,7 +81,7 @@ impl Workload for Mesh {
             for node in &calm.nodes {
                 let (mut client, retry) = (calm.client_of(*node), calm.retry(SOON));
                 while retry
-                    .again(follows(&mut client, is_allowed).await.map_err(|why| format!("{why} at {node}")))
+                    .again(follows(&mut client, is_allowed).await.map_err(|reason| format!("{reason} at {node}")))
                     .await?
                 {}
             }

@@ -112,8 +112,8 @@ impl Workload for Quota {
     }
 }
 
-fn at_quota(why: String) -> String {
-    format!("at the quota, {why}")
+fn at_quota(reason: String) -> String {
+    format!("at the quota, {reason}")
 }
 
 async fn set_quota(client: &mut Client, bytes: usize) -> Result<(), String> {
@@ -128,7 +128,7 @@ async fn fill(client: &mut Client) -> Result<(), String> {
 async fn add_key(client: &mut Client) -> Result<(), String> {
     let path = format!("/v1/kv/quota/{}", client.rng.u64());
     let added = client.put(&path, Value::Null).await;
-    if added.as_ref().is_err_and(|why| why.contains(QUOTA_EXCEEDED)) {
+    if added.as_ref().is_err_and(|reason| reason.contains(QUOTA_EXCEEDED)) {
         probe!("the storage quota refuses a write");
     }
     added.map(drop)

@@ -187,8 +187,8 @@ impl Reader<'_> {
                 }
                 // In calm the server that was asked is there: the pause is the client's own.
                 Some(Ok(Step::Lost { .. })) if settled => {}
-                Some(Ok(Step::Lost { why, .. })) => {
-                    event!("stream", "{} lost: {why}", self.player);
+                Some(Ok(Step::Lost { why: reason, .. })) => {
+                    event!("stream", "{} lost: {reason}", self.player);
                     // Each connection takes a port, of which a host has so many.
                     world.sleep(PAUSE).await;
                     return follower.index();

@@ -114,8 +114,8 @@ async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
         let http = Http::new(world.clone(), http, Some(&grant.secret)).ok()?;
         let mut stream = match world.timeout(TIMEOUT, http.watch(&options)).await? {
             Ok(stream) => stream,
-            Err(Error::Request(why)) if !is_revoked && !is_undone() => {
-                shared.contradict("A1", format!("{node} refuses a stream with a good token at {opened:?}: {why}"));
+            Err(Error::Request(reason)) if !is_revoked && !is_undone() => {
+                shared.contradict("A1", format!("{node} refuses a stream with a good token at {opened:?}: {reason}"));
                 return None;
             }
             Err(_) => return is_revoked.then_some(()),

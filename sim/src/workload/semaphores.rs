@@ -86,7 +86,7 @@ impl Workload for Semaphores {
             };
             match outcome {
                 Ok(()) => {}
-                Err(why) if why.contains(QUOTA_EXCEEDED) => client.shared.contradict("quota", why),
+                Err(reason) if reason.contains(QUOTA_EXCEEDED) => client.shared.contradict("quota", reason),
                 Err(_) => client.turn(),
             }
             client.pause(50, 600).await;

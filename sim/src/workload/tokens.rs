@@ -103,7 +103,9 @@ impl Workload for Tokens {
             all_answer(calm, &secret, true).await?;
             client.call(Method::DELETE, &path, Value::Null).await?;
             calm.world.sleep(timeouts.token_ttl.mul_f64(1.02)).await;
-            all_answer(calm, &secret, false).await.map_err(|why| format!("A4: acl.token_ttl is over, and {why}"))?;
+            all_answer(calm, &secret, false)
+                .await
+                .map_err(|reason| format!("A4: acl.token_ttl is over, and {reason}"))?;
         }
         if client.rng.chance(200) {
             if !calm.shared.machines.clocks_were_right() {
@@ -114,7 +116,9 @@ impl Workload for Tokens {
             let (_, secret) = create(&mut client, body).await?;
             all_answer(calm, &secret, true).await?;
             calm.world.sleep(life.mul_f64(1.02)).await;
-            all_answer(calm, &secret, false).await.map_err(|why| format!("A3: a token has expired, and {why}"))?;
+            all_answer(calm, &secret, false)
+                .await
+                .map_err(|reason| format!("A3: a token has expired, and {reason}"))?;
             probe!("a token has expired after the faults");
         }
         Ok(())

@@ -137,14 +137,14 @@ async fn read_back(plan: &Plan, link: &mut Link, key: &Expected) -> anyhow::Resu
     let path = format!("{}?raw&consistent", key.path);
     let deadline = plan.world.clock.now() + limits::BENCH_VERIFY;
     loop {
-        let why = match link.exchange("GET", &path, b"").await {
+        let reason = match link.exchange("GET", &path, b"").await {
             Ok(reply) if reply.status == 200 => return Ok(Some(reply.body.to_vec())),
             Ok(reply) if reply.status == 404 => return Ok(None),
             Ok(reply) => refusal(&reply),
             Err(kind) => kind,
         };
         if plan.world.clock.now() > deadline {
-            bail!("cannot read back what was written, so nothing is known: {} {why}", plan.address);
+            bail!("cannot read back what was written, so nothing is known: {} {reason}", plan.address);
         }
         plan.world.sleep(limits::BENCH_RECONNECT).await;
     }

@@ -82,8 +82,8 @@ impl Connection {
     }
 }
 
-fn malformed(why: &str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the reply is {why}"))
+fn malformed(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, format!("the reply is {reason}"))
 }
 
 /// The headers of an answer.

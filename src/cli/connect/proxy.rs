@@ -66,7 +66,7 @@ pub struct Proxy {
 }
 
 pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
-    let level = log::level_named(&flags.log_level).map_err(|why| anyhow!("-log-level: {why}"))?;
+    let level = log::level_named(&flags.log_level).map_err(|reason| anyhow!("-log-level: {reason}"))?;
     let (subscriber, _logs) = log::logger(level, flags.log_json, cx.world.clock.clone(), std::io::stdout);
     tracing::subscriber::set_global_default(subscriber).context("a logger is running already")?;
     if let Err(error) = raise_open_files() {

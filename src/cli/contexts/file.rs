@@ -51,7 +51,7 @@ pub struct Saved {
 impl Saved {
     pub fn certificates(&self) -> anyhow::Result<Certificates> {
         let authorities = self.ca.as_deref().map(tls::authorities_in).transpose();
-        let authorities = authorities.map_err(|why| anyhow!("the CA cannot be used: {why}"))?.map(Arc::new);
+        let authorities = authorities.map_err(|reason| anyhow!("the CA cannot be used: {reason}"))?.map(Arc::new);
         let credential = match (&self.client_cert, &self.client_key) {
             (None, None) => None,
             (Some(chain), Some(key)) => Some(
@@ -129,7 +129,7 @@ pub async fn read(cx: &Context) -> anyhow::Result<ContextFile> {
             Vec::new()
         }
     };
-    let text = quorate_base::text::decode(&bytes).map_err(|why| anyhow!("{name} {why}"))?;
+    let text = quorate_base::text::decode(&bytes).map_err(|reason| anyhow!("{name} {reason}"))?;
     if text.trim().is_empty() {
         return Ok(ContextFile::default());
     }

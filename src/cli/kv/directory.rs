@@ -75,8 +75,8 @@ pub async fn read(cx: &mut Context, root: &Path, folder: &mut Values, gitignore:
     for (name, value) in folder {
         value.secret |= parents(name).chain([&**name]).any(|name| source.ignored.contains(name));
     }
-    if let Some(why) = &failure {
-        writeln!(cx.err, "Warning: cannot tell which files git ignores, so none is printed: {why}")?;
+    if let Some(reason) = &failure {
+        writeln!(cx.err, "Warning: cannot tell which files git ignores, so none is printed: {reason}")?;
     }
     if gitignore && !source.ignored.is_empty() {
         let names = printable(&Vec::from_iter(source.ignored.iter().cloned()).join(", "));

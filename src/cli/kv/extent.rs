@@ -28,7 +28,7 @@ impl AllKeys {
 /// Fails if permissions have hidden keys from the command so far, unless a part is meant.
 pub fn check_whole(cx: &Context, is_part_meant: bool) -> anyhow::Result<()> {
     match cx.hidden.as_ref().and_then(|hidden| hidden.take()) {
-        Some(why) if !is_part_meant => bail!("nothing was done, because {why}"),
+        Some(reason) if !is_part_meant => bail!("nothing was done, because {reason}"),
         _ => Ok(()),
     }
 }

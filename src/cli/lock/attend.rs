@@ -99,8 +99,8 @@ impl<'a> Attendance<'a> {
                 (self.say)(format!("CHILD has ended: {}", shown(exit)));
                 return Some(Some(exit));
             }
-            Event::Failed(why) => {
-                self.stopped = Some((Reason::Unstarted(why), self.until));
+            Event::Failed(reason) => {
+                self.stopped = Some((Reason::Unstarted(reason), self.until));
                 return Some(None);
             }
             Event::Gone => {
@@ -113,8 +113,8 @@ impl<'a> Attendance<'a> {
     }
 
     fn late(&mut self) {
-        let why = self.trouble.clone().unwrap_or_else(|| WAS_PAUSED.into());
-        self.stopped.get_or_insert((Reason::Late(why), self.until));
+        let reason = self.trouble.clone().unwrap_or_else(|| WAS_PAUSED.into());
+        self.stopped.get_or_insert((Reason::Late(reason), self.until));
     }
 
     fn stop(&mut self, reason: Reason) {
@@ -126,8 +126,8 @@ impl<'a> Attendance<'a> {
         let Standing::Held { until, trouble } = standing else { return };
         self.until = until;
         self.child.extend(until);
-        if let Some(why) = trouble.as_ref().filter(|_| trouble != self.trouble) {
-            (self.say)(format!("The lease is not renewed: {why}"));
+        if let Some(reason) = trouble.as_ref().filter(|_| trouble != self.trouble) {
+            (self.say)(format!("The lease is not renewed: {reason}"));
         }
         self.trouble = trouble;
     }

@@ -136,13 +136,13 @@ pub async fn run(cx: &mut Context, lock: Lock) -> anyhow::Result<ExitCode> {
     };
     match (reason, exit) {
         (Some(Reason::Lost(loss)), _) => bail!("Lost the lock at {prefix}: {loss}. CHILD was stopped"),
-        (Some(Reason::Late(why)), _) => {
+        (Some(Reason::Late(cause)), _) => {
             bail!(
-                "Lost the lock at {prefix}: its lease was about to end, and was not renewed: {why}. CHILD was stopped"
+                "Lost the lock at {prefix}: its lease was about to end, and was not renewed: {cause}. CHILD was stopped"
             )
         }
         (Some(Reason::Unsupervised), _) => bail!("The supervisor of CHILD was killed, so CHILD was too"),
-        (Some(Reason::Unstarted(why)), _) => bail!("Cannot run CHILD: {why}"),
+        (Some(Reason::Unstarted(cause)), _) => bail!("Cannot run CHILD: {cause}"),
         (_, Some(Exit::Code(supervise::CANNOT_RUN))) if !lock.shell => bail!("CHILD was not run"),
         _ if !was_held => bail!("Lost the lock at {prefix} before CHILD ended: somebody has deleted or released it"),
         (_, Some(Exit::Code(0))) => Ok(ExitCode::SUCCESS),

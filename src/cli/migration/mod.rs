@@ -152,8 +152,8 @@ fn duration(text: &str) -> Result<Duration, &'static str> {
 }
 
 /// An error that no retry can cure. The cluster's refusals have the same type.
-fn fatal(why: impl Into<String>) -> anyhow::Error {
-    Error::Request(why.into()).into()
+fn fatal(reason: impl Into<String>) -> anyhow::Error {
+    Error::Request(reason.into()).into()
 }
 
 fn is_fatal(error: &anyhow::Error) -> bool {

@@ -128,8 +128,8 @@ fn report(out: &mut dyn Write, Offline { id, survivor, records, is_copy, .. }: &
     }));
     writeln!(out, "{}", columns(&rows))?;
 
-    if let Some(why) = &records.refused {
-        writeln!(out, "This server has stopped itself: {why}\n")?;
+    if let Some(reason) = &records.refused {
+        writeln!(out, "This server has stopped itself: {reason}\n")?;
     }
     writeln!(out, "If the cluster continues with this data:")?;
     writeln!(out, "- Writes after raft index {} are lost, also changes of tokens and policies.", last.index)?;

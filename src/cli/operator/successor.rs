@@ -79,8 +79,8 @@ pub async fn declare(cx: &mut Context, command: DeclareSuccessor) -> anyhow::Res
     let status: SuccessorStatus = send(cx, &http, method, path).await?;
     let is_rolled_back = rolled_back || !status.dissenters.is_empty();
     anyhow::ensure!(status.fork || is_rolled_back || status.yields_to.is_some(), NO_ORIGINAL);
-    if let Some(why) = status.objection() {
-        anyhow::bail!(why);
+    if let Some(reason) = status.objection() {
+        anyhow::bail!(reason);
     }
     let parts = [
         status.fork.then(|| of_fork(&status, dry_run)),

@@ -55,9 +55,9 @@ enum NamePart {
 pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     let recipients = (!save.recipient.is_empty()).then(|| Recipients::parse(&save.recipient));
     let recipients = recipients.transpose().context("-recipient")?;
-    let check_plain = |is_expected: bool, why: &str| {
+    let check_plain = |is_expected: bool, reason: &str| {
         let cure = "Nothing was saved: encrypt the backup with -recipient, or pass -plain";
-        ensure!(!is_expected || recipients.is_some() || save.plain, "{why}. {cure}");
+        ensure!(!is_expected || recipients.is_some() || save.plain, "{reason}. {cure}");
         Ok(())
     };
     check_plain(save.file.extension().is_some_and(|ending| ending == "age"), "the name ends in .age")?;

@@ -122,8 +122,8 @@ async fn read<T: DeserializeOwned>(http: &Http, path: &str, deadline: Instant) -
     // Autopilot describes unhealthy servers with the status 429. A rate limit sends a text.
     let data = match (reply.status, serde_json::from_slice::<T>(&reply.body)) {
         (StatusCode::OK | StatusCode::TOO_MANY_REQUESTS, Ok(data)) => data,
-        (StatusCode::OK, Err(why)) => {
-            return Err(Error::Operator(format!("cannot read the response of {}: {why}", http.address())));
+        (StatusCode::OK, Err(reason)) => {
+            return Err(Error::Operator(format!("cannot read the response of {}: {reason}", http.address())));
         }
         _ => return Err(reply.error(http.address())),
     };

@@ -21,9 +21,9 @@ pub async fn run(
     loop {
         let record = match follower.next().await? {
             Step::Record(record) => record,
-            Step::Lost { why, pause } => {
+            Step::Lost { why: reason, pause } => {
                 let from = follower.index().map_or(String::new(), |index| format!(" from index {index}"));
-                writeln!(cx.err, "Warning: {why}; going on{from} in {pause:?}")?;
+                writeln!(cx.err, "Warning: {reason}; going on{from} in {pause:?}")?;
                 continue;
             }
         };

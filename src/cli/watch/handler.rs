@@ -141,14 +141,14 @@ mod tests {
 
     #[test]
     fn what_is_no_plain_url_is_refused() {
-        for (url, why) in [
+        for (url, reason) in [
             ("127.0.0.1:80", "not of the form"),
             ("/hook", "not of the form"),
             ("http://", "not a URL"),
             ("ftp://a/", "not of the form"),
         ] {
             let error = Post::to(Scripted::default().world(), url).err().expect(url).to_string();
-            assert!(error.contains(why), "{url}: {error}");
+            assert!(error.contains(reason), "{url}: {error}");
         }
     }
 }

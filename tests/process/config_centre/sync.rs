@@ -108,7 +108,7 @@ fn foreign_files_stay_and_no_key_leaves_the_directory() {
     desk.kv("sync -once -host=h app out");
     desk.write("out/sub/mine", "mine");
     let good = visible(&desk.path("out"));
-    for (name, why) in [
+    for (name, reason) in [
         ("../escaped", "is not the name of a file"),
         ("..data", "belong to kv sync"),
         ("sub/a/b", "its directory is the key"),
@@ -117,8 +117,8 @@ fn foreign_files_stay_and_no_key_leaves_the_directory() {
     ] {
         let bad = Files::from([(name.into(), "x".into())]);
         push(&desk, &Files::new(), &bad);
-        has(&desk.exits(1, "sync -once -host=h app out"), why);
-        has(&desk.exits(2, "status app"), why);
+        has(&desk.exits(1, "sync -once -host=h app out"), reason);
+        has(&desk.exits(2, "status app"), reason);
         assert_eq!(visible(&desk.path("out")), good);
         push(&desk, &bad, &Files::new());
     }

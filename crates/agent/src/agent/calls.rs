@@ -176,8 +176,8 @@ impl<T> Response<T> {
     pub fn new(result: Result<T, SyncError>) -> Result<Self> {
         match result {
             Ok(value) => Ok(Response::Done(value)),
-            Err(SyncError::Denied(why)) => Ok(Response::Denied(why)),
-            Err(SyncError::Refused(why)) => Ok(Response::Refused(why)),
+            Err(SyncError::Denied(reason)) => Ok(Response::Denied(reason)),
+            Err(SyncError::Refused(reason)) => Ok(Response::Refused(reason)),
             Err(SyncError::Failed(error)) => Err(error),
         }
     }
@@ -186,9 +186,9 @@ impl<T> Response<T> {
     pub fn result(response: Result<Self>) -> Result<T, SyncError> {
         match response {
             Ok(Response::Done(value)) => Ok(value),
-            Ok(Response::Denied(why)) => Err(SyncError::Denied(why)),
-            Ok(Response::Refused(why)) | Err(Error::Request(why) | Error::TooLarge(why)) => {
-                Err(SyncError::Refused(why))
+            Ok(Response::Denied(reason)) => Err(SyncError::Denied(reason)),
+            Ok(Response::Refused(reason)) | Err(Error::Request(reason) | Error::TooLarge(reason)) => {
+                Err(SyncError::Refused(reason))
             }
             Err(error) => Err(error.into()),
         }

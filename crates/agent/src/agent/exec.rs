@@ -152,9 +152,9 @@ async fn run(
                 printed += text.len();
                 if printed > limits::EXEC_OUTPUT {
                     let most = limits::EXEC_OUTPUT / limits::MIB;
-                    let why =
+                    let reason =
                         format!("\nended, because it has printed more than {most} MiB: have it write to a file\n");
-                    return answers.print(why.into()).await.then_some(FAILED);
+                    return answers.print(reason.into()).await.then_some(FAILED);
                 }
                 // Dropping the program kills it.
                 if !answers.print(text).await {

@@ -293,8 +293,8 @@ impl Agent {
         .await?;
         match self.inner.refused().reason(&item) {
             None => Ok(()),
-            Some(why) => Err(Refused::Denied(format!(
-                "The agent has registered it, but the cluster refuses it: {why}. The agent tries again"
+            Some(reason) => Err(Refused::Denied(format!(
+                "The agent has registered it, but the cluster refuses it: {reason}. The agent tries again"
             ))),
         }
     }

@@ -30,8 +30,8 @@ pub(super) async fn tell(agent: Opaque<Inner>, gossip: Gossip) {
                     told = Some((at, now));
                     agent.world.problems().resolve(ProblemKind::SyncRefused, "coordinate");
                 }
-                Err(SyncError::Denied(why)) => {
-                    let cause = format!("{why}; {}", Credential::AGENT.cure(&agent.tokens));
+                Err(SyncError::Denied(reason)) => {
+                    let cause = format!("{reason}; {}", Credential::AGENT.cure(&agent.tokens));
                     agent.world.problems().report(ProblemKind::SyncRefused, "coordinate", cause);
                 }
                 Err(error) => tracing::debug!(%error, "cannot send the coordinate of this node"),

@@ -57,8 +57,8 @@ pub struct SyncService {
 struct Failure(u16, SyncError);
 
 impl Failure {
-    fn refused(status: u16, why: impl Into<String>) -> Failure {
-        Failure(status, SyncError::Refused(why.into()))
+    fn refused(status: u16, reason: impl Into<String>) -> Failure {
+        Failure(status, SyncError::Refused(reason.into()))
     }
 }
 
@@ -74,8 +74,8 @@ impl From<AccessError> for Failure {
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         match error {
-            Error::Request(why) => Failure::refused(400, why),
-            Error::TooLarge(why) => Failure::refused(413, why),
+            Error::Request(reason) => Failure::refused(400, reason),
+            Error::TooLarge(reason) => Failure::refused(413, reason),
             Error::Bug(_) => Failure::refused(500, error.to_string()),
             // A full disk says nothing against this change. A refusal would end the wait of its caller (S1).
             Error::Operator(_) | Error::Retry(_) => Failure(500, error.into()),
@@ -163,7 +163,8 @@ impl SyncService {
                 return Err(Failure::refused(400, "Invalid request id"));
             }
             // Consul answers 500 to an invalid registration.
-            let command = validated(request.command, caller.datacenter()).map_err(|why| Failure::refused(500, why))?;
+            let command =
+                validated(request.command, caller.datacenter()).map_err(|reason| Failure::refused(500, reason))?;
             match self.store.writer(&caller).with_request(request.id.map(Into::into)).sync(command).await {
                 Err(WriteError::Refused(refusal)) => Err(Failure::refused(500, refusal.to_string())),
                 Err(error) => Err(error.untyped().into()),
@@ -184,7 +185,7 @@ impl SyncService {
             if node.is_empty() {
                 return Err(Failure::refused(400, "Node is missing"));
             }
-            coordinate.check().map_err(|why| Failure::refused(500, format!("Invalid coordinate: {why}")))?;
+            coordinate.check().map_err(|reason| Failure::refused(500, format!("Invalid coordinate: {reason}")))?;
             Ok(self.store.update_coordinate(&caller, node, coordinate).await?)
         };
         self.audited(&caller, "PUT", "/v1/coordinate/update", pin!(updating)).await

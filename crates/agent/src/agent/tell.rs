@@ -342,7 +342,7 @@ fn settle(agent: &Inner, batch: Batch, outcome: Result<(), SyncError>, owed: &mu
             if services.is_empty() {
                 owed.retain(|item| !items.contains(item));
                 let reason = match refusal {
-                    SyncError::Denied(why) => format!("{why}; {}", credential.cure(&agent.tokens)),
+                    SyncError::Denied(message) => format!("{message}; {}", credential.cure(&agent.tokens)),
                     other => other.to_string(),
                 };
                 agent.refused().record(&lead, reason)
@@ -460,8 +460,8 @@ pub(super) async fn look(agent: Opaque<Inner>) {
                     tracing::error!(%bug, "the agent cannot read the catalog");
                     limits::LOOK_PAUSE
                 }
-                Err(SyncError::Refused(why)) => {
-                    tracing::warn!(%why, "the agent cannot compare its registrations with the catalog");
+                Err(SyncError::Refused(reason)) => {
+                    tracing::warn!(why = %reason, "the agent cannot compare its registrations with the catalog");
                     backoff.advance()
                 }
                 Err(SyncError::Failed(error)) => {

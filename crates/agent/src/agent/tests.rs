@@ -85,9 +85,9 @@ impl goldenscript::Runner for Runner {
     fn run(&mut self, line: &Line, _: &goldenscript::Context) -> Output {
         let mut args = line.consume_args();
         if line.args.iter().any(|arg| split(arg).1.starts_with('{'))
-            && let Err(why) = readable(&line.name, split(&line.args[0]).1)
+            && let Err(message) = readable(&line.name, split(&line.args[0]).1)
         {
-            return Ok(format!("unreadable: {why}\n"));
+            return Ok(format!("unreadable: {message}\n"));
         }
         let mut word = || args.next_pos().map(str::to_owned);
         let (first, second, third) = (word().unwrap_or_default(), word(), word());
@@ -179,9 +179,9 @@ impl goldenscript::Runner for Runner {
         args.reject_next()?;
         match done {
             Ok(()) => {}
-            Err(Refused::Invalid(why)) => writeln!(lines, "invalid: {why}")?,
-            Err(Refused::Missing(why)) => writeln!(lines, "missing: {why}")?,
-            Err(Refused::Denied(why)) => writeln!(lines, "denied: {why}")?,
+            Err(Refused::Invalid(message)) => writeln!(lines, "invalid: {message}")?,
+            Err(Refused::Missing(message)) => writeln!(lines, "missing: {message}")?,
+            Err(Refused::Denied(message)) => writeln!(lines, "denied: {message}")?,
         }
         for (item, kept, change) in self.local.unkept() {
             self.local.kept(&item, change);

@@ -244,7 +244,7 @@ impl Directory {
 
     async fn verify(&self, path: &Path, progress: Progress<'_>) -> Result<()> {
         let unread = |error: io::Error| self.failed("read", path, &error);
-        let damaged = |why: Error| damaged(path, why);
+        let damaged = |reason: Error| damaged(path, reason);
         let mut reader = Reader::open(&self.world, path).await.map_err(unread)?;
         let mut decoder = Decoder::new(&self.world, Purpose::Verify);
         while let Some(piece) = reader.next().await.map_err(unread)? {
@@ -283,6 +283,6 @@ impl Directory {
     }
 }
 
-fn damaged(path: &Path, why: impl std::fmt::Display) -> Error {
-    Error::Operator(format!("{} was damaged when read back; check the disk: {why}", path.display()))
+fn damaged(path: &Path, reason: impl std::fmt::Display) -> Error {
+    Error::Operator(format!("{} was damaged when read back; check the disk: {reason}", path.display()))
 }

@@ -64,8 +64,8 @@ pub(super) fn read(read: &Read, server: bool) -> Result<Acl> {
     // In old configurations, the datacenter for access control switches it on.
     let old = read.text("acl_datacenter").is_some_and(|datacenter| !datacenter.is_empty());
     if server && !old && read.value("acl.enabled").is_none() && read.text("acl.default_policy") == Some("deny") {
-        let why = "denies nothing while access control is off: set acl.enabled = true, or false if you mean that";
-        return Err(read.wrong("acl.default_policy", why));
+        let reason = "denies nothing while access control is off: set acl.enabled = true, or false if you mean that";
+        return Err(read.wrong("acl.default_policy", reason));
     }
     Ok(Acl {
         enabled: read.flag("acl.enabled", old),

@@ -83,7 +83,7 @@ pub fn choose_address(config: &Config, facts: AddressFacts<'_>) -> AddressChoice
         [] => {}
     }
 
-    let why = match previous {
+    let reason = match previous {
         Some(Interface { name, addr }) => {
             let others = if usable.is_empty() { "no other one".into() } else { list(&usable) };
             format!(
@@ -93,12 +93,12 @@ pub fn choose_address(config: &Config, facts: AddressFacts<'_>) -> AddressChoice
         None => format!("this machine has no address at which other hosts can reach it; {CURE}"),
     };
     if facts.has_remote_peers {
-        AddressChoice::Wait(why)
+        AddressChoice::Wait(reason)
     } else if usable.is_empty() {
         // Nobody on another machine needs this host, or could reach it.
         AddressChoice::Use(Ipv4Addr::LOCALHOST.into())
     } else {
-        AddressChoice::Refuse(why)
+        AddressChoice::Refuse(reason)
     }
 }
 

@@ -52,22 +52,22 @@ struct One {
 pub(super) fn read(read: &Read, data_dir: Option<&Path>) -> Result<Option<AuditLog>> {
     let Some(value) = read.value("audit").filter(|value| !value.is_null()) else { return Ok(None) };
     let Section { enabled, sink, .. } =
-        decode::from_value(value.clone(), Unknown::Refused).map_err(|why| read.wrong("audit", why))?;
+        decode::from_value(value.clone(), Unknown::Refused).map_err(|reason| read.wrong("audit", reason))?;
     if !enabled {
         return Ok(None);
     }
     let mut sinks = sink.into_iter();
     let (Some((name, one)), None) = (sinks.next(), sinks.next()) else {
-        let why =
+        let reason =
             "needs one sink that says where to write: sink \"file\" { type = \"file\", path = \"audit/audit.json\" }";
-        return Err(read.wrong("audit", why));
+        return Err(read.wrong("audit", reason));
     };
     let fits = |text: &str, known: &str| text.is_empty() || text == known;
     if !fits(&one.kind, "file") || !fits(&one.format, "json") || !fits(&one.delivery_guarantee, "best-effort") {
-        let why = format!(
+        let reason = format!(
             "sink {name:?}: there are type = \"file\", format = \"json\", delivery_guarantee = \"best-effort\""
         );
-        return Err(read.wrong("audit", why));
+        return Err(read.wrong("audit", reason));
     }
     if one.path.is_empty() {
         return Err(read.wrong("audit", format!("sink {name:?} needs a path")));

@@ -57,7 +57,7 @@ pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result
     }
     let retain = read.number(RETAIN, limits::BACKUPS_RETAINED, 1, limits::MAX_BACKUPS_RETAINED)?;
     let recipients = read.value(RECIPIENTS).map(|_| Recipients::parse(&read.texts(RECIPIENTS)));
-    let recipients = recipients.transpose().map_err(|why| read.wrong(RECIPIENTS, why))?;
+    let recipients = recipients.transpose().map_err(|reason| read.wrong(RECIPIENTS, reason))?;
     let (retain, secrets_file) = (retain.unsigned_abs() as usize, data_dir.join("backup-secrets"));
     Ok(Some(BackupSchedule { dir, interval, retain, recipients, secrets_file }))
 }

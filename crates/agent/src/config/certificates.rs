@@ -67,14 +67,14 @@ pub(super) fn auto_encrypt(read: &Read, server: bool) -> Result<Option<AutoEncry
     }
     let Certificates { ca_file, ca_path, .. } = kind(read, "internal_rpc")?;
     if ca_file.or(ca_path).is_none() && read.text("encrypt").is_none_or(str::is_empty) {
-        let why = "this agent could not tell a server from a stranger: set tls.defaults.ca_file, or encrypt";
-        return Err(read.wrong("auto_encrypt.tls", why));
+        let reason = "this agent could not tell a server from a stranger: set tls.defaults.ca_file, or encrypt";
+        return Err(read.wrong("auto_encrypt.tls", reason));
     }
     extra_names(read).map(Some)
 }
 
 pub(super) fn extra_names(read: &Read) -> Result<AutoEncrypt> {
-    let address = |text: &String| address::plain(text).map_err(|why| read.wrong("auto_encrypt.ip_san", why));
+    let address = |text: &String| address::plain(text).map_err(|reason| read.wrong("auto_encrypt.ip_san", reason));
     let addresses = read.texts("auto_encrypt.ip_san").iter().map(address).collect::<Result<_>>()?;
     Ok(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses })
 }

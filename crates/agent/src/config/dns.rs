@@ -136,8 +136,8 @@ pub(super) fn cache(read: &Read) -> Result<Option<DnsCache>> {
 pub(super) async fn recursors(read: &Read<'_>, world: &World) -> Result<Vec<SocketAddr>> {
     let mut all = Vec::new();
     for text in read.texts("recursors") {
-        for word in address::words(&text, read.net).map_err(|why| read.not_yet("recursors", why))? {
-            all.extend(world.addresses(&word, DNS_PORT).await.map_err(|why| read.not_yet("recursors", why))?);
+        for word in address::words(&text, read.net).map_err(|reason| read.not_yet("recursors", reason))? {
+            all.extend(world.addresses(&word, DNS_PORT).await.map_err(|reason| read.not_yet("recursors", reason))?);
         }
     }
     Ok(all)
@@ -145,7 +145,7 @@ pub(super) async fn recursors(read: &Read<'_>, world: &World) -> Result<Vec<Sock
 
 fn service_ttls(read: &Read) -> Result<BTreeMap<String, u32>> {
     let one = |(name, text): (String, String)| {
-        let ttl = super::rules::time(&text).map_err(|why| read.wrong("dns_config.service_ttl", why))?;
+        let ttl = super::rules::time(&text).map_err(|reason| read.wrong("dns_config.service_ttl", reason))?;
         Ok((name.to_ascii_lowercase(), ttl.map_or(0, whole_seconds)))
     };
     read.labels("dns_config.service_ttl").into_iter().map(one).collect()

@@ -32,8 +32,8 @@ pub async fn read(
 fn file(path: &Path, text: &str, format: Option<Format>, warnings: &mut Vec<String>) -> Result<Layer> {
     let source = path.display().to_string();
     let Some(format) = format.or_else(|| Format::of_name(&source)) else {
-        let why = "cannot tell its format: name it .json or .hcl, or give -config-format";
-        return Err(Error::Operator(format!("{source}: {why}")));
+        let reason = "cannot tell its format: name it .json or .hcl, or give -config-format";
+        return Err(Error::Operator(format!("{source}: {reason}")));
     };
     Layer::read(&source, text, format, warnings)
 }
@@ -89,5 +89,5 @@ fn unreadable(path: &Path, error: &io::Error) -> Error {
 
 async fn contents(world: &World, path: &Path) -> io::Result<String> {
     let bytes = world.disk.read_all(path, limits::MAX_CONFIG_FILE as usize).await?;
-    quorate_base::text::decode(&bytes).map_err(|why| io::Error::other(format!("it {why}")))
+    quorate_base::text::decode(&bytes).map_err(|reason| io::Error::other(format!("it {reason}")))
 }

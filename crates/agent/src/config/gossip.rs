@@ -25,8 +25,9 @@ pub(super) fn read(read: &Read, section: &str, default: GossipLan) -> Result<Gos
     let fitting = if probe_interval < default.probe_interval { probe_interval / 2 } else { probe_interval };
     let probe_timeout = read.duration(&key("probe_timeout"), default.probe_timeout.min(fitting))?;
     if probe_timeout > probe_interval {
-        let why = format!("a probe must end before the next one: raise {section}.probe_interval ({probe_interval:?})");
-        return Err(read.wrong(&key("probe_timeout"), why));
+        let reason =
+            format!("a probe must end before the next one: raise {section}.probe_interval ({probe_interval:?})");
+        return Err(read.wrong(&key("probe_timeout"), reason));
     }
     Ok(GossipLan {
         gossip_interval: time("gossip_interval", default.gossip_interval)?,

@@ -35,17 +35,17 @@ pub(super) fn read(read: &Read, ports: &Ports) -> Result<(Addresses, Sockets)> {
         let addresses = words.iter().filter(|word| !word.starts_with("unix://")).map(|word| address::plain(word));
         let paths = words.iter().filter_map(|word| word.strip_prefix("unix://").filter(|_| port.is_some()));
         Ok((
-            addresses.collect::<Result<_, _>>().map_err(|why| read.wrong(key, why))?,
+            addresses.collect::<Result<_, _>>().map_err(|reason| read.wrong(key, reason))?,
             paths.map(PathBuf::from).collect(),
         ))
     };
     let (http, https) = (split("addresses.http", ports.http)?, split("addresses.https", ports.https)?);
     let mut owner = SocketOwner::default();
     if !http.1.is_empty() || !https.1.is_empty() {
-        let wrong = |why: String| read.wrong("unix_sockets", why);
+        let wrong = |reason: String| read.wrong("unix_sockets", reason);
         let written = read.value("unix_sockets").cloned().unwrap_or_default();
         let written: Option<Owner> =
-            decode::from_value(written, Unknown::Refused).map_err(|why| wrong(why.to_string()))?;
+            decode::from_value(written, Unknown::Refused).map_err(|reason| wrong(reason.to_string()))?;
         let Owner { user, group, mode } = written.unwrap_or_default();
         let [user, group, mode] = [user, group, mode].map(|text| Some(text).filter(|text| !text.is_empty()));
         let octal = |mode: String| {

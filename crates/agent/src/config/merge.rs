@@ -95,7 +95,7 @@ impl Merged {
     pub fn warnings(&self) -> impl Iterator<Item = String> {
         let of_keys = self.settings().filter_map(|(key, Setting { value, source, written, .. })| {
             let idle = match key.fate {
-                Fate::Idle(why) if !keys::asks_for_nothing(value) => Some(format!("has no effect: {why}")),
+                Fate::Idle(reason) if !keys::asks_for_nothing(value) => Some(format!("has no effect: {reason}")),
                 _ => None,
             };
             let old = keys::find(written).is_some_and(|written| matches!(written.fate, Fate::Old(_)));

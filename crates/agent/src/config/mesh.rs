@@ -56,9 +56,9 @@ struct Connect {
 
 pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Mesh> {
     let connect = decode::from_value(read.value("connect").cloned().unwrap_or_default(), Unknown::Refused)
-        .map_err(|why| read.wrong("connect", why));
+        .map_err(|reason| read.wrong("connect", reason));
     if server && let Ok(connect) = &connect {
-        check_authority(connect).map_err(|why| wrong_authority(read, &why))?;
+        check_authority(connect).map_err(|reason| wrong_authority(read, &reason))?;
     }
     Ok(connect.and_then(|connect| checked(read, connect, warnings)).unwrap_or_else(|error| {
         warnings.push(format!("{error}. Until that is corrected, the service mesh is off on this agent"));
@@ -77,8 +77,8 @@ fn check_authority(connect: &Connect) -> Result<(), String> {
     Configuration::of(fields).settings().map(drop)
 }
 
-fn wrong_authority(read: &Read, why: &str) -> Error {
-    read.wrong("connect", format!("ca_config: {}", why.trim_start_matches("Config: ")))
+fn wrong_authority(read: &Read, reason: &str) -> Error {
+    read.wrong("connect", format!("ca_config: {}", reason.trim_start_matches("Config: ")))
 }
 
 fn checked(read: &Read, connect: Connect, warnings: &mut Vec<String>) -> Result<Mesh> {
@@ -88,11 +88,11 @@ fn checked(read: &Read, connect: Connect, warnings: &mut Vec<String>) -> Result<
     let enabled = connect.enabled.unwrap_or(true);
     let mut authority = Configuration::of(connect.ca_config);
     authority.provider = if connect.ca_provider.is_empty() { PROVIDER.into() } else { connect.ca_provider };
-    if enabled && let Err(why) = authority.settings() {
+    if enabled && let Err(reason) = authority.settings() {
         return Err(if authority.provider == PROVIDER {
-            wrong_authority(read, &why)
+            wrong_authority(read, &reason)
         } else {
-            read.wrong("connect", why)
+            read.wrong("connect", reason)
         });
     }
     let allows_by_default = read.parsed("default_intention_policy", |text| match text {
@@ -123,16 +123,16 @@ fn bootstrap(read: &Read, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntry>
                 Ok(entry) => match entry.validate() {
                     Ok(()) => entries.push(entry),
                     // 0.5.0 runs the mesh with it, and no such entry denies anything.
-                    Err(why) => warnings.push(format!(
-                        "{}: an entry is left out: {} {:?}: {why}",
+                    Err(reason) => warnings.push(format!(
+                        "{}: an entry is left out: {} {:?}: {reason}",
                         read.place(KEY),
                         entry.kind,
                         entry.name
                     )),
                 },
                 // Without a gateway or a peering, less is possible and not more.
-                Err(Invalid::Unsupported(why)) if !written.values().any(|value| value == SERVICE_INTENTIONS) => {
-                    warnings.push(format!("{}: an entry is left out: {why}", read.place(KEY)));
+                Err(Invalid::Unsupported(reason)) if !written.values().any(|value| value == SERVICE_INTENTIONS) => {
+                    warnings.push(format!("{}: an entry is left out: {reason}", read.place(KEY)));
                 }
                 Err(invalid) => return Err(read.wrong(KEY, invalid)),
             }

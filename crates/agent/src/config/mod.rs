@@ -122,7 +122,7 @@ impl Config {
     /// `Operator` for the first error, with its source and key. Unknown keys of one source are reported together.
     pub async fn load(world: &World, flags: &Flags) -> Result<Config> {
         load::load_config(world, flags).await.map_err(|error| match error {
-            Error::Retry(why) => Error::Operator(why),
+            Error::Retry(reason) => Error::Operator(reason),
             error => error,
         })
     }

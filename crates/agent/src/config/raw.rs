@@ -67,7 +67,7 @@ impl Layer {
 
     /// [`Layer::parse`], with a warning for each value that a later one in the same text replaces.
     pub(super) fn read(source: &str, text: &str, format: Format, warnings: &mut Vec<String>) -> Result<Layer> {
-        let wrong = |why: String| Error::Operator(format!("{source}: {why}"));
+        let wrong = |reason: String| Error::Operator(format!("{source}: {reason}"));
         let stripped = match format {
             Format::Json => strip_json_comments(text),
             Format::Hcl => strip_comments_if_json(text),
@@ -123,7 +123,7 @@ impl Layer {
                 _ => Ok(()),
             };
             for part in parts(value) {
-                defined(part).map_err(|why| Error::Operator(format!("{}: {path}: {why}", self.source)))?;
+                defined(part).map_err(|reason| Error::Operator(format!("{}: {path}: {reason}", self.source)))?;
                 if key.kind == Kind::Section {
                     self.check_section(&format!("{path}."), part, unknown)?;
                 }

@@ -59,8 +59,8 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
         warnings.push(format!("{place}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
     }
     // Only a warning, because 0.5.0 starts with it.
-    if let Err(why) = check_meta_keys(&read.labels("node_meta")) {
-        warnings.push(format!("{}: {why}, or Consul refuses it", read.place("node_meta")));
+    if let Err(reason) = check_meta_keys(&read.labels("node_meta")) {
+        warnings.push(format!("{}: {reason}, or Consul refuses it", read.place("node_meta")));
     }
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
@@ -183,15 +183,15 @@ pub fn services(merged: &Merged, net: &dyn Network, warnings: &mut Vec<String>) 
     let mut tolerated = Vec::new();
     let all = definitions::<Value>(&read, "services")?.into_iter();
     let all = all.map(|service| Registration::read_from_file(service, &mut tolerated));
-    let all = all.collect::<Result<Vec<_>, _>>().map_err(|why| read.wrong("services", why))?;
-    warnings.extend(tolerated.iter().map(|why| format!("{}: {why}", read.place("services"))));
+    let all = all.collect::<Result<Vec<_>, _>>().map_err(|reason| read.wrong("services", reason))?;
+    warnings.extend(tolerated.iter().map(|reason| format!("{}: {reason}", read.place("services"))));
     Ok(all.into_iter().flat_map(Registration::definitions).collect())
 }
 
 /// The definitions of a key. Their types have already been checked for each layer.
 fn definitions<T: DeserializeOwned>(read: &Read, key: &str) -> Result<Vec<T>> {
     let list = read.value(key).cloned().unwrap_or_default();
-    decode::from_value(list, Unknown::Refused).map_err(|why| read.wrong(key, why))
+    decode::from_value(list, Unknown::Refused).map_err(|reason| read.wrong(key, reason))
 }
 
 fn check_rules(read: &Read) -> Result<CheckRules> {
@@ -221,7 +221,7 @@ fn durations(read: &Read) -> Result<()> {
             _ => continue,
         };
         for text in texts.into_iter().filter_map(Value::as_str).filter(|text| !text.is_empty()) {
-            time(text).map_err(|why| read.wrong(key.path, why))?;
+            time(text).map_err(|reason| read.wrong(key.path, reason))?;
         }
     }
     Ok(())
@@ -256,7 +256,7 @@ fn node_name(read: &Read, warnings: &mut Vec<String>) -> Result<String> {
 }
 
 fn datacenter(read: &Read) -> Result<String> {
-    datacenter_name(read.text("datacenter").unwrap_or("dc1")).map_err(|why| read.wrong("datacenter", why))
+    datacenter_name(read.text("datacenter").unwrap_or("dc1")).map_err(|reason| read.wrong("datacenter", reason))
 }
 
 pub fn datacenter_name(text: &str) -> Result<String, String> {
@@ -400,8 +400,8 @@ fn request_rates(read: &Read) -> Result<Rates> {
         Some("permissive") => true,
         Some("enforcing") => false,
         Some(other) => {
-            let why = format!("{other:?} is none of \"disabled\", \"permissive\" and \"enforcing\"");
-            return Err(read.wrong("limits.request_limits.mode", why));
+            let reason = format!("{other:?} is none of \"disabled\", \"permissive\" and \"enforcing\"");
+            return Err(read.wrong("limits.request_limits.mode", reason));
         }
     };
     let rate = |key| match read.value(key) {
@@ -426,7 +426,7 @@ fn http_rules(read: &Read) -> Result<HttpRules> {
     }
     let mut headers = HeaderMap::new();
     for (name, value) in read.labels(HEADERS) {
-        let wrong = |why: &str| read.wrong(HEADERS, format!("{name:?} {why}"));
+        let wrong = |reason: &str| read.wrong(HEADERS, format!("{name:?} {reason}"));
         let key = HeaderName::try_from(&name).map_err(|_| wrong("is not the name of a header"))?;
         // A wrong value could cut off the answer or join it with the next one.
         if ["content-length", "transfer-encoding", "connection"].contains(&key.as_str()) {
@@ -544,13 +544,13 @@ impl<'a> Read<'a> {
         written.unwrap_or_else(|| key.into())
     }
 
-    pub fn wrong(&self, key: &str, why: impl Display) -> Error {
-        Error::Operator(format!("{}: {why}", self.place(key)))
+    pub fn wrong(&self, key: &str, reason: impl Display) -> Error {
+        Error::Operator(format!("{}: {reason}", self.place(key)))
     }
 
     /// For a setting that can begin to work without a change, such as an address template before the network is up.
-    pub fn not_yet(&self, key: &str, why: impl Display) -> Error {
-        Error::Retry(format!("{}: {why}", self.place(key)))
+    pub fn not_yet(&self, key: &str, reason: impl Display) -> Error {
+        Error::Retry(format!("{}: {reason}", self.place(key)))
     }
 
     pub fn value(&self, key: &str) -> Option<&Value> {
@@ -581,8 +581,8 @@ impl<'a> Read<'a> {
         let Some(text) = text else { return Ok(None) };
         match parse(text) {
             Ok(value) => Ok(Some(value)),
-            Err(why) if text.contains("{{") => Err(self.not_yet(key, why)),
-            Err(why) => Err(self.wrong(key, why)),
+            Err(reason) if text.contains("{{") => Err(self.not_yet(key, reason)),
+            Err(reason) => Err(self.wrong(key, reason)),
         }
     }
 
@@ -599,11 +599,11 @@ impl<'a> Read<'a> {
                 command if command.starts_with("exec=") => all.push(command.into()),
                 // The other words can be credentials.
                 cloud if cloud.contains("provider=") => {
-                    let why = "quorate asks no cloud provider: write \"exec=COMMAND\" with a command that prints the addresses";
-                    return Err(self.wrong(key, why));
+                    let reason = "quorate asks no cloud provider: write \"exec=COMMAND\" with a command that prints the addresses";
+                    return Err(self.wrong(key, reason));
                 }
                 template if template.contains("{{") => {
-                    all.extend(address::words(template, self.net).map_err(|why| self.not_yet(key, why))?);
+                    all.extend(address::words(template, self.net).map_err(|reason| self.not_yet(key, reason))?);
                 }
                 _ => all.push(text),
             }

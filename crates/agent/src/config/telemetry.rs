@@ -79,17 +79,17 @@ pub(super) fn metrics(read: &Read, warnings: &mut Vec<String>) -> Telemetry {
     section.extend(read.value("telemetry").into_iter().flat_map(parts).flat_map(Map::clone));
     section.retain(|key, value| {
         let one = Value::Object(Map::from_iter([(key.clone(), value.clone())]));
-        let why = match decode::from_value::<Telemetry>(one, Unknown::Refused) {
+        let reason = match decode::from_value::<Telemetry>(one, Unknown::Refused) {
             _ if MOOT.contains(&&**key) => return false,
             Ok(_) if value.as_str().is_some_and(|text| text.starts_with("unix://")) => {
                 "write the HOST:PORT of UDP".into()
             }
             Ok(_) => return true,
-            Err(why) if USED.contains(&&**key) => why.to_string(),
+            Err(reason) if USED.contains(&&**key) => reason.to_string(),
             Err(_) if asks_for_nothing(value) => return false,
             Err(_) => "metrics go to Prometheus, statsd and DogStatsD".into(),
         };
-        warnings.push(format!("{}.{key} has no effect: {why}", read.place("telemetry")));
+        warnings.push(format!("{}.{key} has no effect: {reason}", read.place("telemetry")));
         false
     });
     let mut telemetry: Telemetry = decode::from_value(section.into(), Unknown::Ignored).unwrap_or_default();

@@ -158,7 +158,7 @@ fn repeated_keys_combine_as_if_they_were_in_several_files() {
 
 #[test]
 fn no_part_of_a_file_is_dropped_silently() {
-    for (text, why) in [
+    for (text, reason) in [
         ("/* off\nacl { enabled = true }", "*/, is missing"),
         ("acl = true acl { enabled = false }", "acl: is there several times"),
         (r#"{"acl": {"enabeld": true}, "acl": {}}"#, "unknown key \"acl.enabeld\""),
@@ -166,15 +166,15 @@ fn no_part_of_a_file_is_dropped_silently() {
         (r#"{"service": {"check": {"ttl": "1s"}, "check": {"ttl": "2s"}}}"#, "Check must be an object"),
     ] {
         let refusal = message(load_files(&[("/a.hcl", text)]));
-        assert!(refusal.contains(why), "{text}: {refusal}");
+        assert!(refusal.contains(reason), "{text}: {refusal}");
     }
-    for (text, why) in [
+    for (text, reason) in [
         ("acl { enabled = true } ACL { Enabled = false }", "\"acl.enabled\" has several values"),
         (r#"service { name = "a" port = 1 Port = 2 }"#, "\"service.port\" has several values"),
         (r#"acl_default_policy = "deny" acl { default_policy = "allow" }"#, "\"acl_default_policy\" has no effect"),
     ] {
         let warnings = load_files(&[("/a.hcl", text)]).unwrap().warnings;
-        assert!(warnings.concat().contains(why), "{text}: {warnings:?}");
+        assert!(warnings.concat().contains(reason), "{text}: {warnings:?}");
     }
 }
 
@@ -251,8 +251,8 @@ fn a_host_keeps_its_address_and_chooses_again_only_if_the_choice_is_plain() {
         let facts = AddressFacts { interfaces: &interfaces, previous: previous.first(), has_remote_peers };
         let choice = match choose_address(&config, facts) {
             AddressChoice::Use(address) => address.to_string(),
-            AddressChoice::Wait(why) if why.contains("-advertise") => "wait".into(),
-            AddressChoice::Refuse(why) if why.contains("-advertise") => "refuse".into(),
+            AddressChoice::Wait(reason) if reason.contains("-advertise") => "wait".into(),
+            AddressChoice::Refuse(reason) if reason.contains("-advertise") => "refuse".into(),
             without_cure => panic!("{without_cure:?}"),
         };
         assert_eq!(choice, expected, "{facts:?}");
@@ -271,7 +271,7 @@ fn a_host_that_advertises_ipv6_listens_on_it() {
 fn advertised(config: &Config, interfaces: &[Interface]) -> Result<std::net::IpAddr, String> {
     match choose_address(config, AddressFacts { interfaces, previous: None, has_remote_peers: false }) {
         AddressChoice::Use(address) => Ok(address),
-        AddressChoice::Wait(why) | AddressChoice::Refuse(why) => Err(why),
+        AddressChoice::Wait(reason) | AddressChoice::Refuse(reason) => Err(reason),
     }
 }
 
@@ -444,7 +444,7 @@ fn certificates_are_those_of_their_kind_or_of_all() {
     assert_eq!(wants(&config.tls.internal_rpc), [true, true, true, false]);
     assert!(config.tls.https.newest && config.https_addrs().len() == 1);
 
-    for (text, why) in [
+    for (text, reason) in [
         (r#"{"cert_file": "a.pem"}"#, "cert_file: a certificate needs its key"),
         (r#"{"key_file": "a.key"}"#, "key_file: a key needs its certificate"),
         (r#"{"verify_outgoing": true}"#, "verify_outgoing: say whose certificates to believe"),
@@ -453,7 +453,7 @@ fn certificates_are_those_of_their_kind_or_of_all() {
         (r#"{"auto_encrypt": {"tls": true}}"#, "auto_encrypt.tls: this agent could not tell a server"),
     ] {
         let said = message(load_files(&[("/a.json", text)]));
-        assert!(said.contains(why), "{text}: {said}");
+        assert!(said.contains(reason), "{text}: {said}");
     }
     let useless = load_files(&[("/a.json", r#"{"ports": {"https": 8501}}"#)]).unwrap();
     assert!(useless.https_addrs().is_empty() && useless.warnings.join("\n").contains("HTTPS needs a certificate"));
@@ -725,13 +725,13 @@ fn an_audit_log_says_where_it_is_written() {
         ("/var/log/a.json", 1000, 3600, 3)
     );
     assert_eq!(audit("audit { enabled = false }").unwrap(), None);
-    for (text, why) in [
+    for (text, reason) in [
         ("audit { enabled = true }", "needs one sink"),
         (r#"audit { enabled = true sink "a" { type = "syslog" path = "a" } }"#, "type = \"file\""),
         (r#"audit { enabled = true sink "a" { } }"#, "needs a path"),
     ] {
         let said = audit(text).unwrap_err().to_string();
-        assert!(said.contains(why), "{said}");
+        assert!(said.contains(reason), "{said}");
     }
 }
 

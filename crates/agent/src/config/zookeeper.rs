@@ -105,8 +105,8 @@ fn users(read: &Read) -> Result<BTreeMap<String, ZooKeeperUser>> {
     let mut users = BTreeMap::new();
     let Some(written) = read.value(USERS) else { return Ok(users) };
     for (number, fields) in (1..).zip(written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice)) {
-        let wrong = |why: &str| read.wrong(USERS, format!("user {number}: {why}"));
-        let (name, user) = user(fields).map_err(|why| wrong(&why))?;
+        let wrong = |reason: &str| read.wrong(USERS, format!("user {number}: {reason}"));
+        let (name, user) = user(fields).map_err(|reason| wrong(&reason))?;
         if user.token.is_some() && !read.flag("acl.enabled", false) {
             return Err(wrong("without access control a token restricts nothing: set acl.enabled"));
         }

@@ -70,10 +70,10 @@ impl TokenResolver for PrimaryTokens {
     }
 
     fn resolve<'a>(&'a self, secret: &'a str) -> BoxFuture<'a, Result<()>> {
-        let failed = |why: &dyn fmt::Display| {
+        let failed = |reason: &dyn fmt::Display| {
             let primary = &self.primary;
             Error::Retry(format!(
-                "The primary datacenter {primary} gives this one no copy of the tokens (see GET /v1/acl/replication), and has not resolved the token: {why}"
+                "The primary datacenter {primary} gives this one no copy of the tokens (see GET /v1/acl/replication), and has not resolved the token: {reason}"
             ))
         };
         Box::pin(async move {

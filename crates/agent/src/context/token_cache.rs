@@ -173,8 +173,8 @@ impl TokenCache {
             return Ok(lookup.clone());
         }
         if tables.pending.len() >= limits::CACHED_PERMISSIONS && !tables.cached.contains_key(secret) {
-            let why = "This agent is resolving too many tokens; repeat the request later";
-            return Err(busy::overload(&self.world, "tokens", why));
+            let reason = "This agent is resolving too many tokens; repeat the request later";
+            return Err(busy::overload(&self.world, "tokens", reason));
         }
         debug_assert_eq!(
             tables.cached.len(),

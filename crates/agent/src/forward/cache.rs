@@ -313,7 +313,9 @@ async fn refresh(
                 known.send_replace(Known::Answer(answer, lost));
                 if index == 0 { limits::KEPT_AGAIN } else { Duration::ZERO }
             }
-            (Known::Failed(why), Known::Answer(answer, lost)) if why.as_ref().map_or(true, |why| why.is_passing()) => {
+            (Known::Failed(reason), Known::Answer(answer, lost))
+                if reason.as_ref().map_or(true, |reason| reason.is_passing()) =>
+            {
                 probe!("a cached answer outlasts a failed refresh");
                 known.send_replace(Known::Answer(answer, lost.or(Some(forwarder.now()))));
                 index = 0;

@@ -232,7 +232,7 @@ impl Content {
 
 /// Why a request has no answer.
 struct Lost {
-    why: String,
+    reason: String,
     /// Whether it is certain that nothing was done.
     undone: bool,
 }
@@ -305,9 +305,9 @@ impl Forwarder {
                 Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
                 Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),
                 Ok(refusal) => Outcome::Refused(Ok(refusal)),
-                Err(Lost { why, undone: true }) => Outcome::Elsewhere(Err(Error::Retry(why))),
-                Err(Lost { why, .. }) if harmless => Outcome::Interrupted(Error::Retry(why)),
-                Err(Lost { why, .. }) => Outcome::Lost(Error::Unknown(format!("{why}; it may have been done"))),
+                Err(Lost { reason, undone: true }) => Outcome::Elsewhere(Err(Error::Retry(reason))),
+                Err(Lost { reason, .. }) if harmless => Outcome::Interrupted(Error::Retry(reason)),
+                Err(Lost { reason, .. }) => Outcome::Lost(Error::Unknown(format!("{reason}; it may have been done"))),
             })
         };
         let search = pin!(rule.run(self, attempt));
@@ -402,10 +402,10 @@ impl Inner {
             link = self.link(server) => link.map_err(|error| error.to_string()),
             () = self.superseded(server), if movable => Err(format!("{} was not asked: no connection yet", server.0)),
         };
-        let mut link = link.map_err(|why| Lost { why, undone: true })?;
+        let mut link = link.map_err(|reason| Lost { reason, undone: true })?;
         let world = &self.world;
         let fault = world.entropy.call_fault(FORWARDED_REQUEST);
-        let lost = |undone| Err(Lost { why: format!("{} was lost before it answered", server.0), undone });
+        let lost = |undone| Err(Lost { reason: format!("{} was lost before it answered", server.0), undone });
         if fault == Some(CallFault::RequestLost) {
             return lost(true);
         }
@@ -421,7 +421,10 @@ impl Inner {
             Ok(answer) => Ok(answer.map(Body::new)),
             Err(mut error) => {
                 let undone = error.take_message().is_some() || was_not_read(error.error());
-                Err(Lost { why: format!("{} was lost before it answered: {}", server.0, error.into_error()), undone })
+                Err(Lost {
+                    reason: format!("{} was lost before it answered: {}", server.0, error.into_error()),
+                    undone,
+                })
             }
         }
     }

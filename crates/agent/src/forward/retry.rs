@@ -103,9 +103,9 @@ fn explain(error: Error, inner: &Inner, suspects: &Suspects) -> Error {
     probe!("a request that may have stopped servers goes to no other");
     match (error, &inner.members) {
         // After `Retry`, an agent in front of this server would try the others itself.
-        (Error::Retry(why), Servers::Raft(_)) => busy::relayed(format!("{why}. {WITHHELD}")),
-        (Error::Retry(why), _) => Error::Retry(format!("{why}. {WITHHELD}")),
-        (Error::Unknown(why), _) => Error::Unknown(format!("{why}. {WITHHELD}")),
+        (Error::Retry(reason), Servers::Raft(_)) => busy::relayed(format!("{reason}. {WITHHELD}")),
+        (Error::Retry(reason), _) => Error::Retry(format!("{reason}. {WITHHELD}")),
+        (Error::Unknown(reason), _) => Error::Unknown(format!("{reason}. {WITHHELD}")),
         (other, _) => other,
     }
 }

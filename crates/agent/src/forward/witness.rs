@@ -40,9 +40,9 @@ impl Memory {
     /// [`Error::Operator`] if the file exists, and cannot be read.
     pub async fn load(world: &World, dir: &Path) -> Result<Memory> {
         let path = dir.join(Self::FILE);
-        let unreadable = |why: String| {
+        let unreadable = |reason: String| {
             let cure = "Remove the file, and the agent trusts the first cluster that it meets";
-            Error::Operator(format!("cannot read {}: {why}. {cure}", path.display()))
+            Error::Operator(format!("cannot read {}: {reason}. {cure}", path.display()))
         };
         let bytes = small::read(world, &path).await.map_err(|error| unreadable(error.to_string()))?;
         bytes

@@ -156,8 +156,8 @@ impl Verifier {
                 }
                 match verified {
                     Ok(claims) => claims,
-                    Err(why) => match issuer.newest_keys(world, began).await? {
-                        newest if Arc::ptr_eq(&newest, &cached) => return Err(why.into()),
+                    Err(reason) => match issuer.newest_keys(world, began).await? {
+                        newest if Arc::ptr_eq(&newest, &cached) => return Err(reason.into()),
                         newest => newest.verify(jwt, &header)?,
                     },
                 }
@@ -168,9 +168,9 @@ impl Verifier {
 
     pub fn check_times(&self, claims: &Value, world: &World) -> Result<(), LoginError> {
         let now = world.clock.wall().0 as f64 / 1000.0;
-        self.check_times_at(claims, now).map_err(|why| {
+        self.check_times_at(claims, now).map_err(|reason| {
             let [iat, nbf, exp] = ["iat", "nbf", "exp"].map(|name| &claims[name]);
-            LoginError::new(why, format!("it has iat {iat}, nbf {nbf} and exp {exp}, and the time is {now:.0}"))
+            LoginError::new(reason, format!("it has iat {iat}, nbf {nbf} and exp {exp}, and the time is {now:.0}"))
         })
     }
 

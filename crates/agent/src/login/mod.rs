@@ -97,7 +97,7 @@ fn check_certificates(setting: &str, text: &str) -> Result<(), String> {
     if text.is_empty() {
         return Ok(());
     }
-    crate::tls::pem::check_storable(text).map_err(|why| format!("{setting}: {why}"))
+    crate::tls::pem::check_storable(text).map_err(|reason| format!("{setting}: {reason}"))
 }
 
 fn is_https(url: &str) -> bool {
@@ -117,7 +117,7 @@ pub(crate) fn check_imported(acl: &Acl, report: &mut Report) {
         if let Err(strict) = check(method) {
             let sentence = match Verifier::new(method, Unknown::Ignored) {
                 Ok(_) => format!("auth methods have a setting without effect: {strict}"),
-                Err(why) => format!("auth methods refuse new logins: {why}"),
+                Err(reason) => format!("auth methods refuse new logins: {reason}"),
             };
             report.note(&sentence, Some(&|| method.name.clone()));
         }
@@ -125,8 +125,8 @@ pub(crate) fn check_imported(acl: &Acl, report: &mut Report) {
     }
     for (id, row) in acl.binding_rules_of(None) {
         let known = claims.get(&row.value.auth_method.to_ascii_lowercase());
-        if let Some(Err(why)) = known.map(|known| binding::check_with(&row.value, known)) {
-            report.note(&format!("binding rules give no rights, or fail logins: {why}"), Some(&|| id.to_string()));
+        if let Some(Err(reason)) = known.map(|known| binding::check_with(&row.value, known)) {
+            report.note(&format!("binding rules give no rights, or fail logins: {reason}"), Some(&|| id.to_string()));
         }
     }
 }
@@ -209,7 +209,8 @@ impl Verifiers {
             return Ok(verifier.clone());
         }
         // An imported method may have settings of a later Consul.
-        let verifier = Verifier::new(&method.value, Unknown::Ignored).map_err(|why| LoginError::from(why).outage())?;
+        let verifier =
+            Verifier::new(&method.value, Unknown::Ignored).map_err(|reason| LoginError::from(reason).outage())?;
         let verifier = Arc::new(verifier);
         known.retain(|(_, name), _| *name != key.1);
         if known.len() >= limits::LOGIN_VERIFIERS {

@@ -53,7 +53,9 @@ impl Remote {
         }
         let trust = match authorities.1 {
             "" => Trust::Authorities,
-            pem => Trust::These(tls::authorities_in(pem).map_err(|why| format!("{}: {why}", authorities.0))?.into()),
+            pem => {
+                Trust::These(tls::authorities_in(pem).map_err(|reason| format!("{}: {reason}", authorities.0))?.into())
+            }
         };
         // Kubernetes has its keys only as `application/jwk-set+json`.
         let headers =

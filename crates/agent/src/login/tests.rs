@@ -72,7 +72,7 @@ fn a_key_of_ed25519_has_32_bytes() {
     assert_eq!(verify(KeySet::of_jwks(&json!({"keys": keys})).unwrap()), Some(json!({"sub": "web"})));
     let pem = |text: &str| KeySet::of_pem(&[format!("-----BEGIN PUBLIC KEY-----\n{text}\n-----END PUBLIC KEY-----\n")]);
     assert!(verify(pem("MCowBQYDK2VwAyEAwk5QR0Gt9EzF1Rnzp125JWolSGykGd+A+4+1bp2WLJU=").unwrap()).is_some());
-    assert!(pem("MA0wBQYDK2VwAwQAwk5Q").is_err_and(|why| why.contains("is no public key")));
+    assert!(pem("MA0wBQYDK2VwAwQAwk5Q").is_err_and(|reason| reason.contains("is no public key")));
 }
 
 #[test]

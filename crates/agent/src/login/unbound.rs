@@ -7,7 +7,7 @@ use crate::state::Acl;
 use crate::state::acl::AuthMethod;
 
 /// For a login for which [`binding::bind`] has found no permissions. It names claims, but not their values.
-pub fn why_unbound(acl: &Acl, method: &AuthMethod, claims: &Claims) -> String {
+pub fn unbound_reason(acl: &Acl, method: &AuthMethod, claims: &Claims) -> String {
     let known = binding::variables(method);
     let (mut rules, mut faults) = (0, Vec::new());
     for (id, row) in acl.binding_rules_of(Some(&method.name)) {
@@ -15,7 +15,7 @@ pub fn why_unbound(acl: &Acl, method: &AuthMethod, claims: &Claims) -> String {
         rules += 1;
         match binding::selector(rule, &known) {
             _ if faults.len() >= limits::LOGIN_RULES_NAMED => {}
-            Err(why) => faults.push(format!("the binding rule {id} matches nobody: {why}")),
+            Err(reason) => faults.push(format!("the binding rule {id} matches nobody: {reason}")),
             Ok(filter) if filter.wants(claims) => {
                 let (kind, name) = (&rule.bind_type, &rule.bind_name);
                 faults.push(format!("the binding rule {id} matches, but its {kind} {name} does not exist"));

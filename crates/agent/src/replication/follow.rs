@@ -130,7 +130,7 @@ impl Replica {
             let (updates, end) = match message {
                 SubscribeResponse::Part(updates) => (updates, None),
                 SubscribeResponse::Batch { updates, position, complete } => (updates, Some((position, complete))),
-                SubscribeResponse::Failed(why) => return Err(Error::Operator(why)),
+                SubscribeResponse::Failed(reason) => return Err(Error::Operator(reason)),
             };
             attempt.fetched += updates.iter().map(|update| update.size() as u64).sum::<u64>();
             self.check_size(attempt)?;

@@ -76,7 +76,7 @@ impl Offer {
         {
             return Ok(());
         }
-        let why = match (row, position) {
+        let reason = match (row, position) {
             (None, _) if owner(state, dataset) == Some(here.0) => {
                 return Err(Error::Operator(format!(
                     "this datacenter has its own since it was promoted. To keep them, {}. To lose them, save a backup, \
@@ -98,7 +98,7 @@ impl Offer {
         };
         probe!("a replica refuses a source that would erase it");
         Err(Error::Operator(format!(
-            "{why}: restore a backup in {name}, or, to lose the copy, restart the servers here with replication.overwrite"
+            "{reason}: restore a backup in {name}, or, to lose the copy, restart the servers here with replication.overwrite"
         )))
     }
 }

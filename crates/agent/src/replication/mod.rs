@@ -190,7 +190,7 @@ impl Replica {
             SourcePositionResponse::Described { position, origin, description } => {
                 Ok(Ok(Offer { position, origin, description }))
             }
-            SourcePositionResponse::Refused(why) => Ok(Err(Error::Operator(why))),
+            SourcePositionResponse::Refused(reason) => Ok(Err(Error::Operator(reason))),
             SourcePositionResponse::Reserved => Err(Error::Bug("the source has not described its data".into())),
         }
     }

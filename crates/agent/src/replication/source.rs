@@ -74,7 +74,9 @@ impl Source {
     pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
         let subscription = SourcePosition::decode_request(request)?;
         let state = match self.newest(&subscription).await {
-            Err(Error::Operator(why)) => return SourcePosition::encode_response(&SourcePositionResponse::Refused(why)),
+            Err(Error::Operator(reason)) => {
+                return SourcePosition::encode_response(&SourcePositionResponse::Refused(reason));
+            }
             state => state?,
         };
         let index = match &subscription.dataset {
@@ -161,7 +163,7 @@ impl Source {
         if EnrollmentView::of(state).is_federated() {
             return Ok(());
         }
-        let refused = |why: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {why}"));
+        let refused = |reason: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {reason}"));
         let permissions = access.permissions(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
         let allowed = match dataset {
             Dataset::Acl => permissions.demand(Resource::Acl, "", if *hashed { Access::Read } else { Access::Write }),

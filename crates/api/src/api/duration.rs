@@ -224,7 +224,7 @@ mod tests {
 
     #[test]
     fn refuses_what_go_refuses_and_says_why() {
-        for (text, why) in [
+        for (text, reason) in [
             ("", "invalid duration"),
             ("-", "invalid duration"),
             ("s", "invalid duration"),
@@ -238,7 +238,7 @@ mod tests {
             ("99999999999999999999999s", "longer than 292 years"),
         ] {
             let error = text.parse::<GoDuration>().expect_err(text).to_string();
-            assert!(error.contains(why), "{text}: {error}");
+            assert!(error.contains(reason), "{text}: {error}");
         }
     }
 

@@ -184,7 +184,7 @@ pub(super) fn normalize(sources: &mut [Source], destination: &str) -> Result<(),
     check_name(destination).map_err(InvalidSources::Destination)?;
     let mut seen = std::collections::BTreeSet::new();
     for (number, source) in sources.iter_mut().enumerate() {
-        check_name(&source.name).map_err(|why| InvalidSources::Name(number, why))?;
+        check_name(&source.name).map_err(|reason| InvalidSources::Name(number, reason))?;
         if !seen.insert(source.name.clone()) {
             return Err(InvalidSources::Duplicate(number, source.name.clone()));
         }

@@ -62,7 +62,7 @@ impl Registration {
         let service = definition(value, warnings.as_deref_mut())?;
         let sidecar =
             sidecar.filter(|sidecar| !sidecar.is_null()).map(|sidecar| sidecar_of(&service, sidecar, warnings));
-        let sidecar = sidecar.transpose().map_err(|why| format!("Connect.SidecarService: {why}"))?;
+        let sidecar = sidecar.transpose().map_err(|reason| format!("Connect.SidecarService: {reason}"))?;
         Ok(Registration { service, sidecar })
     }
 
@@ -86,7 +86,7 @@ impl Registration {
         }
         let mut own = Vec::new();
         let read = Registration::read_with(value, Some(&mut own))?;
-        warnings.extend(own.iter().map(|why| format!("service {:?}: {why}", read.service.own_id())));
+        warnings.extend(own.iter().map(|reason| format!("service {:?}: {reason}", read.service.own_id())));
         Ok(read)
     }
 
@@ -242,9 +242,9 @@ impl Proxy {
             let mut normal = normal.map_err(|error| error.to_string())?;
             normal.entry("DestinationType").or_insert("service".into());
             normal.entry("Datacenter").or_insert("".into());
-            let upstream: Upstream =
-                decode::from_value(normal.clone().into(), Unknown::Ignored).map_err(|why| format!("{place}: {why}"))?;
-            let wrong = |why: &str| Err(format!("{place}: {why}"));
+            let upstream: Upstream = decode::from_value(normal.clone().into(), Unknown::Ignored)
+                .map_err(|reason| format!("{place}: {reason}"))?;
+            let wrong = |reason: &str| Err(format!("{place}: {reason}"));
             let has_path = !upstream.local_bind_socket_path.is_empty();
             match upstream.destination_type.as_str() {
                 _ if upstream.destination_name.is_empty() => wrong("DestinationName is missing"),

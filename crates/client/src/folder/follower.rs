@@ -107,10 +107,10 @@ impl Follower {
             let options = ReadOptions { consistency: Consistency::Consistent, ..ReadOptions::default() };
             answer = self.http.folder_content(&self.prefix, &selection, &options).await?;
         }
-        if let Some(why) = self.hidden.as_ref().and_then(|hidden| hidden.take()) {
+        if let Some(reason) = self.hidden.as_ref().and_then(|hidden| hidden.take()) {
             // Only a complete response shows that no hidden key is left.
             self.incremental = false;
-            return Err(Error::Request(why.into()));
+            return Err(Error::Request(reason.into()));
         }
         (self.index, self.token) = (answer.index.max(1), token);
         Ok(self.apply(answer.data))

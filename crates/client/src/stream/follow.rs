@@ -60,13 +60,13 @@ impl<'a> Follower<'a> {
                 self.failures = 0;
                 Ok(Step::Record(record))
             }
-            Err(why @ (Error::Retry(_) | Error::Busy(_) | Error::Unknown(_))) => {
+            Err(reason @ (Error::Retry(_) | Error::Busy(_) | Error::Unknown(_))) => {
                 self.stream = None;
                 let doubled = limits::STREAM_RETRY.saturating_mul(2_u32.saturating_pow(self.failures));
                 let pause = doubled.min(limits::STREAM_RETRY_CAP);
                 self.failures += 1;
                 self.pause = Some(pause);
-                Ok(Step::Lost { why, pause })
+                Ok(Step::Lost { why: reason, pause })
             }
             Err(error) => Err(error),
         }

@@ -108,7 +108,7 @@ fn agents_without_a_stream_are_told_from_those_that_refuse_one() {
             let agent = Scripted::default();
             agent.then_answer(status, headers, body);
             let error = client(&agent).watch(&WatchOptions::default()).await.unwrap_err();
-            assert!(matches!(&error, Error::Request(why) if why.contains(expected)), "{error}");
+            assert!(matches!(&error, Error::Request(reason) if reason.contains(expected)), "{error}");
         }
     });
 }
@@ -128,7 +128,7 @@ fn a_lost_or_silent_connection_is_an_error_and_half_a_record_is_none() {
             let mut stream = open(&agent).await;
             assert!(stream.next().await.unwrap().is_some());
             let error = stream.next().await.unwrap_err();
-            assert!(matches!(&error, Error::Retry(why) if why.contains(expected)), "{error}");
+            assert!(matches!(&error, Error::Retry(reason) if reason.contains(expected)), "{error}");
             assert_eq!((stream.next().await, stream.index()), (Ok(None), 5));
         }
     });
@@ -141,7 +141,7 @@ fn records_too_long_or_unknown_end_it_for_good() {
         agent.then(vec![head(5), record(r#"{"Type":"riddle","Index":7}"#)]);
         let error = open(&agent).await.next().await.unwrap_err();
         assert!(
-            matches!(&error, Error::Request(why) if why.contains("not understood: unknown variant `riddle`")),
+            matches!(&error, Error::Request(reason) if reason.contains("not understood: unknown variant `riddle`")),
             "{error}"
         );
 
@@ -149,7 +149,7 @@ fn records_too_long_or_unknown_end_it_for_good() {
         let pieces = std::iter::repeat_with(|| chunk(&piece)).take(limits::STREAM_LINE / piece.len() + 1);
         agent.then([head(5)].into_iter().chain(pieces).collect());
         let error = open(&agent).await.next().await.unwrap_err();
-        assert!(matches!(&error, Error::TooLarge(why) if why.contains("larger than 256 MiB")), "{error}");
+        assert!(matches!(&error, Error::TooLarge(reason) if reason.contains("larger than 256 MiB")), "{error}");
     });
 }
 

@@ -136,7 +136,7 @@ fn no_answer_and_no_leader_are_no_loss_before_the_lease_has_run_out() {
         assert!(until > at(20), "a renewal has moved it: {until:?}");
         // From here on, nobody answers.
         let loss = keeper.lost().await;
-        assert!(matches!(&loss, Loss::RanOut(why) if why.contains("did not answer within")), "{loss}");
+        assert!(matches!(&loss, Loss::RanOut(reason) if reason.contains("did not answer within")), "{loss}");
         assert!(
             http.now() >= until && http.now().since(until) < Duration::from_secs(1),
             "at its end: {:?}",

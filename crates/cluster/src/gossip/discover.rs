@@ -16,10 +16,11 @@ pub(super) async fn run(world: &World, command: &str) -> Result<Vec<String>, Str
             world.spawn.program(&shell_command(&format!("exec 2>/dev/null; {command}")), &Given::default()).await?;
         let mut bytes = Vec::new();
         (&mut program).take(limits::JOIN_COMMAND_OUTPUT).read_to_end(&mut bytes).await?;
-        let text = quorate_base::text::decode(&bytes).map_err(|why| io::Error::other(format!("its output {why}")))?;
+        let text =
+            quorate_base::text::decode(&bytes).map_err(|reason| io::Error::other(format!("its output {reason}")))?;
         Ok::<_, io::Error>((program.end().await?, text))
     };
-    let why = match world.timeout(limits::JOIN_COMMAND_TIME, printed).await {
+    let reason = match world.timeout(limits::JOIN_COMMAND_TIME, printed).await {
         Some(Ok((Some(0), text))) if !text.trim().is_empty() => {
             return Ok(text.split_whitespace().map(String::from).collect());
         }
@@ -28,7 +29,7 @@ pub(super) async fn run(world: &World, command: &str) -> Result<Vec<String>, Str
         Some(Err(error)) => format!("cannot run: {error}"),
         None => format!("does not end within {:?}", limits::JOIN_COMMAND_TIME),
     };
-    Err(format!("the command after exec= {why}"))
+    Err(format!("the command after exec= {reason}"))
 }
 
 pub(super) const IS_CONSUL: &str = "a Consul agent runs there, and the two cannot form a cluster. Replace all agents, and restore a \

@@ -199,10 +199,10 @@ pub async fn adopt_keys(keyring: &Keyring, exported: &[u8]) -> Result<()> {
 
 /// The stored keys.
 async fn read(world: &World, file: &Path) -> Result<Ring> {
-    let failed = |why: &dyn Display| {
+    let failed = |reason: &dyn Display| {
         let file = file.display();
         Error::Operator(format!(
-            "cannot read the keys in {file}: {why}. Remove it to begin with the key that encrypt names"
+            "cannot read the keys in {file}: {reason}. Remove it to begin with the key that encrypt names"
         ))
     };
     match small::read(world, file).await.map_err(|error| failed(&error))? {

@@ -336,8 +336,8 @@ async fn propose(raft: &Raft, term: u64, commands: Vec<Command>) -> Vec<Command>
     for command in commands {
         match raft.propose_in(term, command.clone()).await.map(|response| response.reply) {
             // For example because two servers have the same name.
-            Ok(Err(why)) => {
-                tracing::warn!(%why, "cannot register a node");
+            Ok(Err(reason)) => {
+                tracing::warn!(why = %reason, "cannot register a node");
                 refused.push(command);
             }
             Ok(_) => {}

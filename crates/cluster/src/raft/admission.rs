@@ -275,6 +275,7 @@ impl Drop for Permit {
 }
 
 fn busy() -> Error {
-    let why = "write refused: too many are waiting for their turn on this server; send fewer or smaller ones at once";
-    busy::reported_as(ProblemKind::Overloaded, why)
+    let reason =
+        "write refused: too many are waiting for their turn on this server; send fewer or smaller ones at once";
+    busy::reported_as(ProblemKind::Overloaded, reason)
 }

@@ -235,22 +235,25 @@ impl Raft {
     }
 
     /// Hands over the lead. Returns whether there was a successor.
-    async fn resign(&self, term: u64, why: &Unfit) -> bool {
+    async fn resign(&self, term: u64, reason: &Unfit) -> bool {
         let fitness = &self.inner.fitness;
-        let latency = self.inner.successor_latency(why);
+        let latency = self.inner.successor_latency(reason);
         let Some(to) = self.successor(latency).await.filter(|_| self.elected_in() == Some(term)) else {
             if !fitness.stays.swap(true, Relaxed) {
                 probe!("an unfit leader stays, because no other server would do better");
-                tracing::warn!(%why, "this server is not fit to lead, but the others would do no better without it");
+                tracing::warn!(why = %reason, "this server is not fit to lead, but the others would do no better without it");
             }
             return false;
         };
         debug_assert!(to != self.inner.joining.id, "an unfit leader is its own successor");
         fitness.stays.store(false, Relaxed);
         fitness.resignations.fetch_add(1, Relaxed);
-        tracing::warn!(%why, "this server is not fit to lead, and hands over");
-        probe!(matches!(why, Unfit::Unwritable(_) | Unfit::SlowDisk(_)), "a leader hands over because of its disk");
-        probe!(matches!(why, Unfit::SlowCommits | Unfit::SlowForwarding), "a leader hands over because of its network");
+        tracing::warn!(why = %reason, "this server is not fit to lead, and hands over");
+        probe!(matches!(reason, Unfit::Unwritable(_) | Unfit::SlowDisk(_)), "a leader hands over because of its disk");
+        probe!(
+            matches!(reason, Unfit::SlowCommits | Unfit::SlowForwarding),
+            "a leader hands over because of its network"
+        );
         // Its heartbeats end now. So if the successor fails to take over, the others hold an election.
         let _ = self.inner.raft.trigger().transfer_leader(to).await;
         true
@@ -404,9 +407,9 @@ pub(super) async fn run(raft: Raft) {
             }
         };
         match term.zip(fault) {
-            Some((term, why)) => {
+            Some((term, reason)) => {
                 debug_assert!(resigned_in < Some(term), "a leader resigns twice in one term");
-                if raft.resign(term, &why).await {
+                if raft.resign(term, &reason).await {
                     resigned_in = Some(term);
                     network.paused = now + limits::RESIGNATION_PAUSE;
                 }

@@ -92,8 +92,8 @@ pub(super) fn log_id((term, index): WireLogId) -> LogId {
     to_log_id(Position { term, index })
 }
 
-fn refused(why: impl std::fmt::Display) -> Error {
-    Error::Request(format!("a server sent an invalid message: {why}"))
+fn refused(reason: impl std::fmt::Display) -> Error {
+    Error::Request(format!("a server sent an invalid message: {reason}"))
 }
 
 /// Decodes a message.

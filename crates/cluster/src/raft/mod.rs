@@ -257,12 +257,12 @@ impl Raft {
         // Boxed, because the future contains the state machine several times.
         let raft = Box::pin(OpenRaft::new(id, config, network, log, state_machine)).await;
         let raft = raft.map_err(|error| match error {
-            RaftError::Fatal(fatal) => unreadable.why().unwrap_or_else(|| stopped(&wal, &fatal)),
+            RaftError::Fatal(fatal) => unreadable.error().unwrap_or_else(|| stopped(&wal, &fatal)),
             RaftError::APIError(error) => Error::Bug(format!("raft settings: {error}")),
         })?;
         links.contact.watch(raft.metrics());
         // A sole voter elects itself at once, and may already have reached an entry that it cannot read.
-        first_leader(&raft, &options, &wal).await.map_err(|error| unreadable.why().unwrap_or(error))?;
+        first_leader(&raft, &options, &wal).await.map_err(|error| unreadable.error().unwrap_or(error))?;
         let membership = raft.server_metrics().borrow_watched().membership_config.clone();
         if let Err(refusal) = links.check_start(&published.view().state, membership.membership()).await {
             let _ = raft.shutdown().await;
@@ -513,8 +513,8 @@ impl Raft {
                 error = self.stopped_by_second_leader() => return error,
             };
             if !changed {
-                let why = all.borrow_watched().running_state.clone().err();
-                return self.inner.stopped(&why.unwrap_or(Fatal::Stopped));
+                let reason = all.borrow_watched().running_state.clone().err();
+                return self.inner.stopped(&reason.unwrap_or(Fatal::Stopped));
             }
         }
     }
@@ -532,7 +532,7 @@ impl Raft {
 
 impl Inner {
     fn stopped(&self, fatal: &Fatal<types::TypeConfig>) -> Error {
-        self.unreadable.why().unwrap_or_else(|| stopped(&self.wal, fatal))
+        self.unreadable.error().unwrap_or_else(|| stopped(&self.wal, fatal))
     }
 
     /// Stamps and encodes an entry, once for the log and every follower.
@@ -623,8 +623,8 @@ fn no_leader() -> Error {
     Error::Retry(crate::api::phrase::NO_LEADER.into())
 }
 
-fn unknown(why: &str) -> Error {
-    Error::Unknown(format!("the write may or may not have been applied: {why}"))
+fn unknown(reason: &str) -> Error {
+    Error::Unknown(format!("the write may or may not have been applied: {reason}"))
 }
 
 /// Why raft has stopped, in words for clients.

@@ -88,12 +88,12 @@ impl RaftNetworkFactory<TypeConfig> for Network {
 }
 
 /// After this error, openraft waits a little before it tries again.
-fn unreachable(why: impl ToString) -> Unreachable<TypeConfig> {
-    Unreachable::from_string(why)
+fn unreachable(reason: impl ToString) -> Unreachable<TypeConfig> {
+    Unreachable::from_string(reason)
 }
 
-fn fault(why: impl ToString) -> Fault {
-    RPCError::Unreachable(unreachable(why))
+fn fault(reason: impl ToString) -> Fault {
+    RPCError::Unreachable(unreachable(reason))
 }
 
 impl Connection {

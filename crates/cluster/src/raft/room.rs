@@ -301,8 +301,8 @@ impl Raft {
             Ok(())
         };
         inner.world.timeout(limits::LOG_ROOM_WAIT, waiting).await.unwrap_or_else(|| {
-            let why = "write refused: writes come faster than this server's checkpoints; try again later";
-            Err(busy::reported_as(ProblemKind::Overloaded, why))
+            let reason = "write refused: writes come faster than this server's checkpoints; try again later";
+            Err(busy::reported_as(ProblemKind::Overloaded, reason))
         })
     }
 }

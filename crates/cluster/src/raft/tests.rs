@@ -317,8 +317,8 @@ fn a_log_without_its_checkpoint_is_refused() {
         raft.shutdown().await;
 
         machine.store = Arc::new(MemoryCheckpoint::new());
-        let Err(Error::Operator(why)) = machine.start().await else { panic!("it started without its state") };
-        assert!(why.contains("checkpoint ends at nothing"), "{why}");
+        let Err(Error::Operator(reason)) = machine.start().await else { panic!("it started without its state") };
+        assert!(reason.contains("checkpoint ends at nothing"), "{reason}");
     });
 }
 

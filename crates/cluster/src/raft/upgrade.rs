@@ -70,7 +70,7 @@ impl Raft {
         // This server may lag. Boxed, so that the future of every write stays small.
         let outcome = require(&Box::pin(self.linearizable()).await?.state, needed);
         let problems = self.inner.world.problems();
-        outcome.inspect_err(|why| problems.report(ProblemKind::UpgradeUnfinished, "cluster version", why))
+        outcome.inspect_err(|reason| problems.report(ProblemKind::UpgradeUnfinished, "cluster version", reason))
     }
 
     /// The error for a request that has waited in vain until the state [is current](State::is_current).
@@ -79,9 +79,9 @@ impl Raft {
         if self.runs_current_version() || !self.knows_leader() || self.lags() {
             return no_leader();
         }
-        let why = format!("this server waits for cluster version {OLDEST_RUNNING_FORMAT}");
-        self.inner.world.problems().report(ProblemKind::UpgradeUnfinished, "cluster version", &why);
-        Error::Retry(format!("{NO_LEADER}: {why}: {CURE}"))
+        let reason = format!("this server waits for cluster version {OLDEST_RUNNING_FORMAT}");
+        self.inner.world.problems().report(ProblemKind::UpgradeUnfinished, "cluster version", &reason);
+        Error::Retry(format!("{NO_LEADER}: {reason}: {CURE}"))
     }
 
     /// Whether the cluster is known to have the version of the previous release, or was bootstrapped with it.

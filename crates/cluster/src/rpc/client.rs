@@ -94,7 +94,7 @@ impl Client {
         let (id, answer) = calls.begin().map_err(not_sent)?;
         let mut waiting = Waiting { calls: &calls, id, sent: false };
         let request = Frame { what: What::Request, kind, id, body };
-        calls.queue.push(request).await.map_err(|_| not_sent(calls.why()))?;
+        calls.queue.push(request).await.map_err(|_| not_sent(calls.close_reason()))?;
         // From here on, the call may have been executed. If the connection is lost, it may still have been in the
         // queue, but nobody can know.
         waiting.sent = true;
@@ -105,7 +105,7 @@ impl Client {
         }
         match answer {
             Some(answer) => answer.map_err(RpcError::Answered),
-            None => Err(RpcError::Unknown { peer: self.dialer.peer, reason: calls.why().to_string() }),
+            None => Err(RpcError::Unknown { peer: self.dialer.peer, reason: calls.close_reason().to_string() }),
         }
     }
 
@@ -213,7 +213,7 @@ impl Calls {
     /// Takes an id that no running call has.
     fn begin(&self) -> Result<(u32, oneshot::Receiver<Answer>), Lost> {
         let mut answers = hold(&self.pending.answers);
-        let answers = answers.as_mut().ok_or_else(|| self.why())?;
+        let answers = answers.as_mut().ok_or_else(|| self.close_reason())?;
         let mut last = hold(&self.last);
         *last = last.wrapping_add(1);
         while answers.contains_key(&*last) {
@@ -227,7 +227,7 @@ impl Calls {
         Ok((*last, receive))
     }
 
-    fn why(&self) -> Lost {
+    fn close_reason(&self) -> Lost {
         self.pending.lost.get().cloned().unwrap_or(Lost::Closed)
     }
 }

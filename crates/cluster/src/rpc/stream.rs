@@ -35,7 +35,7 @@ struct Shared {
 }
 
 impl Shared {
-    fn why(&self) -> String {
+    fn close_reason(&self) -> String {
         self.lost.get().unwrap_or(&Lost::Left).to_string()
     }
 }
@@ -62,7 +62,7 @@ impl Sender {
     }
 
     async fn push(&self, frame: Frame) -> Result<(), RpcError> {
-        let gone = |_| RpcError::NotSent { peer: self.shared.peer, reason: self.shared.why() };
+        let gone = |_| RpcError::NotSent { peer: self.shared.peer, reason: self.shared.close_reason() };
         self.queue.push(frame).await.map_err(gone)
     }
 }
@@ -83,7 +83,7 @@ impl Receiver {
                 Ok(None)
             }
             Some(frame) => Ok(Some(frame.body)),
-            None => Err(RpcError::Unknown { peer: self.shared.peer, reason: self.shared.why() }),
+            None => Err(RpcError::Unknown { peer: self.shared.peer, reason: self.shared.close_reason() }),
         }
     }
 }

@@ -29,9 +29,9 @@ impl Store {
 
     /// Why a restore may be the wrong cure, if the cluster was not bootstrapped for one.
     fn displacement(&self) -> Option<&'static str> {
-        const WHY: &str = "the servers of another cluster expect one of their own at this address. To add this machine to that \
+        const REASON: &str = "the servers of another cluster expect one of their own at this address. To add this machine to that \
                            cluster, move its data directory away, and join without -init or -bootstrap";
-        (self.inner.raft.is_displacing() && !self.inner.raft.is_for_restore()).then_some(WHY)
+        (self.inner.raft.is_displacing() && !self.inner.raft.is_for_restore()).then_some(REASON)
     }
 
     /// Whether [`Store::require_data`] passes at once.
@@ -78,9 +78,9 @@ impl Store {
         }
         let problem = ProblemKind::AwaitingRestore;
         Err(match is_current {
-            true if let Some(why) = self.displacement() => busy::reported_as(
+            true if let Some(reason) = self.displacement() => busy::reported_as(
                 problem,
-                format!("The cluster is empty, and {why}. For a separate cluster, {}", problem.cure()),
+                format!("The cluster is empty, and {reason}. For a separate cluster, {}", problem.cure()),
             ),
             true => busy::reported_as(problem, format!("The cluster waits for its data: {}", problem.cure())),
             false => Error::Retry("This server waits for its data, and has no leader yet".into()),
@@ -90,9 +90,9 @@ impl Store {
     /// The error for a token that this state lacks, but that the awaited backup may have. Clients give up a token that
     /// is called unknown.
     pub(super) fn token_awaits_restore(&self, state: &State) -> Option<Error> {
-        const WHY: &str = "The cluster waits for its data, and does not know this token yet. For the restore, use the \
+        const REASON: &str = "The cluster waits for its data, and does not know this token yet. For the restore, use the \
                            token initial_management, or one from quorate acl bootstrap";
-        (self.expects_restore() && state.epoch() == 0).then(|| busy::reported_as(ProblemKind::AwaitingRestore, WHY))
+        (self.expects_restore() && state.epoch() == 0).then(|| busy::reported_as(ProblemKind::AwaitingRestore, REASON))
     }
 
     /// Ends the wait without a backup. It does nothing if the cluster does not wait.

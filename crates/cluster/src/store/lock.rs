@@ -52,9 +52,9 @@ impl Store {
             // In case log time stands still, or the session has asked again with a longer wait.
             let turn = self.inner.world.timeout(wait + limits::LEADER_WAIT, line.turn()).await;
             turn.unwrap_or_else(|| {
-                let why = "this wait is over, but the session may still get the lock: there is no leader to end the \
+                let reason = "this wait is over, but the session may still get the lock: there is no leader to end the \
                            wait, or another request of the session waits longer";
-                Err(Error::Unknown(why.into()).into())
+                Err(Error::Unknown(reason.into()).into())
             })
         };
         let (turn, keeps) = tokio::select! {
@@ -62,9 +62,9 @@ impl Store {
             turn = turn => (turn, false),
             () = self.inner.raft.stale() => {
                 probe!("a server that lags ends a wait for a lock");
-                let why = "this server lags, and cannot see the lock pass on. The session stays in the queue, and may \
+                let reason = "this server lags, and cannot see the lock pass on. The session stays in the queue, and may \
                            get the lock: repeat the request";
-                (Err(Error::Unknown(why.into()).into()), true)
+                (Err(Error::Unknown(reason.into()).into()), true)
             }
             () = stopping => {
                 (Err(Error::Retry("This server is shutting down; repeat the request at another one".into()).into()), true)

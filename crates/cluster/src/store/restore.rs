@@ -144,11 +144,11 @@ impl Store {
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
         probe!("a restore has begun, and has no part yet");
-        if let Err(why) = self.stage(id, plan, kept, chunks).await {
+        if let Err(reason) = self.stage(id, plan, kept, chunks).await {
             probe!("a restore is abandoned");
             // If this fails as well, the state gives the restore up by itself.
             let _ = self.step(id, Stage::Abandon).await;
-            return Err(unchanged(why));
+            return Err(unchanged(reason));
         }
         probe!("a restore is sealed, and has not switched yet");
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
@@ -221,13 +221,13 @@ impl Store {
         let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());
         let is_own = cluster.is_some_and(|cluster| is_own_backup(cluster, state, backup));
         if !is_own && cluster.is_some() && !restorer.overwrite && state.has_data_to_lose() {
-            let why = if cluster == Some(backup.cluster) {
+            let reason = if cluster == Some(backup.cluster) {
                 "from before the restore of another cluster's backup"
             } else {
                 "of another cluster"
             };
             return Err(Error::Request(format!(
-                "nothing was restored: the backup is {why}, and would replace the data and the tokens of this cluster. \
+                "nothing was restored: the backup is {reason}, and would replace the data and the tokens of this cluster. \
                  If you mean that, run quorate snapshot restore -overwrite, or add ?overwrite"
             )));
         }
@@ -330,9 +330,9 @@ fn settled(response: Response) -> Result<u64> {
 }
 
 /// An unknown outcome does not matter before the last step.
-fn unchanged(why: Error) -> Error {
-    match why {
-        Error::Unknown(why) => Error::Retry(format!("nothing was restored: {why}")),
+fn unchanged(reason: Error) -> Error {
+    match reason {
+        Error::Unknown(reason) => Error::Retry(format!("nothing was restored: {reason}")),
         other => other,
     }
 }

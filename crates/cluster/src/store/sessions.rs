@@ -53,8 +53,8 @@ impl Store {
                 "" | "release" => Behavior::Release,
                 "delete" => Behavior::Delete,
                 other => {
-                    let why = format!("Invalid Behavior setting '{other}': use release or delete");
-                    return Err(Error::Request(why).into());
+                    let reason = format!("Invalid Behavior setting '{other}': use release or delete");
+                    return Err(Error::Request(reason).into());
                 }
             },
             ttl,

@@ -177,8 +177,8 @@ impl WatchIndex {
         let mut inner = self.lock();
         if inner.waiting >= limits::MAX_STORE_WAITS {
             let most = limits::MAX_STORE_WAITS;
-            let why = format!("this node already holds {most} blocking queries: ask another, or later");
-            return Err(busy::reported_as(ProblemKind::LimitNear, why));
+            let reason = format!("this node already holds {most} blocking queries: ask another, or later");
+            return Err(busy::reported_as(ProblemKind::LimitNear, reason));
         }
         inner.waiting += 1;
         inner.next_id += 1;

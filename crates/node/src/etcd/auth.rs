@@ -127,8 +127,8 @@ async fn stored_password(call: &Call, password: String, hashed: &str) -> Result<
         let text = STANDARD.decode(hashed).ok().and_then(|bytes| String::from_utf8(bytes).ok());
         text.filter(|text| Passwords::accepts(text)).map(Secret).ok_or_else(|| {
             let most = limits::PASSWORD_COSTS.end();
-            let why = format!("hashedPassword must be a hash of bcrypt in base64, with a cost of at most {most}");
-            Status::new(Code::InvalidArgument, why)
+            let reason = format!("hashedPassword must be a hash of bcrypt in base64, with a cost of at most {most}");
+            Status::new(Code::InvalidArgument, reason)
         })?
     } else {
         return Ok(None);

@@ -38,8 +38,8 @@ pub struct Client {
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
-fn failed(origin: &str, why: impl std::fmt::Display) -> Error {
-    Error::Operator(format!("{origin}: {why}"))
+fn failed(origin: &str, reason: impl std::fmt::Display) -> Error {
+    Error::Operator(format!("{origin}: {reason}"))
 }
 
 async fn within_timeout<T>(world: &World, future: impl Future<Output = T>) -> Result<T, Cause> {
@@ -80,7 +80,7 @@ impl Client {
     /// [`Error::Operator`] with the server's words, or with why it has not answered.
     pub async fn call<A: Message + Default>(&mut self, name: &str, request: &impl Message) -> Result<A> {
         let answer = self.exchange(name, frame(request, request.encoded_len()).into()).await;
-        answer.and_then(|bytes| Ok(A::decode(bytes)?)).map_err(|why| failed(&self.origin, why))
+        answer.and_then(|bytes| Ok(A::decode(bytes)?)).map_err(|reason| failed(&self.origin, reason))
     }
 
     /// Opens a stream with one watch.
@@ -94,7 +94,7 @@ impl Client {
         let body = Body::from_stream(stream::poll_fn(move |cx| queued.poll_recv(cx).map(|next| next.map(encode))));
         let world = self.world.clone();
         let opened = within_timeout(&world, self.send("Watch/Watch", body)).await.and_then(|opened| opened);
-        let (head, responses) = opened.map_err(|why| failed(&self.origin, why))?.into_parts();
+        let (head, responses) = opened.map_err(|reason| failed(&self.origin, reason))?.into_parts();
         Ok(Watch { origin: self.origin.clone(), requests, responses, status: head.headers, buffer: BytesMut::new() })
     }
 
@@ -152,7 +152,7 @@ impl Watch {
     /// # Errors
     /// [`Error::Operator`] if the stream has ended.
     pub async fn receive(&mut self) -> Result<WatchResponse> {
-        self.read().await.map_err(|why| failed(&self.origin, why))
+        self.read().await.map_err(|reason| failed(&self.origin, reason))
     }
 
     async fn read(&mut self) -> Result<WatchResponse, Cause> {

@@ -71,12 +71,12 @@ pub(super) async fn probe(service: &Service, uri: &Uri) -> Option<Response<Body>
         _ => None,
     };
     let lines = String::from_iter(checks.into_iter().map(|check| match failure {
-        Some(why) if [LINEARIZABLE_READ, NON_LEARNER].contains(&check) => format!("[-]{check} failed: {why}\n"),
+        Some(reason) if [LINEARIZABLE_READ, NON_LEARNER].contains(&check) => format!("[-]{check} failed: {reason}\n"),
         _ => format!("[+]{check} ok\n"),
     }));
     let (kind, body) = match (uri.path(), failure) {
         ("/health", None) => (JSON, json!({"health": "true"}).to_string()),
-        ("/health", Some(why)) => (JSON, json!({"health": "false", "reason": why}).to_string()),
+        ("/health", Some(reason)) => (JSON, json!({"health": "false", "reason": reason}).to_string()),
         (_, None) if parameters(uri).any(|(name, _)| name == "verbose") => (TEXT, lines + "ok\n"),
         (_, None) => (TEXT, "ok\n".into()),
         (_, Some(_)) => (TEXT, lines + "\n"),

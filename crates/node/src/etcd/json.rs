@@ -76,7 +76,7 @@ pub(super) fn read<T: Json>(object: &Value, name: &str, names: &[&str]) -> Resul
         .iter()
         .find(|(own, value)| own.len() <= name.len() && letters(own).eq(letters(name)) && !value.is_null())
     {
-        Some((_, value)) => T::from_json(value, names).map_err(|why| format!("{name}: {why}")),
+        Some((_, value)) => T::from_json(value, names).map_err(|reason| format!("{name}: {reason}")),
         None => Ok(T::default()),
     }
 }

@@ -73,8 +73,8 @@ pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmRe
         _ => call.authorize(OPERATOR, Confirm::IfPossible).await?,
     }
     if ![LIST, DISARM].contains(&request.action) {
-        let why = "only the storage quota raises an alarm: use quorate operator cluster set -quota-bytes";
-        return Err(Status::new(Code::Unimplemented, why));
+        let reason = "only the storage quota raises an alarm: use quorate operator cluster set -quota-bytes";
+        return Err(Status::new(Code::Unimplemented, reason));
     }
     let store = call.service.store();
     let is_full = store.here(|state: &State| state.storage_quota().is_some_and(|quota| state.stored_bytes() >= quota));
@@ -153,7 +153,8 @@ fn with_trailer(file: Body, size: u64) -> BoxStream<'static, Result<(Bytes, u64)
             let Some(next) = file.next().await else {
                 return Ok(Some(((Bytes::copy_from_slice(&sum.finalize()), 0), None)));
             };
-            unsent = next.map_err(|why| Status::new(Code::Unavailable, format!("{why}: see the server's log")))?;
+            unsent =
+                next.map_err(|reason| Status::new(Code::Unavailable, format!("{reason}: see the server's log")))?;
         }
         let piece = unsent.split_to(unsent.len().min(limits::ETCD_SNAPSHOT_PIECE));
         sum.update(&piece);

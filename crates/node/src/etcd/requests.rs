@@ -45,11 +45,11 @@ const NOT_GZIP: Status = Status::fixed(
     "the request is compressed, but its grpc-encoding is not gzip: use that, or none",
 );
 
-fn malformed(why: impl std::fmt::Display) -> Status {
+fn malformed(reason: impl std::fmt::Display) -> Status {
     // The path of a nested field can be long, and the cause comes last.
-    let why = why.to_string();
-    let why = &why[why.ceil_char_boundary(why.len().saturating_sub(200))..];
-    Status::new(Code::InvalidArgument, format!("the request is malformed: {why}"))
+    let reason = reason.to_string();
+    let reason = &reason[reason.ceil_char_boundary(reason.len().saturating_sub(200))..];
+    Status::new(Code::InvalidArgument, format!("the request is malformed: {reason}"))
 }
 
 impl Requests {

@@ -273,10 +273,10 @@ impl Answers for Router {
         let (service, (head, body)) = (&self.service, request.into_parts());
         let refused = browser::refused(&head.method, &head.headers, client.host_check, || true, &service.allowed_hosts);
         let call = self.call(&head, client);
-        if let Some(why) = refused {
+        if let Some(reason) = refused {
             let response = Response::builder().status(StatusCode::FORBIDDEN).header(X_CONTENT_TYPE_OPTIONS, "nosniff");
             let response = response.header(CONTENT_TYPE, "text/plain; charset=utf-8");
-            return charged_refusal(&call, response.body(why.into()).unwrap_or_default());
+            return charged_refusal(&call, response.body(reason.into()).unwrap_or_default());
         }
         if self.probes_only {
             let probed = Box::pin(health::probe(service, &head.uri)).await;
@@ -394,10 +394,10 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
         return Err(status::NO_LEADER);
     }
     if route.needs_data()
-        && let Err(why) = call.service.store().require_data().await
+        && let Err(reason) = call.service.store().require_data().await
     {
         let awaits_restore = call.service.store().awaits_restore();
-        return Err(if awaits_restore { Status::new(Code::Unavailable, why.to_string()) } else { why.into() });
+        return Err(if awaits_restore { Status::new(Code::Unavailable, reason.to_string()) } else { reason.into() });
     }
     if route.awaits_changes() {
         call.account.admit_wait()?;
@@ -422,8 +422,8 @@ async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
         }
         Err(status) => {
             call.report_denial(&status);
-            let why = format!("{}: the metrics need a token that may read this agent", status.message);
-            Format::Json.refuse(&Status::new(Code::PermissionDenied, why))
+            let reason = format!("{}: the metrics need a token that may read this agent", status.message);
+            Format::Json.refuse(&Status::new(Code::PermissionDenied, reason))
         }
     };
     if let Some(audited) = audited {

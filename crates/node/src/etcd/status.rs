@@ -146,9 +146,9 @@ impl From<Error> for Status {
             Error::Unknown(_) => TIMED_OUT,
             Error::Busy(_) => TOO_MANY_REQUESTS,
             Error::TooLarge(_) => TOO_LARGE,
-            Error::Operator(why) => Status::new(Code::Unavailable, why),
-            Error::Request(why) => Status::new(Code::FailedPrecondition, why),
-            Error::Bug(why) => Status::new(Code::Internal, why),
+            Error::Operator(reason) => Status::new(Code::Unavailable, reason),
+            Error::Request(reason) => Status::new(Code::FailedPrecondition, reason),
+            Error::Bug(reason) => Status::new(Code::Internal, reason),
         }
     }
 }
@@ -172,7 +172,7 @@ impl From<WriteError<EtcdError>> for Status {
         tracing::debug!(%refusal, "a call of etcd's API is refused");
         match refusal {
             refusal::Refusal::QuotaExceeded { .. } => NO_SPACE,
-            refusal::Refusal::InvalidUserChange { why } => why.into(),
+            refusal::Refusal::InvalidUserChange { reason } => reason.into(),
             refusal::Refusal::PartlyApplied => TIMED_OUT,
             refusal::Refusal::EtcdClaimDelayed => LOCK_DELAYED,
             _ => Status::new(Code::FailedPrecondition, refusal.to_string()),
@@ -202,8 +202,8 @@ impl From<EtcdError> for Status {
 }
 
 impl From<users::Invalid> for Status {
-    fn from(why: users::Invalid) -> Status {
-        match why {
+    fn from(reason: users::Invalid) -> Status {
+        match reason {
             users::Invalid::EmptyUserName => NO_TOKEN,
             users::Invalid::UserExists => USER_EXISTS,
             users::Invalid::UserNotFound => USER_NOT_FOUND,

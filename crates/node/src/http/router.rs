@@ -91,7 +91,7 @@ impl Answers for Router {
             || self.edge.is_open(),
             &config.allowed_hosts,
         )
-        .map(|why| reply::Failure::new(StatusCode::FORBIDDEN, why))
+        .map(|reason| reply::Failure::new(StatusCode::FORBIDDEN, reason))
         .or_else(|| rules::refused(config, method, path, client.address))
         .or_else(|| {
             let refusal = self.edge.clients.refused(&config.rates, method, client.address, now)?;

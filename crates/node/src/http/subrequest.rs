@@ -40,7 +40,7 @@ impl Call {
         };
         let (head, body) = response.into_parts();
         let unreadable =
-            |why: &dyn std::fmt::Display| Failure::internal(format!("Cannot read the servers' answer: {why}"));
+            |reason: &dyn std::fmt::Display| Failure::internal(format!("Cannot read the servers' answer: {reason}"));
         let body = axum::body::to_bytes(body, limits::SUBREQUEST_BODY).await.map_err(|error| unreadable(&error))?;
         if head.status != StatusCode::OK {
             return Err(Failure::new(head.status, String::from_utf8_lossy(&body).into_owned()));

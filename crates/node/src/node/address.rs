@@ -34,14 +34,14 @@ pub(super) async fn choose(world: &World, config: &Config) -> Result<IpAddr> {
                 world.problems().set_startup_wait(None);
                 return Ok(address);
             }
-            AddressChoice::Wait(why) if world.clock.now() < deadline => {
-                world.problems().set_startup_wait(Some(format!("a network: {why}")));
+            AddressChoice::Wait(reason) if world.clock.now() < deadline => {
+                world.problems().set_startup_wait(Some(format!("a network: {reason}")));
                 if !std::mem::replace(&mut has_warned, true) {
-                    tracing::warn!("waits for a network: {why}");
+                    tracing::warn!("waits for a network: {reason}");
                 }
                 world.sleep(limits::NETWORK_POLL).await;
             }
-            AddressChoice::Wait(why) | AddressChoice::Refuse(why) => return Err(Error::Operator(why)),
+            AddressChoice::Wait(reason) | AddressChoice::Refuse(reason) => return Err(Error::Operator(reason)),
         }
     }
 }
@@ -50,7 +50,7 @@ pub(super) async fn choose(world: &World, config: &Config) -> Result<IpAddr> {
 pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
     match choice(world, config).await? {
         AddressChoice::Use(_) | AddressChoice::Wait(_) => Ok(()),
-        AddressChoice::Refuse(why) => Err(Error::Operator(why)),
+        AddressChoice::Refuse(reason) => Err(Error::Operator(reason)),
     }
 }
 

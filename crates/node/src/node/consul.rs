@@ -160,7 +160,7 @@ impl Source<'_> {
         if bytes.is_empty() {
             Ok(Value::Null)
         } else {
-            serde_json::from_slice(&bytes).map_err(|why| damaged(path, why))
+            serde_json::from_slice(&bytes).map_err(|reason| damaged(path, reason))
         }
     }
 
@@ -184,7 +184,7 @@ impl Source<'_> {
         for (path, mut file) in self.folder("services").await? {
             let (name, service) = (text(&file["Service"]["Service"]), file["Service"].take());
             let service: ServiceDefinition = decode::from_value(with_one_port(service, &name), Unknown::Ignored)
-                .map_err(|why| damaged(&path, why))?;
+                .map_err(|reason| damaged(&path, reason))?;
             kept.push(Kept::Service(ServiceDefinition { name, token: text(&file["Token"]), ..service }.into()));
         }
         let mut reports = BTreeMap::new();
@@ -197,8 +197,8 @@ impl Source<'_> {
             );
         }
         for (path, mut file) in self.folder("checks").await? {
-            let probe: Option<CheckDefinition> =
-                decode::from_value(file["ChkType"].take(), Unknown::Ignored).map_err(|why| damaged(&path, why))?;
+            let probe: Option<CheckDefinition> = decode::from_value(file["ChkType"].take(), Unknown::Ignored)
+                .map_err(|reason| damaged(&path, reason))?;
             let [id, name, notes, service_id] =
                 ["CheckID", "Name", "Notes", "ServiceID"].map(|key| text(&file["Check"][key]));
             let mut check = CheckDefinition {
@@ -271,6 +271,9 @@ fn with_one_port(mut service: Value, name: &str) -> Value {
     service
 }
 
-fn damaged(path: &Path, why: impl std::fmt::Display) -> Error {
-    Error::Operator(format!("Consul's file {} cannot be taken over: {why}. Correct it or move it away", path.display()))
+fn damaged(path: &Path, reason: impl std::fmt::Display) -> Error {
+    Error::Operator(format!(
+        "Consul's file {} cannot be taken over: {reason}. Correct it or move it away",
+        path.display()
+    ))
 }

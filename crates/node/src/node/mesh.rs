@@ -48,8 +48,8 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
     for entry in entries {
         let create =
             |entry: &ConfigEntry| Command::Config(ConfigChange::Set { entry: entry.into(), cas: Some(0) }.into());
-        let Err(why) = store.submit(None, create(entry)).await?.reply else { continue };
-        tracing::error!(kind = entry.kind, name = entry.name, %why, "an entry of config_entries.bootstrap is refused");
+        let Err(reason) = store.submit(None, create(entry)).await?.reply else { continue };
+        tracing::error!(kind = entry.kind, name = entry.name, why = %reason, "an entry of config_entries.bootstrap is refused");
         // Its denials must hold all the same, and permissions deny.
         let (mut plain, mut sources) = (entry.clone(), entry.sources());
         for source in sources.iter_mut().filter(|source| source.action.is_empty()) {
@@ -63,7 +63,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
         store.glance(&ReadOptions::default(), |state| state.authority().clone()).await?.value.unwrap_or_default();
     let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
     match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
-        Err(Error::Request(why)) => tracing::error!(why, "connect.ca_config is refused"),
+        Err(Error::Request(reason)) => tracing::error!(why = reason, "connect.ca_config is refused"),
         command => drop(store.submit(None, command?).await?),
     }
     Ok(())

@@ -68,7 +68,8 @@ impl Offline {
     /// Writes the ids and addresses of the servers that continue. Returns the path of the file.
     pub async fn write_peers(&self, world: &World, servers: Vec<(Uuid, String)>) -> Result<PathBuf> {
         let peers = servers.into_iter().map(|(id, address)| Peer { id, address, non_voter: false }).collect();
-        let peers = Peers::new(peers, self.id).map_err(|why| Error::Request(format!("the list is wrong: {why}")))?;
+        let peers =
+            Peers::new(peers, self.id).map_err(|reason| Error::Request(format!("the list is wrong: {reason}")))?;
         let path = self.dir.join(PEERS);
         let written = small::replace(world, &path, |_| peers.to_json().into_bytes()).await;
         written.map_err(|error| Error::io(format!("cannot write {}", path.display()), &error))?;
@@ -174,8 +175,8 @@ pub(super) async fn fork_copy(
         return Ok((open_checkpoint, raft::read_id(world, dir, COPIED).await?.is_some()));
     }
     let Records { refused, .. } = raft::records(world, dir).await?;
-    if let Some(why) = refused {
-        return Err(Error::Operator(why));
+    if let Some(reason) = refused {
+        return Err(Error::Operator(reason));
     }
     let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
     let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
@@ -282,7 +283,7 @@ async fn read_peers(world: &World, path: &Path, own: Uuid) -> Result<Option<Peer
     let text = small::read(world, path).await;
     let text = text.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))?;
     let peers = text.map(|text| Peers::parse(&text, own)).transpose();
-    peers.map_err(|why| Error::Operator(format!("cannot use {}: {why}", path.display())))
+    peers.map_err(|reason| Error::Operator(format!("cannot use {}: {reason}", path.display())))
 }
 
 /// Moves the log and the checkpoint into a directory of their own, and returns it.

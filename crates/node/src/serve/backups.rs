@@ -34,8 +34,8 @@ impl Permits {
         let _waiting = self.waiting.subscribe();
         let permit = world.timeout(limits::SNAPSHOT_TURN, self.free.clone().acquire_owned()).await;
         permit.and_then(Result::ok).ok_or_else(|| {
-            let why = "This server is busy with other backups; repeat the request later, or at another server";
-            busy::overload(world, "backups", why)
+            let reason = "This server is busy with other backups; repeat the request later, or at another server";
+            busy::overload(world, "backups", reason)
         })
     }
 

@@ -48,10 +48,10 @@ pub fn refused(
             ));
         }
         HostCheck::Browsers
-            if let Some(why) = foreign_page(headers, check, allowed)
+            if let Some(reason) = foreign_page(headers, check, allowed)
                 && is_open() =>
         {
-            return Some(why);
+            return Some(reason);
         }
         _ => {}
     }

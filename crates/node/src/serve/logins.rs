@@ -80,8 +80,8 @@ impl Logins {
             bucket
         };
         let mut bucket = world.timeout(timeout, waiting).await.ok_or_else(|| {
-            let why = "this address has too many failed or pending logins of this user: correct its password";
-            busy::reported_as(ProblemKind::WrongPassword, why)
+            let reason = "this address has too many failed or pending logins of this user: correct its password";
+            busy::reported_as(ProblemKind::WrongPassword, reason)
         })?;
         let before = *bucket;
         *bucket = after_failure(before, world.clock.now());

@@ -78,8 +78,12 @@ impl Passwords {
         };
         let permits = self.world.timeout(limits::LOGIN_TIMEOUT, waiting).await;
         let permits = permits.ok_or_else(|| {
-            let why = "too many passwords wait to be hashed";
-            if waits_for_others { busy::overload(&self.world, "passwords", why) } else { busy::client_excess(why) }
+            let reason = "too many passwords wait to be hashed";
+            if waits_for_others {
+                busy::overload(&self.world, "passwords", reason)
+            } else {
+                busy::client_excess(reason)
+            }
         })?;
         // The thread holds the permits, because it goes on if the client leaves.
         self.world.blocking(move || (work(), permits).0).await.map_err(|lost| Error::Retry(lost.to_string()))

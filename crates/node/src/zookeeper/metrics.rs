@@ -108,7 +108,7 @@ impl Counters {
 
     /// Counts the end of a connection. The client cannot be told why, so the operator is.
     pub fn close(&self, client: IpAddr, closed: &Closed, world: &World) {
-        let (reason, why) = match closed {
+        let (reason, detail) = match closed {
             Closed::ByClient => (0, None),
             Closed::SessionEnded => (1, None),
             Closed::Silent => (2, None),
@@ -121,9 +121,9 @@ impl Counters {
             Closed::Failed(error) => (5, Some(error.to_string())),
         };
         self.closed[reason].fetch_add(1, Relaxed);
-        tracing::debug!(%client, reason = REASONS[reason], why, "the connection of a ZooKeeper client has ended");
-        if let Some(why) = why {
-            world.problems().report(ProblemKind::ConnectionClosed, client, why);
+        tracing::debug!(%client, reason = REASONS[reason], why = detail, "the connection of a ZooKeeper client has ended");
+        if let Some(detail) = detail {
+            world.problems().report(ProblemKind::ConnectionClosed, client, detail);
         }
     }
 

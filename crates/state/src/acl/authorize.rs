@@ -112,7 +112,7 @@ pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Com
 pub fn refused_parts(state: &State, permissions: &Permissions, operations: &[Operation]) -> Vec<Failure> {
     let refused = |at: usize| {
         let denied = permit_part(state, &Demands::new(permissions), operations, at).err()?;
-        Some(Failure { operation: at as u32, why: denied.to_string() })
+        Some(Failure { operation: at as u32, reason: denied.to_string() })
     };
     (0..operations.len()).filter_map(refused).collect()
 }

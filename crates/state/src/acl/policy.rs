@@ -35,7 +35,7 @@ impl Policy {
         let mut policy = Policy::default();
         for (word, node) in policy.blocks("rules", document).into_iter().flatten() {
             match Kind::parse(word) {
-                Err(why) => policy.refuse(word, &why),
+                Err(reason) => policy.refuse(word, &reason),
                 Ok(kind) if kind.has_names => {
                     for (name, bodies) in policy.blocks(word, node).into_iter().flatten() {
                         let context = format!("{word} {name:?}");
@@ -75,7 +75,7 @@ impl Policy {
 
     fn rule(&mut self, context: &str, kind: &Kind, name: &str, node: &Node) {
         match (level(kind.resource, &node.to_value()), kind.resource) {
-            (Err(why), _) => self.refuse(context, &why),
+            (Err(reason), _) => self.refuse(context, &reason),
             (Ok(_), None) => {}
             (Ok(access), Some(resource)) if kind.prefix => self.rules.join(&Rules::beginning(resource, name, access)),
             (Ok(access), Some(resource)) => self.rules.join(&Rules::one(resource, name, access)),
@@ -90,8 +90,8 @@ impl Policy {
         node.elements().iter().filter_map(Node::entries).collect()
     }
 
-    fn refuse(&mut self, context: &str, why: &str) {
-        self.error.get_or_insert_with(|| format!("{context}: {why}"));
+    fn refuse(&mut self, context: &str, reason: &str) {
+        self.error.get_or_insert_with(|| format!("{context}: {reason}"));
     }
 }
 

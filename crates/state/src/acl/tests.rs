@@ -51,7 +51,7 @@ fn rules_may_be_json_and_a_name_may_come_twice() {
 
 #[test]
 fn a_wrong_rule_is_named_with_its_cause() {
-    for (text, why) in [
+    for (text, reason) in [
         (r#"key_prefix "" { policy = "own" }"#, r#"key_prefix "": "own" is none of deny, read, list, write"#),
         (r#"key "a" { policy = "raed" }"#, r#"key "a": "raed" is none of deny, read, list, write (meant "read"?)"#),
         (r#"service "x" { policy = "list" }"#, r#"service "x": "list" is none of deny, read, write"#),
@@ -59,7 +59,7 @@ fn a_wrong_rule_is_named_with_its_cause() {
         (r#"node = "read""#, r#"node: "read" is no block"#),
         (r#"operator = 1"#, "operator: 1 is no level: write it in quotes"),
     ] {
-        assert_eq!(Rules::parse(text).unwrap_err(), why);
+        assert_eq!(Rules::parse(text).unwrap_err(), reason);
     }
     assert!(Rules::parse(r#"key_prefix "" { policy = "#).is_err());
 }
@@ -93,7 +93,7 @@ fn a_stored_policy_gains_its_skipped_denials_and_no_grant() {
     const READ: &str = r#"key "r" { policy = "read" }"#;
     const SKIPPED: &str = r#"key "w" { policy = "write" }"#;
     let json = r#"{"key": {"d": {"policy": "deny"}, "w": {"policy": "write"}}, "key": {"r": {"policy": "read"}}}"#;
-    for (text, why) in [
+    for (text, reason) in [
         (json.into(), r#"key "w": this rule is not applied"#),
         (format!(r#"{READ} KEY "d" {{ Policy = "Deny" }} ACL = "write""#), "acl: this rule is not applied"),
         (format!(r#"{DENY} key = [{{ r {{ policy = "write" policy = "read" }} }}]"#), r#"key "r": this rule"#),
@@ -107,7 +107,7 @@ fn a_stored_policy_gains_its_skipped_denials_and_no_grant() {
     ] {
         assert_eq!(Ok(Rules::of_stored(&text)), Rules::parse(&format!("{READ} {DENY}")), "{text}");
         let refusal = Rules::check_storable(&text).unwrap_err();
-        assert!(refusal.contains(why), "{text}: {refusal}");
+        assert!(refusal.contains(reason), "{text}: {refusal}");
     }
 }
 

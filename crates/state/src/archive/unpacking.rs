@@ -154,14 +154,14 @@ impl Unpacker {
     }
 }
 
-pub(super) fn refused(why: &str) -> Error {
+pub(super) fn refused(reason: &str) -> Error {
     Error::Request(format!(
-        "this is not a whole backup of quorate: {why}. Give a file that `quorate snapshot save` wrote"
+        "this is not a whole backup of quorate: {reason}. Give a file that `quorate snapshot save` wrote"
     ))
 }
 
-pub(super) fn broken(why: impl std::fmt::Display) -> Error {
-    Error::Request(format!("the backup is damaged: {why}. Fetch it again, or use another one"))
+pub(super) fn broken(reason: impl std::fmt::Display) -> Error {
+    Error::Request(format!("the backup is damaged: {reason}. Fetch it again, or use another one"))
 }
 
 /// Takes up to `most` bytes from the front of `input`.

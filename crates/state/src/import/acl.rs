@@ -70,9 +70,9 @@ impl Records {
                 let is_cut = record.cut("Description", MAX_DESCRIPTION);
                 let outcome = step(&mut import, &record);
                 // It would come back empty, without its deny rules.
-                if let (Err(why), Ok(ANONYMOUS)) = (&outcome, parse_id(&record.text("AccessorID"))) {
+                if let (Err(reason), Ok(ANONYMOUS)) = (&outcome, parse_id(&record.text("AccessorID"))) {
                     return Err(format!(
-                        "the anonymous token cannot be imported ({why}). Change it in Consul, and save another snapshot"
+                        "the anonymous token cannot be imported ({reason}). Change it in Consul, and save another snapshot"
                     ));
                 }
                 import.refused.extend(outcome.is_err().then(|| record.text("ID")));

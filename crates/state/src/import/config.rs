@@ -62,7 +62,8 @@ impl Entries {
         let label = || format!("{kind}/{name}");
         match read_supported(&kind, fields) {
             Ok((entry, lost)) => {
-                lost.iter().for_each(|why| report.note(&format!("config entries lose a setting: {why}"), Some(&label)));
+                lost.iter()
+                    .for_each(|reason| report.note(&format!("config entries lose a setting: {reason}"), Some(&label)));
                 self.entries.insert((entry.kind.clone(), entry.name.clone()), entry);
             }
             Err(invalid) => report.count("config entries", &label, Err(invalid.to_string())),
@@ -138,8 +139,8 @@ impl Entries {
             let known = intentions.remove(&(SERVICE_INTENTIONS.into(), name.clone()));
             let fields = known.map(|entry| entry.fields).unwrap_or_default();
             let all = if name == ANY { "all services".into() } else { name.clone() };
-            import_intentions(ConfigEntry { kind: SERVICE_INTENTIONS.into(), name, fields }, sources, builder, report).map_err(|why| {
-                format!("the intentions of {all} cannot be stored: {why}. Delete some in Consul, and save another snapshot")
+            import_intentions(ConfigEntry { kind: SERVICE_INTENTIONS.into(), name, fields }, sources, builder, report).map_err(|reason| {
+                format!("the intentions of {all} cannot be stored: {reason}. Delete some in Consul, and save another snapshot")
             })?;
         }
         Ok(())
@@ -156,10 +157,10 @@ fn read_supported(kind: &str, mut fields: Map<String, Value>) -> Result<(ConfigE
     }
     fields.retain(|name, value| {
         let alone = Map::from_iter([("Kind".into(), kind.into()), (name.clone(), value.clone())]);
-        let Err(Invalid::Malformed(why) | Invalid::Unsupported(why)) = ConfigEntry::read(alone.into()) else {
+        let Err(Invalid::Malformed(reason) | Invalid::Unsupported(reason)) = ConfigEntry::read(alone.into()) else {
             return true;
         };
-        lost.push(format!("{name} ({why})"));
+        lost.push(format!("{name} ({reason})"));
         false
     });
     Ok((ConfigEntry::read(fields.into())?, lost))
@@ -176,18 +177,18 @@ fn import_entries(entries: &[ConfigEntry], builder: &mut Builder, report: &mut R
             if let Requirement::Subset { service, .. } = &requirement {
                 dependents.entry(service.clone()).or_default().push(position);
             }
-            broken.extend(builder.state().config().unmet(&requirement).map(|why| (position, why.to_string())));
+            broken.extend(builder.state().config().unmet(&requirement).map(|reason| (position, reason.to_string())));
         }
     }
-    while let Some((position, why)) = broken.pop() {
+    while let Some((position, reason)) = broken.pop() {
         let ConfigEntry { kind, name, .. } = &entries[position];
         if outcomes[position].is_ok() {
-            outcomes[position] = Err(why);
+            outcomes[position] = Err(reason);
             builder.remove_config_entry(kind, name);
         }
         if kind == SERVICE_RESOLVER {
-            let why = format!("they need the resolver of {name:?}");
-            broken.extend(dependents.remove(name).into_iter().flatten().map(|position| (position, why.clone())));
+            let reason = format!("they need the resolver of {name:?}");
+            broken.extend(dependents.remove(name).into_iter().flatten().map(|position| (position, reason.clone())));
         }
     }
     for (ConfigEntry { kind, name, .. }, outcome) in entries.iter().zip(outcomes) {

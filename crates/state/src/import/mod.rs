@@ -126,11 +126,11 @@ enum Refusal {
 impl Refusal {
     fn into_error(self) -> Error {
         Error::Request(match self {
-            Refusal::Unknown(why) => format!(
-                "this is neither a backup of quorate nor a snapshot of Consul: {why}. Give a file that `snapshot save` \
+            Refusal::Unknown(reason) => format!(
+                "this is neither a backup of quorate nor a snapshot of Consul: {reason}. Give a file that `snapshot save` \
                  wrote"
             ),
-            Refusal::Content(why) => format!("this snapshot of Consul cannot be imported: {why}"),
+            Refusal::Content(reason) => format!("this snapshot of Consul cannot be imported: {reason}"),
         })
     }
 }
@@ -138,8 +138,8 @@ impl Refusal {
 impl Foreign {
     fn feed(&mut self, content: &[u8]) -> Result<()> {
         let Ok(import) = &mut self.import else { return Ok(()) };
-        if let Err(why) = import.feed(content) {
-            self.import = Err(if import.index.is_some() { Refusal::Content(why) } else { Refusal::Unknown(why) });
+        if let Err(reason) = import.feed(content) {
+            self.import = Err(if import.index.is_some() { Refusal::Content(reason) } else { Refusal::Unknown(reason) });
             return Ok(());
         }
         if import.config.values > IMPORT_CONFIG_VALUES {
@@ -156,12 +156,12 @@ impl Foreign {
 }
 
 /// Registers a critical check in the place of one that is refused.
-fn substitute(node: String, refused: &Record, why: &str) -> Command {
+fn substitute(node: String, refused: &Record, reason: &str) -> Command {
     let check = Check {
         id: format!("not-imported:{}", &hex(&Sha256::digest(refused.bytes("CheckID")))[..16]),
         name: "A check that was not imported".into(),
         status: Status::Critical,
-        output: why.into(),
+        output: reason.into(),
         service_id: refused.text("ServiceID"),
         ..Check::default()
     };
@@ -215,7 +215,7 @@ impl Import {
         if matches!(kind, 7 | 12 | 17 | 19 | 22 | 23 | 25 | 27) {
             self.deferred += encoded.len() as u64;
         }
-        let mut skip = |what: &str, why: &str| self.report.note(&format!("{what} not imported: {why}"), None);
+        let mut skip = |what: &str, reason: &str| self.report.note(&format!("{what} not imported: {reason}"), None);
         match kind {
             0 => self.registration(&record),
             2 => self.key(record),
@@ -312,10 +312,10 @@ impl Import {
         if registered.is_ok() && is_renamed {
             self.report.note(&format!("checks have their name cut to {MAX_NAME} bytes"), Some(name));
         }
-        if let (Err(why), Some(check)) = (&registered, &check)
+        if let (Err(reason), Some(check)) = (&registered, &check)
             && check.text("Status") != "passing"
             && record.bytes("PeerName").is_empty()
-            && self.builder.execute(&substitute(record.text("Node"), check, why)).is_ok()
+            && self.builder.execute(&substitute(record.text("Node"), check, reason)).is_ok()
         {
             self.report.note("failing checks are replaced by a critical check with the id not-imported:…", Some(name));
         }

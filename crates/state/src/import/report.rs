@@ -52,7 +52,7 @@ impl Report {
     pub(super) fn count(&mut self, what: &'static str, name: Name<'_>, outcome: Result<(), String>) {
         match outcome {
             Ok(()) => *self.imported.entry(what).or_default() += 1,
-            Err(why) => self.note(&format!("{what} not imported: {why}"), Some(name)),
+            Err(reason) => self.note(&format!("{what} not imported: {reason}"), Some(name)),
         }
     }
 

@@ -409,7 +409,10 @@ fn records_count_against_the_capacity_while_they_arrive() {
             rmpv::encode::write_value(&mut record, &Value::Map(fields.into())).unwrap();
             Some((number, foreign.feed(&record).err()?))
         });
-        assert!(matches!(&refused, Some((16, Error::TooLarge(why))) if why.contains("Raise the quota")), "{refused:?}");
+        assert!(
+            matches!(&refused, Some((16, Error::TooLarge(reason))) if reason.contains("Raise the quota")),
+            "{refused:?}"
+        );
     }
 }
 

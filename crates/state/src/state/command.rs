@@ -36,7 +36,8 @@ pub struct Entry {
     pub request: Option<RequestId>,
     pub command: Command,
     /// The state's index of [`Subject::Revoked`](super::Subject::Revoked) when the client's permissions were checked.
-    /// If they have changed since then, the command is not executed. So nobody can use a right after it was removed.
+    /// If they have changed since then, the command is not executed. So nobody can use a permission after it was
+    /// removed.
     #[serde(default)]
     pub permissions_index: Option<u64>,
     /// The client that has sent the write.

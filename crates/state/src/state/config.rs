@@ -350,7 +350,7 @@ impl ConfigTable {
         if sources.is_empty() {
             self.remove(SERVICE_INTENTIONS, destination, step);
         } else {
-            entry.replace_sources(sources).map_err(|why| Refusal::InvalidIntentions { why })?;
+            entry.replace_sources(sources).map_err(|reason| Refusal::InvalidIntentions { reason })?;
             self.put(&(&entry).into(), step)?;
         }
         Ok(true)
@@ -371,8 +371,8 @@ impl ConfigTable {
                 Requirement::Subset { service, .. } => (kind, name) == (SERVICE_RESOLVER, service),
             };
             let broken = requirements.iter().filter(is_affected).find_map(|requirement| self.unmet(requirement));
-            if let Some(why) = broken {
-                return Err(Refusal::UnmetRequirement { entry: own.clone(), why });
+            if let Some(reason) = broken {
+                return Err(Refusal::UnmetRequirement { entry: own.clone(), reason });
             }
         }
         Ok(())

@@ -280,8 +280,8 @@ impl State {
         let first = matches!(admission, None | Some((_, Admission::First)));
         if first && self.is_outdated(entry) {
             probe!("a change of permissions overtakes a write");
-            // Does not store this answer, because a client that still has the right repeats the write with the same
-            // request id.
+            // Does not store this answer, because a client that still has the permission repeats the write with the
+            // same request id.
             return Response { revision: self.revision, reply: Ok(Reply::PermissionsChanged) };
         }
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };

@@ -177,7 +177,7 @@ pub struct Failure {
     /// The number of the operation, from 0.
     pub operation: u32,
     /// The reason. Consul's words where clients compare them.
-    pub why: String,
+    pub reason: String,
 }
 
 /// Collects the results of a transaction. Above a size, it only counts them, because the transaction will be refused.
@@ -490,8 +490,8 @@ fn check_key(key: &Key, row: Option<&KvRow>, verb: &KvVerb) -> Result<()> {
     }
 }
 
-fn holds(condition: bool, why: impl FnOnce() -> Refusal) -> Result<()> {
-    if condition { Ok(()) } else { Err(why()) }
+fn holds(condition: bool, reason: impl FnOnce() -> Refusal) -> Result<()> {
+    if condition { Ok(()) } else { Err(reason()) }
 }
 
 /// The approximate size of a result.

@@ -168,7 +168,7 @@ impl Signer {
     /// # Errors
     /// [`Error::Request`] with what the root lacks.
     pub fn check(&self, world: &World, trust_domain: &str) -> Result<()> {
-        let unusable = |why| Error::Request(format!("no certificate of this root would be accepted: {why}"));
+        let unusable = |reason| Error::Request(format!("no certificate of this root would be accepted: {reason}"));
         constraints::check_authority(&self.root).map_err(unusable)?;
         let id = ServiceId { trust_domain: trust_domain.into(), datacenter: "dc".into(), name: "service".into() };
         let wanted = Wanted { uri: Some(id.to_string()), name: id.name, life: self.left(world), ..Wanted::default() };

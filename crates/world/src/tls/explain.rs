@@ -15,9 +15,9 @@ pub fn explain(error: &io::Error) -> String {
         }
         _ if let Some(advice) = advice(error) => advice,
         Some(Error::InvalidCertificate(
-            why @ (CertificateError::NotValidYetContext { .. } | CertificateError::ExpiredContext { .. }),
-        )) => format!("its certificate is not accepted: {why}; check the clocks of both hosts"),
-        Some(Error::InvalidCertificate(why)) => format!("its certificate is not accepted: {why}"),
+            reason @ (CertificateError::NotValidYetContext { .. } | CertificateError::ExpiredContext { .. }),
+        )) => format!("its certificate is not accepted: {reason}; check the clocks of both hosts"),
+        Some(Error::InvalidCertificate(reason)) => format!("its certificate is not accepted: {reason}"),
         Some(Error::AlertReceived(alert)) if is_distrust(*alert) => {
             "it wants a certificate that it trusts; between agents, it may belong to another cluster, or have another gossip key".into()
         }
@@ -35,7 +35,7 @@ pub fn advice(error: &io::Error) -> Option<String> {
                     .into(),
             );
         }
-        Error::InvalidCertificate(why) => match why {
+        Error::InvalidCertificate(reason) => match reason {
             CertificateError::NotValidForNameContext { presented, .. } if presented.is_empty() => {
                 "has its name only in CN, and not in subjectAltName"
             }

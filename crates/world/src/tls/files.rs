@@ -114,8 +114,8 @@ impl Files {
     }
 }
 
-fn wrong(file: &Path, why: impl Display) -> Error {
-    Error::Operator(format!("{}: {why}", file.display()))
+fn wrong(file: &Path, reason: impl Display) -> Error {
+    Error::Operator(format!("{}: {reason}", file.display()))
 }
 
 /// Reads a file, unless it is too large for certificates.

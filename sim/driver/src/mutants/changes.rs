@@ -52,8 +52,11 @@ fn git(arguments: &[&str]) -> io::Result<String> {
     let output =
         Command::new("git").current_dir(workspace::root()).args(arguments).args(["--", "crates", "src"]).output()?;
     if !output.status.success() {
-        let why = String::from_utf8_lossy(&output.stderr);
-        return Err(io::Error::other(format!("--since needs a commit of this repository. git says: {}", why.trim())));
+        let reason = String::from_utf8_lossy(&output.stderr);
+        return Err(io::Error::other(format!(
+            "--since needs a commit of this repository. git says: {}",
+            reason.trim()
+        )));
     }
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

@@ -155,7 +155,7 @@ fn all(within: &str) -> io::Result<Vec<Mutant>> {
         } else if path.ends_with(".rs") && path.contains("src/") && path.contains(within) && !only_checks {
             let mut twins = BTreeMap::new();
             let mutations = rules::of(&fs::read_to_string(file)?);
-            for mutation in mutations.map_err(|why| io::Error::other(format!("{path}: {why}")))? {
+            for mutation in mutations.map_err(|reason| io::Error::other(format!("{path}: {reason}")))? {
                 let nth = *twins.entry(mutation.what.clone()).and_modify(|count| *count += 1).or_insert(0_u32);
                 let name = format!("{:08x}", hash(&(&path, &mutation.what, nth)) >> 32);
                 mutants.push(Mutant { name, path: path.clone(), mutation });

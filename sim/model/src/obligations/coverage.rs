@@ -21,7 +21,7 @@ impl Lists {
     pub fn read() -> Result<Lists, String> {
         let read = |path: &str, needs_reasons| {
             let text = std::fs::read_to_string(crate::repository().join(path)).map_err(|error| error.to_string());
-            text.and_then(|text| parse(&text, needs_reasons)).map_err(|why| format!("{path}: {why}"))
+            text.and_then(|text| parse(&text, needs_reasons)).map_err(|reason| format!("{path}: {reason}"))
         };
         Ok(Lists { scripted: read("sim/scripted.txt", false)?, excepted: read("sim/exceptions.txt", true)? })
     }

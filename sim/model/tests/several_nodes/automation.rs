@@ -24,7 +24,7 @@ async fn refuses(t: &Testbed, node: &'static str, settings: &[&str], words: &[&s
     t.kill(node).await;
     // No process exits here, so the log of a refused start may still prepare its next segment.
     t.sleep(5.0).await;
-    let has_words = |why: &String| words.iter().all(|word| why.contains(word));
+    let has_words = |reason: &String| words.iter().all(|word| reason.contains(word));
     ensure!(outcome.as_ref().is_err_and(has_words), "{node}: {outcome:?}, not {words:?}")
 }
 

@@ -160,7 +160,7 @@ pub async fn commands_beside_a_dead_voter(t: &Testbed) -> Checked {
         let remove = format!("DELETE /v1/operator/raft/peer?id={}", id_of(t, name).await);
         client.refuses(&remove, Value::Null, "no majority").await?;
         let left = t.leave(name).await;
-        ensure!(left.as_ref().is_err_and(|why| why.contains(&format!("({dead})"))), "{name} leaves: {left:?}")?;
+        ensure!(left.as_ref().is_err_and(|reason| reason.contains(&format!("({dead})"))), "{name} leaves: {left:?}")?;
         client.within(1.0, "PUT /v1/kv/a", Value::Null, ok(true)).await?;
     }
     client.delete(&format!("/v1/operator/raft/peer?id={}", id_of(t, dead).await)).await?;

@@ -71,11 +71,11 @@ impl<'a> Client<'a> {
     fn judge(&self, line: &str, answer: Answer, expected: &Expected) -> Checked<Value> {
         let (node, Expected { status, body, .. }, now) = (self.node, expected, self.testbed.now().0 / 1_000_000);
         let (wanted, found) = (body.as_ref().map(Value::to_string).unwrap_or_default(), answer.body.to_string());
-        let why = format!(
+        let reason = format!(
             "at {now} ms, {node} answers {line} with {} {found:.3000}\n  not {status} {wanted:.900}",
             answer.status
         );
-        if expected.explains(&answer) { Ok(answer.body) } else { Err(why) }
+        if expected.explains(&answer) { Ok(answer.body) } else { Err(reason) }
     }
 
     pub async fn expect(&self, line: &str, body: Value, expected: Expected) -> Checked<Value> {
@@ -140,7 +140,7 @@ impl<'a> Client<'a> {
                 Ok(_) if self.testbed.now() > deadline + pause * 2 => {
                     return Err(format!("{} takes more than {seconds} s for {line}", self.node));
                 }
-                outcome => return outcome.map_err(|why| format!("after {seconds} s, {why}")),
+                outcome => return outcome.map_err(|reason| format!("after {seconds} s, {reason}")),
             }
         }
     }

@@ -113,7 +113,7 @@ pub async fn first_server_of_a_datacenter_loses_power(t: &Testbed) -> Checked {
         let name = format!("dc-{calls}");
         let (token, datacenter) = (cluster.token_for(&name, 1).await?, format!("datacenter = {name:?}"));
         let was_over = start_and_lose_power(t, "t1", &[&token, &datacenter], calls).await;
-        t.start("t1", &[]).await.map_err(|why| format!("after {calls} calls: {why}"))?;
+        t.start("t1", &[]).await.map_err(|reason| format!("after {calls} calls: {reason}"))?;
         cluster.reads("s1", &name).await?;
         cluster.replicates("s1", "t1").await?;
         cluster.at("s1").delete(&format!("/v1/operator/datacenter/{name}")).await?;

@@ -210,7 +210,7 @@ async fn stops_and_spares_the_others(t: &Testbed) -> Checked {
     let failure = t.failure("s1").await?;
     ensure!(failure.contains("started from an old copy"), "{failure}")?;
     let restarted = t.start("s1", &[]).await;
-    ensure!(restarted.as_ref().is_err_and(|why| why.contains("started from an old copy")), "{restarted:?}")?;
+    ensure!(restarted.as_ref().is_err_and(|reason| reason.contains("started from an old copy")), "{restarted:?}")?;
     let failure = t.failure("s2").await;
     ensure!(failure.is_err(), "s2 has stopped: {failure:?}")
 }

@@ -67,8 +67,8 @@ pub async fn requests_leave_a_bad_server(t: &Testbed) -> Checked {
         };
         let (woken, served) =
             join(agent.within(5.0, &query, Value::Null, ok(json!([{"Flags": round}]))), requests).await;
-        served.and(woken).map_err(|why| {
-            format!("with {server} cut off from {}: {why}", if hears_agent { "the servers" } else { "a1" })
+        served.and(woken).map_err(|reason| {
+            format!("with {server} cut off from {}: {reason}", if hears_agent { "the servers" } else { "a1" })
         })?;
         t.heal();
         t.sleep(4.0).await;

@@ -222,7 +222,7 @@ pub async fn moves_that_are_refused(t: &Testbed) -> Checked {
         (format!("{for_clients}\nprimary_datacenter = \"dc2\""), "several datacenters"),
     ] {
         let refused = t.start("a1", &[&settings]).await;
-        ensure!(refused.as_ref().is_err_and(|why| why.contains(words)), "{refused:?}, not {words:?}")?;
+        ensure!(refused.as_ref().is_err_and(|reason| reason.contains(words)), "{refused:?}, not {words:?}")?;
         t.start_without("a1", "join_token").await?;
     }
 
@@ -316,5 +316,5 @@ pub async fn move_with_crashes_and_restores(t: &Testbed) -> Checked {
 
     t.write_bytes("s2", "moved.snap", server.backup().await?.to_vec()).await;
     let rebuilt = t.start("s2", &["init_from = \"/data/moved.snap\""]).await;
-    ensure!(rebuilt.as_ref().is_err_and(|why| why.contains("set acl.default_policy")), "{rebuilt:?}")
+    ensure!(rebuilt.as_ref().is_err_and(|reason| reason.contains("set acl.default_policy")), "{rebuilt:?}")
 }

@@ -97,7 +97,7 @@ fn run(case: impl AsyncFn(&Testbed) -> Checked) {
         let bounded = testbed.world.timeout(TIMEOUT, Box::pin(case(&testbed)));
         let outcome = runtime.block_on(testbed.world.enter(bounded)).unwrap_or(Err("it does not end".into()));
         assert!(!HAS_PANICKED.get(), "seed {seed}: a task has panicked");
-        outcome.unwrap_or_else(|why| panic!("seed {seed}: {why}"));
+        outcome.unwrap_or_else(|reason| panic!("seed {seed}: {reason}"));
     }
 }
 

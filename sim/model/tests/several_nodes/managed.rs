@@ -95,7 +95,7 @@ pub fn setting(token: &JoinToken) -> String {
 pub async fn fails(t: &Testbed, node: &'static str, settings: &[&str], words: &str) -> Checked {
     let outcome = t.start(node, settings).await;
     t.destroy(node).await;
-    ensure!(outcome.as_ref().is_err_and(|why| why.contains(words)), "{outcome:?}, not {words:?}")
+    ensure!(outcome.as_ref().is_err_and(|reason| reason.contains(words)), "{outcome:?}, not {words:?}")
 }
 
 pub async fn join_tokens_that_admit_nobody(t: &Testbed) -> Checked {
@@ -152,8 +152,8 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
         identity.guard.change(&t.world, |rules| rules.own = Some(own)).unwrap();
         let client = rpc::Client::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
         let response = client.call(rpc::CallType::Vote.number(), Default::default(), Duration::from_secs(3)).await;
-        let why = Error::from(response.unwrap_err()).to_string();
-        ensure!(why.contains("the certificate of a server") != is_server, "{holder}: {why}")?;
+        let reason = Error::from(response.unwrap_err()).to_string();
+        ensure!(reason.contains("the certificate of a server") != is_server, "{holder}: {reason}")?;
         let has_ca_key = !t.read_file(holder, "credentials").await.contains(r#""ca_key":null"#);
         ensure!(has_ca_key == is_server, "{holder} has the CA's key: {has_ca_key}")?;
     }
@@ -165,7 +165,7 @@ pub async fn init_replaces_no_cluster(t: &Testbed) -> Checked {
     t.at("s1").put("/v1/kv/k", "v".into()).await?;
     t.at("s1").refuses("PUT /v1/operator/join-token", json!({}), "created with quorate agent -init").await?;
     let refused = t.start("s1", &["init = true\nbootstrap_expect = 0"]).await;
-    ensure!(refused.as_ref().is_err_and(|why| why.contains("never replace")), "{refused:?}")?;
+    ensure!(refused.as_ref().is_err_and(|reason| reason.contains("never replace")), "{refused:?}")?;
     t.kill("s1").await;
     t.start_without("s1", INIT).await?;
     t.at("s1").soon(20.0, "GET /v1/kv/k", status(200)).await?;
@@ -198,7 +198,7 @@ pub async fn power_loss_during_init(t: &Testbed) -> Checked {
     // Other seeds try the calls in between.
     for calls in (t.world.entropy.below(6)..).step_by(6) {
         let was_over = start_and_lose_power(t, "s1", &[INIT], calls).await;
-        let cluster = Cluster::init(t, INIT).await.map_err(|why| format!("after {calls} calls: {why}"))?;
+        let cluster = Cluster::init(t, INIT).await.map_err(|reason| format!("after {calls} calls: {reason}"))?;
         let tokens = cluster.at("s1").soon(20.0, "GET /v1/acl/tokens", status(200)).await?;
         ensure!(tokens.as_array().unwrap().len() == 3, "after {calls} calls: {tokens}")?;
         t.start("a1", &[&setting(&cluster.token(json!({})).await?)]).await?;
@@ -221,7 +221,7 @@ pub async fn power_loss_during_a_join(t: &Testbed) -> Checked {
             let has_joined = t.read_file(node, "credentials").await.contains("CERTIFICATE");
             let is_used = cluster.at("s1").get("/v1/operator/join-tokens").await? == json!([]);
             lost_responses += u32::from(is_used && !has_joined);
-            t.start(node, &[]).await.map_err(|why| format!("after {calls} calls: {why}"))?;
+            t.start(node, &[]).await.map_err(|reason| format!("after {calls} calls: {reason}"))?;
             cluster.at(node).soon(30.0, READ, status(200)).await?;
             t.leave(node).await?;
             if has_joined {
@@ -367,7 +367,7 @@ pub async fn init_beside_signs_of_a_cluster(t: &Testbed) -> Checked {
     disk.prepare("/backups".as_ref());
     t.write_bytes("s1", "/backups/dc1-s1-c1000000-20200101T000000Z-1.snap", vec![0]).await;
     let refused = t.start("s1", &[INIT, BACKUPS]).await;
-    ensure!(refused.as_ref().is_err_and(|why| why.contains("the backups of an earlier one")), "{refused:?}")?;
+    ensure!(refused.as_ref().is_err_and(|reason| reason.contains("the backups of an earlier one")), "{refused:?}")?;
     // No process exits here, so the log of the refused start still prepares its next segment.
     t.sleep(5.0).await;
     t.start("s1", &["await_restore = true"]).await?;

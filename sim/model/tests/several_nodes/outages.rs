@@ -99,7 +99,7 @@ pub async fn queries_in_a_cut_off_zone(t: &Testbed) -> Checked {
     t.join("a1", &[]).await?;
     fill(t, "s1").await?;
     for zone in [&["a1", "s1", "s2"][..], &["a1", "s3", "s4"], &["a1", "s5"], &["a1"]] {
-        cut_off(t, zone, &ALL).await.map_err(|why| format!("in the zone {zone:?}, {why}"))?;
+        cut_off(t, zone, &ALL).await.map_err(|reason| format!("in the zone {zone:?}, {reason}"))?;
     }
     Ok(())
 }

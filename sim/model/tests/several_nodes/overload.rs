@@ -41,7 +41,9 @@ pub async fn leader_among_busy_disks(t: &Testbed) -> Checked {
             t.at(leader).put("/v1/kv/a", Value::Null).await?;
             t.sleep(0.5).await;
         }
-        has_resigned(t, leader, resignations).await.map_err(|why| format!("with syncs of {syncs:?} ms, {why}"))?;
+        has_resigned(t, leader, resignations)
+            .await
+            .map_err(|reason| format!("with syncs of {syncs:?} ms, {reason}"))?;
     }
     Ok(())
 }

@@ -80,7 +80,7 @@ pub async fn copies_follow_their_source(t: &Testbed) -> Checked {
         t.heal();
         let rows = Value::from_iter(model.iter().map(|(key, flags)| json!({"Key": key, "Flags": flags})));
         let seconds = if fault == "none" { 0.3 } else { 15.0 };
-        let rows = copy.soon(seconds, KEYS, ok(rows)).await.map_err(|why| format!("after {fault}: {why}"))?;
+        let rows = copy.soon(seconds, KEYS, ok(rows)).await.map_err(|reason| format!("after {fault}: {reason}"))?;
         let before = std::mem::replace(&mut index, list(&rows).last().unwrap()["ModifyIndex"].clone());
         ensure!(before == index || fault == "restore", "after {fault}, a key that has not changed has a new index")?;
         reports(t, "t1", "keys", "").await?;

@@ -82,7 +82,7 @@ pub async fn revoked_server_stays_out(t: &Testbed) -> Checked {
             cluster.have_forgotten(&["s1", "s2", "a1"], "s3").await?;
             cluster.lacks_later_key("s3").await
         };
-        is_out.await.map_err(|why| format!("{attempt}: {why}"))?;
+        is_out.await.map_err(|reason| format!("{attempt}: {reason}"))?;
     }
     Ok(())
 }
@@ -357,7 +357,7 @@ pub async fn lost_servers_learn_of_a_recovery_that_has_revoked_them(t: &Testbed)
     cluster.at("s1").soon(30.0, READ, status(200)).await?;
     t.prepare_recovery("s2").await;
     let second = t.start("s2", &[]).await;
-    ensure!(second.as_ref().is_err_and(|why| why.contains("has recovered the cluster already")), "{second:?}")?;
+    ensure!(second.as_ref().is_err_and(|reason| reason.contains("has recovered the cluster already")), "{second:?}")?;
 
     t.kill("s2").await;
     t.remove_file("s2", "raft/peers.json").await;

@@ -236,7 +236,7 @@ pub async fn new_join_token_after_a_missed_rotation(t: &Testbed) -> Checked {
     t.start("s7", &[INIT]).await?;
     let of_stranger = Cluster::of(t, "s7").await?.at("s7").put("/v1/operator/join-token", json!({})).await?;
     let refused = t.start("a1", &[&setting(&text(&of_stranger["Token"]).parse()?)]).await;
-    ensure!(refused.as_ref().is_err_and(|why| why.contains("belongs to another cluster")), "{refused:?}")?;
+    ensure!(refused.as_ref().is_err_and(|reason| reason.contains("belongs to another cluster")), "{refused:?}")?;
     t.start("a1", &[&setting(&token)]).await?;
     cluster.works("a1").await
 }

@@ -39,7 +39,7 @@ async fn secondary_of_three(t: &Testbed) -> Checked<[&'static str; 3]> {
 
 async fn works(client: &Client<'_>, token: &str, is_allowed: bool) -> Checked {
     let outcome = client.with(token).expect(READ, Value::Null, status(if is_allowed { 404 } else { 403 })).await;
-    outcome.map(drop).map_err(|why| format!("with {token:?}, {why}"))
+    outcome.map(drop).map_err(|reason| format!("with {token:?}, {reason}"))
 }
 
 /// The table of D4.
@@ -64,7 +64,7 @@ pub async fn down_policies(t: &Testbed) -> Checked {
         copy.with(&used).within(0.1, READ, Value::Null, status(404)).await?;
         t.sleep(3.0).await;
         for (token, is_allowed) in [&used, &unused, UNKNOWN, ""].into_iter().zip(permissions) {
-            works(&copy, token, is_allowed).await.map_err(|why| format!("with {policy} {more}: {why}"))?;
+            works(&copy, token, is_allowed).await.map_err(|reason| format!("with {policy} {more}: {reason}"))?;
         }
         if !permissions[1] {
             // An empty answer would look like the truth.

@@ -161,7 +161,7 @@ pub async fn agent_that_has_used_a_clone_goes_back(t: &Testbed) -> Checked {
     t.at("a1").refuses(READ, Value::Null, CAUSE).await?;
 
     let refusal = t.unfollow("a1").await;
-    ensure!(refusal.as_ref().is_err_and(|why| why.contains("add -from-clone")), "{refusal:?}")?;
+    ensure!(refusal.as_ref().is_err_and(|reason| reason.contains("add -from-clone")), "{refusal:?}")?;
     t.forget_clone("a1").await?;
     t.at("a1").soon(20.0, READ, status(404)).await?;
     let fence = lock(&t.at("a1"), "job").await?;

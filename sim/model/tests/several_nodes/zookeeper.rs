@@ -202,7 +202,7 @@ pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
         let mut session = Session::open(t, server, None).await?;
         t.set_links(&[server], &THREE, link);
         t.set_links(&THREE, &[server], link);
-        session.expect_no_renewal().await.map_err(|why| format!("without the others, {server} {why}"))?;
+        session.expect_no_renewal().await.map_err(|reason| format!("without the others, {server} {reason}"))?;
         t.heal();
         t.sleep(5.0).await;
     }
@@ -280,7 +280,7 @@ pub async fn renewals_in_a_sealed_restore(t: &Testbed) -> Checked {
     let line = format!("PUT /v1/session/renew/{id}");
     let ((answer, took), pings) = join(client.timed(&line, Value::Null), session.expect_no_renewal()).await;
     ensure!(answer.status == 200 && took > 4.5, "a renewal gets {answer:?} after {took} s")?;
-    pings.map_err(|why| format!("{follower} {why}"))
+    pings.map_err(|reason| format!("{follower} {reason}"))
 }
 
 /// A client must learn that it has lost a watch to the down policy.

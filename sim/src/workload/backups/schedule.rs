@@ -21,7 +21,7 @@ pub async fn audit(calm: &Calm, retain: usize) -> Result<(), String> {
         let mut attempt = async || {
             let diagnosis: Value = client.get("/v1/agent/problems?details").await?;
             let newest = diagnosis["Details"][0]["Backups"]["Files"][0]["Name"].as_str().unwrap_or_default();
-            judge(server, newest, index, retain).map_err(|why| format!("R4: {} {why}", server.machine.name))
+            judge(server, newest, index, retain).map_err(|reason| format!("R4: {} {reason}", server.machine.name))
         };
         while retry.again(attempt().await).await? {}
     }
@@ -36,7 +36,7 @@ fn judge(server: &Node, newest: &str, index: u64, retain: usize) -> Result<(), S
         return Err(format!("reports the backup {newest:?}, and has the files {}", names.join(", ")));
     }
     let bytes = |name: &str| disk.bytes(&directory.join(name));
-    let backup = archive::read(&mut &bytes(newest)[..]).map_err(|why| format!("cannot read {newest}: {why}"))?;
+    let backup = archive::read(&mut &bytes(newest)[..]).map_err(|reason| format!("cannot read {newest}: {reason}"))?;
     if backup.state.revision() < index {
         return Err(format!("has no backup with the index {index}: the newest is {newest}"));
     }

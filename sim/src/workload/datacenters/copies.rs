@@ -163,7 +163,7 @@ impl Copies {
             let version = match version(&mut client, source).await {
                 Ok(Some((version, _))) => version,
                 Ok(None) => continue,
-                Err(why) => return client.shared.contradict("D3", why),
+                Err(reason) => return client.shared.contradict("D3", reason),
             };
             self.compared.fetch_add(1, Ordering::Relaxed);
             let written = hold(&self.versions).get(source).cloned().unwrap_or_default();
@@ -176,9 +176,9 @@ impl Copies {
                 saved == version || (source == HOME && saved < version)
             };
             if version < least && !client.shared.restore_explains(since, has_version) {
-                let why =
+                let reason =
                     format!("the copy of {source} has version {version}, had {seen}, and must have {least} by now");
-                client.shared.contradict("D3", why);
+                client.shared.contradict("D3", reason);
             }
             seen = version;
             let (method, path, body) = *client.rng.pick(WRITES);
@@ -222,9 +222,9 @@ impl Copies {
                 && !hold(&client.shared.restores).may_revive(secret)
             {
                 let [deleted, known] = [*deleted, known].map(Option::unwrap_or_default);
-                let why =
+                let reason =
                     format!("a token that was deleted at {deleted:?} works, in a copy that claims to be of {known:?}");
-                client.shared.contradict("D4", why);
+                client.shared.contradict("D4", reason);
             }
         }
     }

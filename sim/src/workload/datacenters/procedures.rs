@@ -88,20 +88,20 @@ impl Operator<'_> {
         // They would see an empty cluster.
         self.calm.shared.end_clients();
         if restricts {
-            self.restrict().await.map_err(|why| format!("with a replication token of few rights: {why}"))?;
+            self.restrict().await.map_err(|reason| format!("with a replication token of few rights: {reason}"))?;
         }
         if promotion {
             let kept = create_token(&mut self.client(HOME)).await?;
             for (old, new) in [(HOME, SECOND), (SECOND, HOME)] {
                 let promoted = self.promote(old, new, &kept).await;
-                promoted.map_err(|why| format!("after the promotion of {new}: {why}"))?;
+                promoted.map_err(|reason| format!("after the promotion of {new}: {reason}"))?;
             }
-            self.all_follow().await.map_err(|why| format!("after two promotions: {why}"))?;
+            self.all_follow().await.map_err(|reason| format!("after two promotions: {reason}"))?;
             probe!("a secondary datacenter is promoted, and the first one again");
         }
         if let Some(lost) = procedures.lost {
             let rebuilt = self.rebuild(lost, procedures.from_backup).await;
-            rebuilt.map_err(|why| format!("after the rebuild of {lost}: {why}"))?;
+            rebuilt.map_err(|reason| format!("after the rebuild of {lost}: {reason}"))?;
         }
         Ok(())
     }

@@ -21,7 +21,7 @@ pub async fn play(drills: &Drills, calm: &Calm) -> Result<(), String> {
     calm.shared.end_clients();
     if let [only] = Vec::from_iter(servers(&calm.shared))[..] {
         clone(drills, calm, only).await?;
-        drills.all_show(calm, ORIGINAL).await.map_err(|why| format!("{why}, after a clone has run"))?;
+        drills.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, after a clone has run"))?;
     }
     roll_back(drills, calm, witness).await
 }
@@ -43,7 +43,7 @@ async fn clone(drills: &Drills, calm: &Calm, server: &Node) -> Result<(), String
 
     machines.switch(server.ip, Switch::Off);
     for host in followers(&calm.shared) {
-        refuses(calm, host).await.map_err(|why| format!("{why}, a clone of its server"))?;
+        refuses(calm, host).await.map_err(|reason| format!("{reason}, a clone of its server"))?;
     }
     machines.switch(spare.ip, Switch::Off);
     machines.switch(server.ip, Switch::On);
@@ -64,12 +64,12 @@ async fn roll_back(drills: &Drills, calm: &Calm, witness: &Node) -> Result<(), S
         server.insert_disk(image, false);
         shared.machines.switch(server.ip, Switch::On);
     }
-    refuses(calm, witness).await.map_err(|why| format!("{why}, although all servers were rolled back"))?;
+    refuses(calm, witness).await.map_err(|reason| format!("{reason}, although all servers were rolled back"))?;
 
     let (mut operator, retry) = (calm.client_of(shared.hosts[0].http_addr()), calm.retry(SOON));
     let declared = trace::now();
     while retry.again(operator.put(SUCCESSOR, Value::Null).await).await? {}
-    drills.all_show(calm, ORIGINAL).await.map_err(|why| format!("{why}, after a rollback was accepted"))?;
+    drills.all_show(calm, ORIGINAL).await.map_err(|reason| format!("{reason}, after a rollback was accepted"))?;
     let retry = calm.retry(SOON * 3);
     let fence = loop {
         let outcome = fence_of_lock(&mut holder).await;

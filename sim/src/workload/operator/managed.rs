@@ -213,7 +213,7 @@ impl Admin {
         loop {
             match self.0.call(method.clone(), path, body.clone()).await {
                 Ok(response) => return response,
-                Err(why) => crate::event!("operator", "{why}"),
+                Err(reason) => crate::event!("operator", "{reason}"),
             }
             self.go_on().await;
         }

@@ -64,8 +64,8 @@ impl Operator {
         };
         let archive = match archive::read(&mut &bytes[..]) {
             Ok(archive) => archive,
-            Err(why) => {
-                self.shared.contradict("R4", format!("a backup cannot be read: {why}"));
+            Err(reason) => {
+                self.shared.contradict("R4", format!("a backup cannot be read: {reason}"));
                 return None;
             }
         };

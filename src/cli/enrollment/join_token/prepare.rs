@@ -86,7 +86,7 @@ pub(super) async fn run(
 /// The file of an earlier run. Hosts may have its tokens, so it is never replaced.
 async fn existing(cx: &Context, path: &Path, wanted: &InitFile) -> anyhow::Result<InitFile> {
     let file = quorate_base::text::decode(&cx.file(path).await?).and_then(|text| text.parse::<InitFile>());
-    let file = file.map_err(|why| anyhow!("{}: {why}", path.display()))?;
+    let file = file.map_err(|reason| anyhow!("{}: {reason}", path.display()))?;
     let arguments = |file: &InitFile| {
         let token = file.for_servers.clone();
         (token.datacenter, token.addresses, file.expires.saturating_sub(file.prepared))

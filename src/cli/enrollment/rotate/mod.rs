@@ -289,5 +289,5 @@ async fn send_once<T: DeserializeOwned>(client: &Http, method: Method, path: &st
         return Err(reply.error(client.address()));
     }
     serde_json::from_slice(&reply.body)
-        .map_err(|why| Error::Operator(format!("cannot read the response of {path}: {why}")))
+        .map_err(|reason| Error::Operator(format!("cannot read the response of {path}: {reason}")))
 }

@@ -13,7 +13,7 @@ pub const RESERVED: &str = "..";
 pub fn check<'a>(prefix: &str, names: impl IntoIterator<Item = &'a String>) -> anyhow::Result<()> {
     let names: BTreeSet<&str> = names.into_iter().map(String::as_str).collect();
     for name in &names {
-        let why = if let Some(part) = name.split('/').find(|part| !is_file_name(part)) {
+        let reason = if let Some(part) = name.split('/').find(|part| !is_file_name(part)) {
             format!("{part:?} is not the name of a file")
         } else if name.starts_with(RESERVED) {
             format!("names that begin with {RESERVED:?} belong to kv sync")
@@ -22,7 +22,7 @@ pub fn check<'a>(prefix: &str, names: impl IntoIterator<Item = &'a String>) -> a
         } else {
             continue;
         };
-        bail!("the key {:?} cannot be a file, because {why}: rename or delete it", format!("{prefix}{name}"));
+        bail!("the key {:?} cannot be a file, because {reason}: rename or delete it", format!("{prefix}{name}"));
     }
     Ok(())
 }

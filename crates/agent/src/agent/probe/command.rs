@@ -18,7 +18,7 @@ pub async fn look(world: &World, words: &[String], timeout: Duration, output: us
             let text = format!("Timed out ({}) running check\n\n{}", GoDuration::from(timeout), said.report());
             critical(if said.total() == 0 { text.trim_end().into() } else { text })
         }
-        Err(Unended::Failed(why)) => critical(why),
+        Err(Unended::Failed(reason)) => critical(reason),
     }
 }
 
@@ -65,7 +65,7 @@ async fn run_into(
         said.read(&mut program, limits::COMMAND_PRINTS).await?;
         program.end().await
     };
-    let why = match world.timeout(timeout, run).await {
+    let reason = match world.timeout(timeout, run).await {
         Some(Ok(code)) => return Ok(code),
         Some(Err(error)) => Unended::Failed(format!("{}\n{}", reason(&error), said.report())),
         None => Unended::Late,
@@ -73,7 +73,7 @@ async fn run_into(
     program.kill();
     // Waits, so that the next run does not overlap with this one.
     let _ = world.timeout(limits::COMMAND_KILLED, program.end()).await;
-    Err(why)
+    Err(reason)
 }
 
 /// The status for an exit code.

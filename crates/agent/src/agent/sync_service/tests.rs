@@ -26,7 +26,7 @@ fn deregister(node: &str, service: Option<&str>, check: Option<&str>) -> Command
 
 #[test]
 fn a_command_is_taken_only_as_the_http_api_would_make_it() {
-    for (command, why) in [
+    for (command, reason) in [
         (Command::KvDeleteTree { prefix: "".into() }, "nothing but the catalog"),
         (Command::Txn(Vec::new()), "nothing but the catalog"),
         (deregister("", None, None), "Must provide node"),
@@ -38,7 +38,7 @@ fn a_command_is_taken_only_as_the_http_api_would_make_it() {
         (register(|all| all.checks[0].definition = "{".into()), "definition"),
     ] {
         let refusal = validated(command, "dc1").unwrap_err();
-        assert!(refusal.contains(why), "{refusal}");
+        assert!(refusal.contains(reason), "{refusal}");
     }
     for (sent, taken) in [
         (register(|_| ()), register(|_| ())),

@@ -98,7 +98,7 @@ impl Handler {
             Ok((Some(code), said)) => Err(format!("exit code {code}: {said}")),
             Ok((None, said)) => Err(format!("ended by a signal: {said}")),
             Err(Unended::Late) => Err(format!("ended after {}", GoDuration::from(self.timeout))),
-            Err(Unended::Failed(why)) => Err(why),
+            Err(Unended::Failed(reason)) => Err(reason),
         }
     }
 }

@@ -64,7 +64,7 @@ pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<Watch>> {
         )));
     }
     let read = |(place, definition)| {
-        Watch::of(definition).map_err(|why| Error::Operator(format!("watches[{place}]: {why:#}")))
+        Watch::of(definition).map_err(|reason| Error::Operator(format!("watches[{place}]: {reason:#}")))
     };
     definitions.iter().enumerate().map(read).collect()
 }
@@ -152,8 +152,8 @@ impl Watch {
             match next {
                 Ok(news) => {
                     let told = self.handler.tell(&world, &news).await;
-                    if let Err(why) = &told {
-                        tracing::warn!(watch = kind, index = news.index, %why, "the handler of a watch has failed");
+                    if let Err(reason) = &told {
+                        tracing::warn!(watch = kind, index = news.index, why = %reason, "the handler of a watch has failed");
                     }
                     untold = told.err().map(|_| news);
                 }

@@ -27,7 +27,7 @@ fn definitions_are_taken_as_consuls_files_have_them() {
 
 #[test]
 fn what_is_wrong_with_one_is_said() {
-    for (definition, why) in [
+    for (definition, reason) in [
         ("{}", "watches[0]: type \"\": there are key, keyprefix, services, nodes, service, checks and event"),
         (r#"{"type": "key", "args": ["true"]}"#, "watches[0]: type=key needs key: the key to watch"),
         (
@@ -46,6 +46,6 @@ fn what_is_wrong_with_one_is_said() {
         ),
         (r#"{"type": "nodes", "arg": "true"}"#, r#"unknown field "arg", did you mean "Args"?"#),
     ] {
-        assert_eq!(said(definition).unwrap_err(), why, "{definition}");
+        assert_eq!(said(definition).unwrap_err(), reason, "{definition}");
     }
 }

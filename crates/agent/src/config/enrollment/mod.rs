@@ -196,12 +196,12 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
         Err(error) if is_optional && error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         bytes => bytes.map_err(|error| read.not_yet(key, format!("cannot read {path}: {error}")))?,
     };
-    let wrong = |why: &str| read.wrong(key, format!("{path}: {why}"));
+    let wrong = |reason: &str| read.wrong(key, format!("{path}: {reason}"));
     match quorate_base::text::decode(&bytes).map_err(wrong)?.trim() {
         "" if is_optional => Ok(None),
         "" => {
-            let why = "is empty, and this host has not joined a cluster yet: write the secret into it";
-            Err(read.not_yet(key, format!("{path}: {why}")))
+            let reason = "is empty, and this host has not joined a cluster yet: write the secret into it";
+            Err(read.not_yet(key, format!("{path}: {reason}")))
         }
         text => text.parse().map(Some).map_err(wrong),
     }
@@ -262,9 +262,11 @@ fn check_unsupported(read: &Read, identity: &HostIdentity, bootstraps: bool) -> 
     let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
     let is_off = |key| read.value(key).is_some_and(|port| port == -1);
     let is_secondary = crate::config::acl::other_primary(read, &identity.datacenter.to_ascii_lowercase()).is_some();
-    let refuse = |keys: &[&'static str], holds: &dyn Fn(&'static str) -> bool, why: &str| {
+    let refuse = |keys: &[&'static str], holds: &dyn Fn(&'static str) -> bool, reason: &str| {
         let key = keys.iter().find(|key| holds(key));
-        key.map_or(Ok(()), |key| Err(read.wrong(key, format!("with init or a join token, {why}: remove the setting"))))
+        key.map_or(Ok(()), |key| {
+            Err(read.wrong(key, format!("with init or a join token, {reason}: remove the setting")))
+        })
     };
     refuse(&["encrypt"], &is_set, "the cluster provides the gossip key")?;
     refuse(&["tls.defaults.ca_path", "tls.internal_rpc.ca_path"], &is_set, "nodes trust only the cluster's CA")?;

@@ -77,7 +77,7 @@ fn what_consul_refuses_can_be_read_but_is_not_valid() {
     ] {
         assert_eq!(validate(kind, rest), Ok(()), "{rest}");
     }
-    for (kind, rest, why) in [
+    for (kind, rest, reason) in [
         ("resolver", r#"subsets "v1" { filter = "(((" }"#, "Subsets[\"v1\"]"),
         ("resolver", r#"subsets "V1" {}"#, "lower-case"),
         ("resolver", r#"redirect { service = "a" } failover "*" { service = "b" }"#, "both"),
@@ -91,7 +91,7 @@ fn what_consul_refuses_can_be_read_but_is_not_valid() {
         ("router", matching(r#"methods = ["get", "GET"]"#).as_str(), "twice"),
         ("router", matching(r#"header = [{ name = "x" }]"#).as_str(), "exactly one"),
     ] {
-        assert!(matches!(validate(kind, rest), Err(Invalid::Rejected(text)) if text.contains(why)), "{rest}");
+        assert!(matches!(validate(kind, rest), Err(Invalid::Rejected(text)) if text.contains(reason)), "{rest}");
     }
 }
 

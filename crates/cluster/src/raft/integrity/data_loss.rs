@@ -141,7 +141,7 @@ pub async fn records(world: &World, dir: &Path) -> Result<Records> {
         let path = dir.join(name);
         small::read(world, &path).await.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))
     };
-    let refused = read(REFUSED).await?.map(|why| String::from_utf8_lossy(&why).into_owned());
+    let refused = read(REFUSED).await?.map(|reason| String::from_utf8_lossy(&reason).into_owned());
     // If this file is missing, the other servers tell everything again.
     let kept = read(FILE).await?.and_then(|bytes| codec::decode::<DataLossCheckMessage>(&bytes).ok());
     Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
@@ -159,8 +159,8 @@ impl DataLossCheck {
         digests: Arc<Digests>,
     ) -> Result<Self> {
         let Records { refused, known } = records(&links.world, &links.cluster.file("")).await?;
-        if let Some(why) = refused {
-            return Err(Error::Operator(why));
+        if let Some(reason) = refused {
+            return Err(Error::Operator(reason));
         }
         let (heard, refused) = (Mutex::default(), watch::Sender::new(None));
         Ok(DataLossCheck { links, wal, published, digests, known: Mutex::new(known), heard, refused })
@@ -200,9 +200,9 @@ impl DataLossCheck {
         let own = members.iter().find(|(id, _)| *id == self.id());
         if let Some(what) = own.and_then(|(_, known)| self.lacks(known)) {
             probe!("a server hears that it has lost acknowledged data");
-            let why = format!("this server has forgotten what it had acknowledged to others: {what}");
+            let reason = format!("this server has forgotten what it had acknowledged to others: {what}");
             let believed = asked || self.wal.vote().is_none() || self.last().is_none();
-            return Err(if believed { self.refuse(&why) } else { Error::Retry(why) });
+            return Err(if believed { self.refuse(&reason) } else { Error::Retry(reason) });
         }
         if asked {
             let others = members.iter().filter(|(id, _)| *id != self.id() && self.links.is_member(id));
@@ -224,8 +224,8 @@ impl DataLossCheck {
     }
 
     /// Stops this server.
-    fn refuse(&self, why: &str) -> Error {
-        self.stop(format!("{why}. {CURE}"))
+    fn refuse(&self, reason: &str) -> Error {
+        self.stop(format!("{reason}. {CURE}"))
     }
 
     fn stop(&self, cause_and_cure: String) -> Error {
@@ -403,8 +403,8 @@ pub(crate) async fn run(raft: Raft) {
         });
         let states: Vec<_> = join_all(asked).await.into_iter().flatten().collect();
         let voters = servers.iter().filter(|server| server.voter).count();
-        if let Some(why) = data_loss_check.digests.judge(&own, &states, voters) {
-            data_loss_check.refuse(&why);
+        if let Some(reason) = data_loss_check.digests.judge(&own, &states, voters) {
+            data_loss_check.refuse(&reason);
         }
         let differs = |server: Uuid| (server.to_string(), "one of the two gives wrong answers".into());
         raft.inner

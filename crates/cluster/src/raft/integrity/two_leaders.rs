@@ -100,9 +100,9 @@ impl Raft {
     /// nothing else while the two disagree. So it stops now.
     pub(in crate::raft) fn check_forgotten_member(&self, peer: Uuid, error: Error) -> Error {
         match error {
-            Error::Retry(why) if self.leads_alone() && !self.inner.links.is_member(&peer) => self
+            Error::Retry(reason) if self.leads_alone() && !self.inner.links.is_member(&peer) => self
                 .stop_for_second_leader(&format!(
-                    "this server leads alone, but server {peer} belongs to its cluster too, and {why}"
+                    "this server leads alone, but server {peer} belongs to its cluster too, and {reason}"
                 )),
             error => error,
         }

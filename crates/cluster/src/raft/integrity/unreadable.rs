@@ -15,13 +15,13 @@ pub(crate) struct Unreadable(Arc<OnceLock<Error>>);
 
 impl Unreadable {
     /// Notes that an entry cannot be read. Returns the error for openraft.
-    pub(crate) fn note(&self, at: &LogId, why: impl std::fmt::Display) -> io::Error {
-        let text = format!("raft entry {} cannot be read: {why}. This server's data is unchanged", at.index);
+    pub(crate) fn note(&self, at: &LogId, reason: impl std::fmt::Display) -> io::Error {
+        let text = format!("raft entry {} cannot be read: {reason}. This server's data is unchanged", at.index);
         io::Error::other(self.0.get_or_init(|| Error::Operator(text)).clone())
     }
 
     /// The first reason.
-    pub(crate) fn why(&self) -> Option<Error> {
+    pub(crate) fn error(&self) -> Option<Error> {
         self.0.get().cloned()
     }
 }

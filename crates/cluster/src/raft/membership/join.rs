@@ -396,14 +396,14 @@ fn check_bootstrap_names(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapH
 fn check_bootstrap_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Result<()> {
     let (expect, seen) = (own.expect, own.sees.len());
     let mut others = hellos.iter().map(|(_, hello)| hello);
-    let why = match others.find(|other| ![0, expect].contains(&other.expect)) {
+    let reason = match others.find(|other| ![0, expect].contains(&other.expect)) {
         _ if expect < 2 => return Ok(()),
         Some(other) => format!("{} has bootstrap_expect {}", other.member.name, other.expect),
         None if seen > expect as usize => format!("{seen} servers have bootstrap_expect"),
         None => return Ok(()),
     };
     Err(Error::Operator(format!(
-        "{why}, and this one expects {expect}, so they found no cluster: give them all their number, or remove the \
+        "{reason}, and this one expects {expect}, so they found no cluster: give them all their number, or remove the \
          setting from the extra ones, and restart them"
     )))
 }
@@ -509,10 +509,10 @@ mod tests {
     #[test]
     fn servers_say_why_they_found_no_cluster() {
         let other = |expect| [("10.0.0.2:8300".parse().unwrap(), BootstrapHello { expect, ..hello(2, &[]) })];
-        let why = |sees: &[u128], expect| check_bootstrap_count(&hello(1, sees), &other(expect)).err();
-        assert!(why(&[1, 2, 3], 3).or(why(&[1], 0)).is_none());
-        assert!(why(&[1, 2, 3, 4], 3).unwrap().to_string().contains("4 servers have bootstrap_expect"));
-        assert!(why(&[1, 2], 5).unwrap().to_string().contains("n2 has bootstrap_expect 5"));
+        let reason = |sees: &[u128], expect| check_bootstrap_count(&hello(1, sees), &other(expect)).err();
+        assert!(reason(&[1, 2, 3], 3).or(reason(&[1], 0)).is_none());
+        assert!(reason(&[1, 2, 3, 4], 3).unwrap().to_string().contains("4 servers have bootstrap_expect"));
+        assert!(reason(&[1, 2], 5).unwrap().to_string().contains("n2 has bootstrap_expect 5"));
     }
 
     fn bootstraps(own: &BootstrapHello, others: &[BootstrapHello]) -> bool {
@@ -534,8 +534,8 @@ mod tests {
             ("it has a cluster", BootstrapHello { initialized: true, ..three.clone() }),
             ("it expects another number", BootstrapHello { expect: 5, ..three.clone() }),
         ];
-        for (why, third) in wrong {
-            assert!(!bootstraps(&one, &[two.clone(), third]), "{why}");
+        for (reason, third) in wrong {
+            assert!(!bootstraps(&one, &[two.clone(), third]), "{reason}");
         }
         assert!(!bootstraps(&one, &[two.clone(), three, hello(4, &[1, 2, 3])]), "a fourth is there");
         let joins = BootstrapHello { expect: 0, ..hello(4, &[4]) };

@@ -118,8 +118,8 @@ impl Raft {
             Ok(())
         });
         let left = self.inner.world.timeout(limits::LEAVE_TRIES, leaving).await;
-        let why = last.map(|error| format!(": {error}")).unwrap_or_default();
-        left.unwrap_or_else(|| Err(Error::Retry(format!("no leader agreed to it in time{why}"))))
+        let reason = last.map(|error| format!(": {error}")).unwrap_or_default();
+        left.unwrap_or_else(|| Err(Error::Retry(format!("no leader agreed to it in time{reason}"))))
     }
 
     /// Lets a server that has left join again, because its operator has told it to.

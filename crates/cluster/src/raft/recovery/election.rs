@@ -65,7 +65,7 @@ impl Candidate {
     fn decide(&self, responses: &[(&str, Result<RecoveryResponse, String>)]) -> Result<Outcome, String> {
         let (mut obstacle, mut chosen) = (None, self.roles.get(&self.id) == Some(&true));
         for (address, response) in responses {
-            let why = match response {
+            let reason = match response {
                 Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(*cluster, self.cluster) => {
                     probe!("a survivor finds that another has recovered the cluster");
                     return Ok(Outcome::Join(*cluster));
@@ -83,7 +83,7 @@ impl Candidate {
                 Ok(RecoveryResponse::Waiting(_)) => "has the data of another cluster: take it off the list".into(),
                 Err(error) => format!("does not take part ({error}): start it with this list, or take it off the list"),
             };
-            obstacle.get_or_insert(format!("the server at {address} {why}"));
+            obstacle.get_or_insert(format!("the server at {address} {reason}"));
         }
         match obstacle {
             Some(obstacle) => Err(obstacle),

@@ -54,7 +54,7 @@ impl Survivor {
         super::check_contiguous(wal, &view)?;
         for entry in wal.read(view.applied_index().map_or(0, |index| index + 1), u64::MAX).await? {
             let Position { term, index } = entry.at;
-            let unreadable = |why: String| Error::Operator(format!("raft entry {index} cannot be read: {why}"));
+            let unreadable = |reason: String| Error::Operator(format!("raft entry {index} cannot be read: {reason}"));
             let entry = to_raft_entry(entry).map_err(|error| unreadable(error.to_string()))?;
             if Some(entry.log_id) < view.applied {
                 // A snapshot of a later term has replaced this log.

@@ -51,7 +51,7 @@ impl Peers {
     }
 
     pub fn parse(bytes: &[u8], own: Uuid) -> Result<Peers, String> {
-        let text = quorate_base::text::decode(bytes).map_err(|why| format!("it {why}"))?;
+        let text = quorate_base::text::decode(bytes).map_err(|reason| format!("it {reason}"))?;
         let peers = serde_json::from_str(&text).map_err(|error| format!("{error}. It must look like {EXAMPLE}"))?;
         Peers::new(peers, own)
     }

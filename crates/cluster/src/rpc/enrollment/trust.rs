@@ -110,7 +110,7 @@ impl KnownHosts {
 /// This role, if the CA or the gossip key vouches for the peer.
 fn if_certified(proof: &Proof, role: Role) -> Result<Role, Exclusion> {
     match &proof.objection {
-        Some(why) => Err(Exclusion::Uncertified(why.clone())),
+        Some(reason) => Err(Exclusion::Uncertified(reason.clone())),
         None => Ok(role),
     }
 }

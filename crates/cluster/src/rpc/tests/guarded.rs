@@ -30,9 +30,9 @@ fn only_nodes_with_the_same_key_hear_each_other() {
     run(|world| async move {
         let (service, server) = start(&world, &with(&world, 1, &["a"])).await;
         assert_eq!(ask(&world, &with(&world, 2, &["a"]), &server).await.unwrap(), "hello");
-        for (stranger, why) in [(me(2), "set encrypt"), (with(&world, 2, &["b"]), "another gossip key")] {
+        for (stranger, reason) in [(me(2), "set encrypt"), (with(&world, 2, &["b"]), "another gossip key")] {
             let refused = ask(&world, &stranger, &server).await.unwrap_err();
-            assert!(refused.nothing_was_done() && refused.to_string().contains(why), "{refused}");
+            assert!(refused.nothing_was_done() && refused.to_string().contains(reason), "{refused}");
             assert!(Client::new(&world, &stranger, server.addr, None).stream(BACK).await.is_err());
         }
         let (_, open) = start(&world, &me(3)).await;

@@ -572,7 +572,7 @@ impl Failure {
     /// The message for the operator.
     fn explain(self, doing: &str, dir: &Path) -> Error {
         let dir = dir.display();
-        let why = match self {
+        let reason = match self {
             Failure::Bug(what) => return Error::Bug(format!("cannot {doing} the checkpoint in {dir}: {what}")),
             Failure::Damaged(what) => damaged(what),
             Failure::Newer(what) => format!("{what}; nothing in it is damaged"),
@@ -589,7 +589,7 @@ impl Failure {
                 damage => damaged(damage),
             },
         };
-        Error::Operator(format!("cannot {doing} the checkpoint in {dir}: {why}"))
+        Error::Operator(format!("cannot {doing} the checkpoint in {dir}: {reason}"))
     }
 }
 

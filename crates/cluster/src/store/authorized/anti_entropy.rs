@@ -23,12 +23,13 @@ use crate::world::Instant;
 pub(super) struct Warnings(Mutex<(Instant, BTreeSet<u128>)>);
 
 impl Warnings {
-    fn is_due(&self, node: &str, why: &str, now: Instant) -> bool {
+    fn is_due(&self, node: &str, reason: &str, now: Instant) -> bool {
         let (since, logged) = &mut *self.0.locked();
         if logged.is_empty() || now.since(*since) >= limits::SYNC_WARNING_INTERVAL {
             (*since, *logged) = (now, BTreeSet::new());
         }
-        logged.len() < limits::SYNC_WARNINGS && logged.insert(XxHash3_128::oneshot(format!("{node}\0{why}").as_bytes()))
+        logged.len() < limits::SYNC_WARNINGS
+            && logged.insert(XxHash3_128::oneshot(format!("{node}\0{reason}").as_bytes()))
     }
 }
 
@@ -105,15 +106,15 @@ impl AuthorizedStore {
         if !self.0.access.is_on() || !self.is_exempt(caller, state) {
             return;
         }
-        let why = match self.0.access.permissions(state, caller.token()).map(|permissions| authorize(&permissions)) {
+        let reason = match self.0.access.permissions(state, caller.token()).map(|permissions| authorize(&permissions)) {
             Ok(Ok(())) => return,
             Ok(Err(denied)) => denied.to_string(),
             Err(unknown) => unknown.to_string(),
         };
-        if self.0.warnings.is_due(caller.agent(), &why, self.0.store.world().clock.now()) {
+        if self.0.warnings.is_due(caller.agent(), &reason, self.0.store.world().clock.now()) {
             tracing::warn!(
                 node = caller.agent(),
-                %why,
+                why = %reason,
                 "a sync is allowed only because the tokens of agents are not enforced: upgrade the agent and give it its \
                  tokens, then run `quorate operator cluster set -enforce-agent-tokens=true`"
             );

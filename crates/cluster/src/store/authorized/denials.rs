@@ -37,7 +37,7 @@ impl DenialReporter {
         world.problems().report(ProblemKind::UnknownToken, self.client(), format_args!("refused {operation}"));
     }
 
-    pub(in crate::store) fn report(&self, world: &World, bearer: &Bearer, operation: &str, why: impl Display) {
+    pub(in crate::store) fn report(&self, world: &World, bearer: &Bearer, operation: &str, reason: impl Display) {
         let (kind, subject) = match (&self.user, bearer) {
             (Some(name), _) => (ProblemKind::PermissionDenied, format!("user {name:?}")),
             // `acl.down_policy` has refused it, and no permission would help.
@@ -48,7 +48,7 @@ impl DenialReporter {
             // Strangers have a kind of their own, so that they cannot displace the holders of tokens.
             (_, Bearer::Anonymous) => (ProblemKind::AnonymousDenied, self.client()),
         };
-        world.problems().report(kind, subject, format_args!("refused {operation} from {}: {why}", self.client()));
+        world.problems().report(kind, subject, format_args!("refused {operation} from {}: {reason}", self.client()));
     }
 
     fn client(&self) -> String {

@@ -174,7 +174,7 @@ impl Store {
 /// Turns a refusal inside of an answer into an error.
 fn settled<E: From<AccessError>>(answer: Result<Answer<Result<Erased, E>>, Error>) -> Result<Answer<Erased>, E> {
     let mut refused = None;
-    let answer = answer.map_err(AccessError::from)?.map(|result| result.map_err(|why| refused = Some(why)).ok());
+    let answer = answer.map_err(AccessError::from)?.map(|result| result.map_err(|reason| refused = Some(reason)).ok());
     refused.map_or(Ok(answer), Err)
 }
 

@@ -137,11 +137,11 @@ impl AuthorizedStore {
     }
 
     fn not_ready(&self) -> Error {
-        let why = match self.0.access.is_secondary() {
+        let reason = match self.0.access.is_secondary() {
             true => "The primary datacenter has not given this server the tokens yet: see GET /v1/acl/replication",
             false => "No cluster leader has given this server the tokens yet; repeat the request",
         };
-        Error::Retry(why.into())
+        Error::Retry(reason.into())
     }
 
     /// Waits for the first tokens, as long as a request waits for a leader.

@@ -215,8 +215,8 @@ impl AuthorizedStore {
     ) -> Result<T, Error> {
         let world = self.0.store.world();
         let turn = self.0.parsers.turns.take(self.client(caller), world.sleep(limits::VALIDATION_WAIT)).await;
-        let why = "Nothing was written: too many values wait for validation; repeat the request";
-        let turn = turn.ok_or_else(|| busy::client_excess(why))?;
+        let reason = "Nothing was written: too many values wait for validation; repeat the request";
+        let turn = turn.ok_or_else(|| busy::client_excess(reason))?;
         self.0.store.raft().admit_validation()?;
         world.blocking(move || (parse(), turn).0).await.map_err(|lost| Error::Retry(lost.to_string()))
     }

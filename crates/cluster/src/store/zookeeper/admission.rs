@@ -81,8 +81,8 @@ impl ZooKeeperStore {
         let deadline = world.clock.now() + row.timeout / 6;
         while !self.store().here(|state| self.debts.try_add(caller.address(), row, is_new, state, world.clock.now())) {
             if world.clock.now() >= deadline {
-                let why = "this address has too many sessions without a token: present one that may read a znode";
-                return Err(busy::reported_as(ProblemKind::ConnectionClosed, why));
+                let reason = "this address has too many sessions without a token: present one that may read a znode";
+                return Err(busy::reported_as(ProblemKind::ConnectionClosed, reason));
             }
             world.sleep(limits::FORWARD_RETRY).await;
         }

@@ -110,8 +110,8 @@ impl ZooKeeperStore {
                 return Err(Error::Retry("sessions are delayed after a restore or a recovery".into()));
             }
             Some(Outcome::TooManySessions) => {
-                let why = "the client has too many sessions (limits.sessions_per_client)";
-                return Err(busy::reported_as(ProblemKind::ConnectionClosed, why));
+                let reason = "the client has too many sessions (limits.sessions_per_client)";
+                return Err(busy::reported_as(ProblemKind::ConnectionClosed, reason));
             }
             other => return Err(Error::Bug(format!("{other:?} answers a handshake"))),
         };

@@ -139,8 +139,8 @@ impl Permissions {
         if let Some((path, permission)) = need.listed
             && namespace.get(path).is_some_and(|node| !self.is_listed(&node.acl, credentials, permission))
         {
-            let why = format_args!("the ACL of the znode {path:?} does not give it the permission {permission:?}");
-            reporter.report(world, bearer, OPERATION, why);
+            let reason = format_args!("the ACL of the znode {path:?} does not give it the permission {permission:?}");
+            reporter.report(world, bearer, OPERATION, reason);
         }
     }
 }

@@ -222,8 +222,8 @@ impl Session {
                 None => table.add(path, watches),
             });
             added.map_err(|_| {
-                let why = "the client has used up its share of the memory for watches (limits.memory)";
-                busy::reported_as(ProblemKind::ConnectionClosed, why)
+                let reason = "the client has used up its share of the memory for watches (limits.memory)";
+                busy::reported_as(ProblemKind::ConnectionClosed, reason)
             })
         })?;
         result.map(|()| zxid)

@@ -483,8 +483,8 @@ impl Locked<'_> {
 }
 
 fn lost() -> Error {
-    let why = "its watches have lost events: the client reads too slowly, or this server was far behind";
-    busy::reported_as(ProblemKind::ConnectionClosed, why)
+    let reason = "its watches have lost events: the client reads too slowly, or this server was far behind";
+    busy::reported_as(ProblemKind::ConnectionClosed, reason)
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ impl Host {
                 let outcome = self.enroll(keyring, Via::Servers(None)).await;
                 self.settings.join_token = Some(token.clone());
                 outcome.map(drop).map_err(|error| match error {
-                    EnrollError::Rejected(why) if why == Refusal::InvalidJoinToken.to_string() => {
+                    EnrollError::Rejected(reason) if reason == Refusal::InvalidJoinToken.to_string() => {
                         EnrollError::Unavailable(format!("{primary} has not told {} of this server", token.datacenter))
                     }
                     error => error,
@@ -83,7 +83,7 @@ impl Host {
             for server in servers.inspect_err(|error| failures.push(format!("{text}: {error}"))).unwrap_or_default() {
                 let pin = (token.fingerprint, &*name);
                 match decode(enroll_host(&self.world, (&own, pin), (server, &check), &request).await) {
-                    Err(EnrollError::Unavailable(why)) => failures.push(format!("{server} of {primary}: {why}")),
+                    Err(EnrollError::Unavailable(reason)) => failures.push(format!("{server} of {primary}: {reason}")),
                     decided => return decided,
                 }
             }

@@ -117,9 +117,9 @@ impl Credentials {
 
     pub async fn load(world: &World, dir: &Path) -> Result<Option<Credentials>> {
         let path = dir.join(Managed::CREDENTIALS);
-        let unreadable = |why: &dyn Display| {
+        let unreadable = |reason: &dyn Display| {
             let cure = "Repair the file, or join again with an empty directory";
-            Error::Operator(format!("cannot read {}: {why}. {cure}", path.display()))
+            Error::Operator(format!("cannot read {}: {reason}. {cure}", path.display()))
         };
         let bytes = small::read(world, &path).await.map_err(|error| unreadable(&error))?;
         // The parser's message could quote a secret.

@@ -38,7 +38,7 @@ pub(super) fn voucher(roll: Option<&Roll>, proof: &Proof, is_server: bool, trust
         }
     }
     match &proof.objection {
-        Some(why) => Err(why.clone()),
+        Some(reason) => Err(reason.clone()),
         None => Ok(Voucher::Ca),
     }
 }

@@ -217,7 +217,7 @@ pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
         loop {
             if store.here(State::is_current) {
                 match store.submit(None, &command).await {
-                    Ok(response) => return response.reply.map(drop).map_err(|why| Error::Bug(why.to_string())),
+                    Ok(response) => return response.reply.map(drop).map_err(|reason| Error::Bug(reason.to_string())),
                     Err(error) if !error.may_pass() => return Err(error),
                     Err(error) => retry.fail(error).await,
                 }

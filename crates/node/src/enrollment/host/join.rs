@@ -47,12 +47,12 @@ impl Host {
         loop {
             match Box::pin(self.try_to_join(&keyring)).await {
                 Ok(()) => break,
-                Err(EnrollError::Unavailable(why))
+                Err(EnrollError::Unavailable(reason))
                     if timeout.is_zero() || world.clock.now().since(started) < timeout =>
                 {
                     probe!("a joining host finds no server that can enroll it");
-                    tracing::warn!("cannot join the cluster yet: {why}");
-                    world.problems().set_startup_wait(Some(format!("a server that enrolls this host: {why}")));
+                    tracing::warn!("cannot join the cluster yet: {reason}");
+                    world.problems().set_startup_wait(Some(format!("a server that enrolls this host: {reason}")));
                 }
                 Err(error) => return Err(Error::Operator(format!("cannot join the cluster: {error}"))),
             }

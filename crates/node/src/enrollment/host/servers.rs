@@ -104,7 +104,7 @@ impl Host {
             Ok(Ok(response)) if self.is_from_lost_cluster(&response) => EnrollError::OtherCluster,
             Ok(Err(error @ (EnrollError::Unavailable(_) | EnrollError::OtherCluster))) => error,
             Ok(decided) => return decided.map(Some),
-            Err(why) => EnrollError::Unavailable(why),
+            Err(reason) => EnrollError::Unavailable(reason),
         };
         match (vouched.get(), &error) {
             (Some(Voucher::Roll), EnrollError::OtherCluster) => round.recovered.push(server),

@@ -50,8 +50,8 @@ pub(super) struct HostRecord {
     pub since: u64,
 }
 
-fn rejected<T>(why: impl Into<String>) -> Result<T, EnrollError> {
-    Err(EnrollError::Rejected(why.into()))
+fn rejected<T>(reason: impl Into<String>) -> Result<T, EnrollError> {
+    Err(EnrollError::Rejected(reason.into()))
 }
 
 /// The next step for an applicant. The leader has confirmed `state`, which is that of `cluster`.
@@ -237,8 +237,8 @@ fn check_name(state: &State, members: &[Member], host: &HostRow, source: IpAddr)
         u128::from(host.joined.saturating_sub(owner.joined)) < limits::NAME_RESERVATION.as_millis()
     });
     if is_starting || health.is_some_and(|status| status != Status::Critical) {
-        let why = format!("an earlier node is named {:?}, and it takes a minute to see that it is gone", host.name);
-        return Err(EnrollError::Unavailable(why));
+        let reason = format!("an earlier node is named {:?}, and it takes a minute to see that it is gone", host.name);
+        return Err(EnrollError::Unavailable(reason));
     }
     Ok(())
 }

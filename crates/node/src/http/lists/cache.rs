@@ -179,7 +179,7 @@ impl ListQuery {
     ) -> Result<Update, Failure> {
         let mut locked = self.lock(call, permissions).await?;
         let list = &mut *locked.list;
-        let position = list.advance(call, self, permissions).await.map_err(|why| match why {
+        let position = list.advance(call, self, permissions).await.map_err(|reason| match reason {
             NoRows::TooLarge => too_large(),
             NoRows::NoRoom => call.account.refuse(Resource::Answers).into(),
             NoRows::Failed(failure) => failure,

@@ -21,13 +21,13 @@ use crate::store::Caller;
 /// The route cannot honour it, or it is incomplete or ambiguous.
 pub(super) fn of(route: &Route, query: &Query) -> Result<Option<Fence>, Failure> {
     for name in ["lock", "fence"] {
-        let why = match query.sent(name).count() {
+        let reason = match query.sent(name).count() {
             0 => continue,
             _ if !route.declares(name) => "only writes of keys, folders and transactions can be fenced; leave it out",
             1 => continue,
             _ => "a write can have only one fence; use a transaction with check-fence for several",
         };
-        return Err(Failure::bad_request(format!("Invalid query parameter: {name:?} - {why}")));
+        return Err(Failure::bad_request(format!("Invalid query parameter: {name:?} - {reason}")));
     }
     let token = if query.sent("fence").next().is_some() { query.number("fence")? } else { None };
     match (query.sent("lock").next(), token) {

@@ -69,10 +69,10 @@ impl Bound {
 /// Keeps a foreign web page from the permissions of the anonymous token, and from creating the first token.
 pub(in crate::http) fn check_page(edge: &Edge, incoming: &Incoming, check: HostCheck) -> Result<(), Failure> {
     let Incoming { route, head, query, .. } = incoming;
-    let Some(why) = foreign_page(&head.headers, check, &edge.config.allowed_hosts) else { return Ok(()) };
+    let Some(reason) = foreign_page(&head.headers, check, &edge.config.allowed_hosts) else { return Ok(()) };
     let is_anonymous = matches!(&*token(edge, query, &head.headers), "" | "anonymous");
     if (is_anonymous && !route.needs.is_empty()) || route.path == "/v1/acl/bootstrap" {
-        return Err(Failure::new(http::StatusCode::FORBIDDEN, why));
+        return Err(Failure::new(http::StatusCode::FORBIDDEN, reason));
     }
     Ok(())
 }

@@ -11,7 +11,7 @@ use crate::http::v1::diff;
 
 /// Refuses blocked paths, and writes from networks that may only read.
 pub fn refused(config: &Settings, method: &Method, path: &str, client: IpAddr) -> Option<Failure> {
-    let forbidden = |why| Some(Failure::new(StatusCode::FORBIDDEN, why));
+    let forbidden = |reason| Some(Failure::new(StatusCode::FORBIDDEN, reason));
     if !config.closed.is_empty() {
         // Escaped letters must not help a client to reach a blocked path.
         let path: Vec<u8> = percent_decode_str(path).collect();

@@ -65,8 +65,8 @@ pub async fn response(edge: &Edge, route: &Route, asked: &HeaderMap, response: R
     Ok(reply::json_stream(gzip, head.headers, Body::from_stream(chunks)))
 }
 
-fn failed(why: impl std::fmt::Display) -> Error {
-    Error::Retry(format!("Cannot translate the addresses of the answer: {why}"))
+fn failed(reason: impl std::fmt::Display) -> Error {
+    Error::Retry(format!("Cannot translate the addresses of the answer: {reason}"))
 }
 
 struct Chunks {

@@ -499,7 +499,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
     let (id, new) = id_to_set(&call, POLICY, &asked.id).await?;
     fine_name("policy", &asked.name, "/-_")?;
     let rules = call.store.run_parser(&call.caller, asked.rules.len(), move || storable(asked.rules)).await?;
-    let rules = rules.map_err(|why| Failure::internal(format!("The rules cannot be read: {why}")))?;
+    let rules = rules.map_err(|reason| Failure::internal(format!("The rules cannot be read: {reason}")))?;
     let policy = Policy {
         name: asked.name.clone(),
         description: asked.description,

@@ -95,7 +95,8 @@ pub async fn configure(call: ServerCall, body: Body) -> Outcome {
         if has_settings {
             return Err(Failure::bad_request("Change ACL in a request of its own"));
         }
-        return lower_acl(&call, acl.parse().map_err(|why| Failure::bad_request(format!("Invalid ACL: {why}")))?).await;
+        return lower_acl(&call, acl.parse().map_err(|reason| Failure::bad_request(format!("Invalid ACL: {reason}")))?)
+            .await;
     }
     let change = ClusterChange::Configure { enforce_agent_tokens, lock_delay, quota };
     let done = kv::done(call.write(Command::Cluster(change)).await?)?;

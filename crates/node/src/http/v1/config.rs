@@ -72,8 +72,8 @@ pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, Failure
 impl From<Invalid> for Failure {
     fn from(invalid: Invalid) -> Self {
         match invalid {
-            Invalid::Malformed(why) => Failure::bad_request(format!("Request decoding failed: {why}")),
-            Invalid::Rejected(why) => Failure::internal(why),
+            Invalid::Malformed(reason) => Failure::bad_request(format!("Request decoding failed: {reason}")),
+            Invalid::Rejected(reason) => Failure::internal(reason),
             Invalid::Unsupported(_) => Failure::new(StatusCode::NOT_IMPLEMENTED, invalid.to_string()),
         }
     }

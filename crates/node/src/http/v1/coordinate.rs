@@ -152,7 +152,8 @@ pub async fn update(call: ServerCall, body: Body) -> Outcome {
         return Err(Failure::bad_request("Segment must be empty: there are no network segments"));
     }
     // Consul answers 500 here.
-    let at = Coordinate::try_from(coord).map_err(|why| Failure::internal(format!("Invalid coordinate: {why}")))?;
+    let at =
+        Coordinate::try_from(coord).map_err(|reason| Failure::internal(format!("Invalid coordinate: {reason}")))?;
     call.store.update_coordinate(&call.caller, node, at).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }

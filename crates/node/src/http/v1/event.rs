@@ -55,8 +55,8 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     call.demand(&|authorizer| authorizer.demand(Resource::Event, &name, Access::Write)).await?;
     // No server sees an event before it spreads.
     if !known {
-        let why = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
-        return Err(Failure::internal(why));
+        let reason = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";
+        return Err(Failure::internal(reason));
     }
     let filter = |name: &str| call.query.text(name).unwrap_or_default().into_owned();
     let (node, service, tag) = (filter("node"), filter("service"), filter("tag"));

@@ -164,7 +164,9 @@ fn missing() -> Failure {
 
 fn service(call: &Call, parameter: &str) -> Result<String, Failure> {
     let text = call.query.text(parameter).unwrap_or_default();
-    service_in(&text).map(str::to_owned).map_err(|why| Failure::bad_request(format!("Invalid {parameter}: {why}")))
+    service_in(&text)
+        .map(str::to_owned)
+        .map_err(|reason| Failure::bad_request(format!("Invalid {parameter}: {reason}")))
 }
 
 fn pair(call: &Call) -> Result<(String, String), Failure> {

@@ -260,8 +260,8 @@ pub async fn service(call: Call) -> Outcome {
 pub async fn register(call: Call, body: Body) -> Outcome {
     let replace = call.query.switch("replace-existing-checks")?;
     let all = Registration::read(read(&call, body).await?);
-    let mut all = all.map_err(|why| Failure::bad_request(format!("Request decode failed: {why}")))?;
-    all.service.check_proxy().map_err(|why| Failure::bad_request(format!("Validation failed: {why}")))?;
+    let mut all = all.map_err(|reason| Failure::bad_request(format!("Request decode failed: {reason}")))?;
+    all.service.check_proxy().map_err(|reason| Failure::bad_request(format!("Validation failed: {reason}")))?;
     let asked = Vec::from_iter(all.clone().definitions());
     let guarded = authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
     for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
@@ -411,8 +411,8 @@ fn healthy(call: &Call, status: &'static str, body: &impl serde::Serialize) -> O
     health_answer(call, code, status.into(), body)
 }
 
-fn unknown(call: &Call, why: String, body: &impl serde::Serialize) -> Outcome {
-    health_answer(call, StatusCode::NOT_FOUND, why, body)
+fn unknown(call: &Call, reason: String, body: &impl serde::Serialize) -> Outcome {
+    health_answer(call, StatusCode::NOT_FOUND, reason, body)
 }
 
 /// Answers with JSON, or with the reason alone if the client wants text.

@@ -33,7 +33,8 @@ pub static ROUTES: &[Route] = &[Route {
 /// `GET /v1/agent/monitor`
 pub async fn get(call: Call) -> Outcome {
     let name = call.query.text("loglevel").filter(|name| !name.is_empty()).unwrap_or("info".into());
-    let level = log::level_named(&name).map_err(|why| Failure::bad_request(format!("Invalid loglevel: {why}")))?;
+    let level =
+        log::level_named(&name).map_err(|reason| Failure::bad_request(format!("Invalid loglevel: {reason}")))?;
     let (answer, logs) = oneshot::channel();
     let asked = call.edge.node.asks.send(Ask::Logs(answer)).await;
     let (Ok(()), Ok(logs)) = (asked, logs.await) else {

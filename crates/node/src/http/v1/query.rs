@@ -296,7 +296,7 @@ async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
 async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
     acl::check_not_hidden(&query.token)?;
     // Consul answers 500 to an invalid query.
-    let wrong = |why: String| Failure::internal(format!("Invalid prepared query: {why}"));
+    let wrong = |reason: String| Failure::internal(format!("Invalid prepared query: {reason}"));
     let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
     match call.write_or(Command::QuerySet { id, new, query }, wrong).await? {
         Reply::Query(id) => Ok(id),

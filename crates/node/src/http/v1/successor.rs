@@ -99,8 +99,8 @@ async fn declare(call: ServerCall) -> Outcome {
     if !status.fork && !needs_acceptance {
         return Err(Failure::new(StatusCode::CONFLICT, NO_ORIGINAL));
     }
-    if let Some(why) = status.objection() {
-        return Err(Failure::new(StatusCode::CONFLICT, why));
+    if let Some(reason) = status.objection() {
+        return Err(Failure::new(StatusCode::CONFLICT, reason));
     }
     // This write checks the token, and changes nothing in a cluster that is no fork.
     call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;

@@ -187,7 +187,7 @@ fn worded(failed: &FailedOperation) -> txn::Failure {
     match failed.refusal {
         // Go programs compare the whole text.
         Refusal::LockSessionNotFound { session, .. } if session.is_nil() => {
-            txn::Failure { operation: failed.operation, why: phrase::MISSING_SESSION.into() }
+            txn::Failure { operation: failed.operation, reason: phrase::MISSING_SESSION.into() }
         }
         _ => failed.into(),
     }
@@ -206,7 +206,7 @@ fn answer(call: &Call, outcome: Result<Vec<Given>, Vec<txn::Failure>>) -> reply:
 }
 
 fn rolled_back(failures: Vec<txn::Failure>, filtered: Option<bool>) -> TxnAnswer {
-    let error = |txn::Failure { operation, why }| TxnError { op_index: operation as usize, what: why };
+    let error = |txn::Failure { operation, reason }| TxnError { op_index: operation as usize, what: reason };
     TxnAnswer { results: None, errors: Some(failures.into_iter().map(error).collect()), filtered }
 }
 
@@ -311,7 +311,7 @@ fn translated(call: &Call, asked: Vec<api::Operation>) -> Result<Result<Vec<Oper
         }
         match meant(operation, &call.edge.identity.datacenter) {
             Ok(operation) => operations.push(operation),
-            Err(why) => failures.push(txn::Failure { operation: number, why }),
+            Err(reason) => failures.push(txn::Failure { operation: number, reason }),
         }
     }
     Ok(if failures.is_empty() { Ok(operations) } else { Err(failures) })

@@ -85,8 +85,8 @@ fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result
     let permissions = Permissions::of(Some(authorizer));
     let is_listed = |wanted| permissions.is_listed(&node.acl, &Credentials::default(), wanted);
     if !is_listed(zookeeper::Permission::Read) {
-        let why = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
-        return Err(Failure::new(StatusCode::FORBIDDEN, why));
+        let reason = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
+        return Err(Failure::new(StatusCode::FORBIDDEN, reason));
     }
     Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }

@@ -64,8 +64,8 @@ fn a_slow_download_goes_on_until_another_one_waits_or_it_has_stopped() {
         let mut other = pin!(permits.acquire(&world));
         assert!(!is_contended || other.as_mut().now_or_never().is_none());
         clock.advance(SECOND * if is_contended { 1 } else { 2 });
-        let why = producing.now_or_never().expect("it is ended").unwrap_err().to_string();
-        assert!(why.contains(if is_contended { "another one waits" } else { "stopped reading" }), "{why}");
+        let reason = producing.now_or_never().expect("it is ended").unwrap_err().to_string();
+        assert!(reason.contains(if is_contended { "another one waits" } else { "stopped reading" }), "{reason}");
     }
 }
 

@@ -279,7 +279,7 @@ impl KeySpace {
             Change::Txn(txn) => {
                 // Servers can differ in `etcd.max_txn_ops`, so only the one that is asked applies it.
                 txn.check_shape(semantics.max_etcd_operations())
-                    .map_err(|why| refusal::Refusal::InvalidEtcdTxn { why })?;
+                    .map_err(|reason| refusal::Refusal::InvalidEtcdTxn { reason })?;
                 return Ok(self.transact(txn, step));
             }
             Change::Compact(revision) => self.compact(*revision),
@@ -371,7 +371,7 @@ impl KeySpace {
         for (key, row) in rows {
             check_imported(key, row, *revision)?;
             if !is_known(row.lease) {
-                return Err(refusal::Refusal::EtcdImport { key: key.clone(), why: InvalidEtcdKey::NoLease });
+                return Err(refusal::Refusal::EtcdImport { key: key.clone(), reason: InvalidEtcdKey::NoLease });
             }
         }
         for (lease, ttl) in leases {
@@ -434,13 +434,13 @@ impl KeySpace {
 /// Checks a key of another store, which has reached this revision.
 fn check_imported(key: &Key, row: &KeyRow, revision: u64) -> Result<()> {
     let is_ordered = (1..=row.mod_revision).contains(&row.create_revision) && row.mod_revision <= revision;
-    let why = match key.as_bytes().len() {
+    let reason = match key.as_bytes().len() {
         length if length == 0 || length > MAX_ETCD_KEY => InvalidEtcdKey::Length,
         _ if row.value.len() > MAX_ETCD_REQUEST => InvalidEtcdKey::ValueTooLarge,
         _ if !is_ordered || !(1..MAX_REVISION).contains(&row.version) => InvalidEtcdKey::Revisions,
         _ => return Ok(()),
     };
-    Err(refusal::Refusal::EtcdImport { key: key.clone(), why })
+    Err(refusal::Refusal::EtcdImport { key: key.clone(), reason })
 }
 
 fn check_lease(lease: i64, ttl: u64) -> Result<()> {

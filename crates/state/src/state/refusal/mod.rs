@@ -52,6 +52,6 @@ impl From<Refusal> for Error {
 
 impl From<&FailedOperation> for Failure {
     fn from(failed: &FailedOperation) -> Failure {
-        Failure { operation: failed.operation, why: failed.refusal.to_string() }
+        Failure { operation: failed.operation, reason: failed.refusal.to_string() }
     }
 }

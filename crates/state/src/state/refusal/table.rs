@@ -163,11 +163,11 @@ refusals! {
     // Config entries and intentions.
     87 ConfigEntryTooLarge => "a config entry has at most {MAX_CONFIG_ENTRY} bytes, and its name {MAX_NAME}";
     88 MalformedConfigEntry => "a config entry must be a JSON object";
-    89 UnmetRequirement { entry: Key, why: Unmet } =>
-        "{} would be invalid: {why}", entry.to_string().replace('\0', "/");
+    89 UnmetRequirement { entry: Key, reason: Unmet } =>
+        "{} would be invalid: {reason}", entry.to_string().replace('\0', "/");
     90 MalformedIntention => "an intention must be a JSON object";
     91 IntentionIdTaken => "a LegacyID belongs to another intention: leave it out";
-    92 InvalidIntentions { why: InvalidSources } => "{why}";
+    92 InvalidIntentions { reason: InvalidSources } => "{reason}";
 
     // Restores.
     93 BackupPartOutOfOrder { number: u32, staged: u64 } => "part {number} of a backup came after {staged} parts";
@@ -266,16 +266,16 @@ refusals! {
     207 TooManyJoinTokens => "a cluster has at most {} valid join tokens: revoke some", crate::limits::MAX_JOIN_TOKENS;
 
     // etcd's key space. What its clients meet in normal use is an `etcd::Outcome`.
-    132 InvalidEtcdTxn { why: Invalid } => "the transaction is invalid: {why:?}";
+    132 InvalidEtcdTxn { reason: Invalid } => "the transaction is invalid: {reason:?}";
     133 EtcdUrlTooLong => "a URL has at most {MAX_ETCD_URL} bytes";
     134 InvalidEtcdLease => "a lease has an id other than 0, and a TTL of 1 to {MAX_ETCD_TTL} s";
     135 EtcdRevisionTooHigh => "the revision must be below {MAX_REVISION}";
-    136 EtcdImport { key: Key, why: InvalidEtcdKey } => "cannot import the key {key:?}: {why}";
+    136 EtcdImport { key: Key, reason: InvalidEtcdKey } => "cannot import the key {key:?}: {reason}";
     170 EtcdClaimDelayed => "the lock is delayed after a restore or a recovery: try again later";
     179 ReservedLock => "a key that begins with %00etcd%00 cannot be locked: choose another key";
 
     // etcd's users and roles.
-    242 InvalidUserChange { why: crate::state::users::Invalid } => "cannot change the users or roles: {why:?}";
+    242 InvalidUserChange { reason: crate::state::users::Invalid } => "cannot change the users or roles: {reason:?}";
     243 UserTooLarge => "a user has a name of at most {MAX_NAME} bytes, and at most {MAX_ACL_LINKS} roles";
     244 RoleTooLarge =>
         "a role has a name of at most {MAX_NAME} bytes, and at most {MAX_ROLE_PERMISSIONS} permissions with \
@@ -288,7 +288,7 @@ refusals! {
     138 InvalidZooKeeperSession => "the name of the client is too long, or the id of the session is in use";
     139 MultiResultsTooLarge => "the results of these operations would be too large: split the multi";
     140 ZxidTooHigh => "the zxid must be below {MAX_IMPORTED_ZXID}";
-    141 ZnodeImport { path: String, why: InvalidZnode } => "cannot import the node {path:.200?}: {why}";
+    141 ZnodeImport { path: String, reason: InvalidZnode } => "cannot import the node {path:.200?}: {reason}";
 
     // Imports from etcd and ZooKeeper.
     234 ReadOnlyImport { root: String } =>

@@ -32,7 +32,7 @@ fn a_rule_on_a_huge_folder_is_refused_and_can_be_set_in_parts() {
     let mut change =
         |prefix, versions| (apply(&mut state, rule(prefix, versions)), state.versions().under(b"").count());
     let done = |versions| ("done".to_owned(), versions);
-    assert!(matches!(change("a/", Some(5)), (why, 0) if why.contains("longer prefixes first")));
+    assert!(matches!(change("a/", Some(5)), (reason, 0) if reason.contains("longer prefixes first")));
     assert_eq!(change("a/", Some(0)), done(0));
     assert_eq!(change("a/1/", Some(5)), done(VERSIONS_AT_ONCE / 2));
     assert_eq!(change("a/", Some(5)), done(VERSIONS_AT_ONCE + 1));

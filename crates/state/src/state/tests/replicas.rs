@@ -144,7 +144,7 @@ fn a_copy_is_read_only_until_it_is_stopped_and_replaces_nothing_unasked() {
     let dataset = Dataset::Prefix("g/".into());
     let mut state = started(&dataset, false);
     let in_txn = |key: &str, verb| Command::Txn(vec![Operation::Kv { key: key.into(), verb }]);
-    let refuses = |state: &State, command| matches!(apply(&mut state.clone(), command), Err(why) if why.to_string().contains("read-only"));
+    let refuses = |state: &State, command| matches!(apply(&mut state.clone(), command), Err(reason) if reason.to_string().contains("read-only"));
     for (command, refused) in [
         (set("g/a", "1"), true),
         (set("g", "1"), false),
@@ -160,7 +160,7 @@ fn a_copy_is_read_only_until_it_is_stopped_and_replaces_nothing_unasked() {
     change(&mut state, &dataset, ReplicaChange::Stop).unwrap();
     assert_eq!(apply(&mut state, set("g/a", "1")), Ok(Reply::Done(true)));
     assert!(
-        matches!(change(&mut state, &dataset, start(false, false)), Err(why) if why.to_string().contains("overwrite"))
+        matches!(change(&mut state, &dataset, start(false, false)), Err(reason) if reason.to_string().contains("overwrite"))
     );
     assert_eq!(change(&mut state, &dataset, start(false, true)), Ok(Reply::Done(true)));
 }

@@ -570,7 +570,7 @@ fn show_given(given: &[txn::Given]) -> String {
 }
 
 fn show_failures(failures: &[txn::Failure]) -> String {
-    failures.iter().map(|failure| format!("  operation {}: {}\n", failure.operation, failure.why)).collect()
+    failures.iter().map(|failure| format!("  operation {}: {}\n", failure.operation, failure.reason)).collect()
 }
 
 fn show_catalog(catalog: &Catalog) -> String {

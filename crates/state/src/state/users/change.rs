@@ -81,8 +81,8 @@ pub enum Invalid {
 }
 
 impl From<Invalid> for Refusal {
-    fn from(why: Invalid) -> Refusal {
-        Refusal::InvalidUserChange { why }
+    fn from(reason: Invalid) -> Refusal {
+        Refusal::InvalidUserChange { reason }
     }
 }
 

@@ -28,7 +28,7 @@ impl Import {
         step.touch(crate::state::Subject::Znode, "".into());
         namespace.write(step, |writer| {
             for (path, node) in &self.nodes {
-                let refuse = |why| Refusal::ZnodeImport { path: path.clone(), why };
+                let refuse = |reason| Refusal::ZnodeImport { path: path.clone(), reason };
                 self.add(writer, path, node, longest).map_err(refuse)?;
             }
             writer.commit();

@@ -12,13 +12,13 @@ use crate::state::{Key, State, Step, Subject};
 
 pub(in crate::state) fn check_migrated(name: &Key, node: &Znode, semantics: Semantics) -> Result<()> {
     let path = name.to_string();
-    let why = match () {
+    let reason = match () {
         () if !path::is_valid_up_to(&path, semantics.max_znode_path()) => InvalidZnode::Path,
         () if check_size(node, MAX_MIGRATED_ZNODE).is_err() => InvalidZnode::TooLarge,
         () if node.created >= MAX_IMPORTED_ZXID => InvalidZnode::NewerThanZxid,
         () => return Ok(()),
     };
-    Err(Refusal::ZnodeImport { path, why })
+    Err(Refusal::ZnodeImport { path, reason })
 }
 
 impl Namespace {
@@ -46,7 +46,7 @@ impl Namespace {
                 let path = name.to_string();
                 match record {
                     Some(Record::Node(node)) => {
-                        put(writer, scope, &path, node).map_err(|why| Refusal::ZnodeImport { path, why })?;
+                        put(writer, scope, &path, node).map_err(|reason| Refusal::ZnodeImport { path, reason })?;
                     }
                     _ => match original(&path) {
                         Some(node) => put_back(writer, &path, &node),

@@ -60,8 +60,8 @@ impl SigningKey for CaKey {
     }
 }
 
-fn unusable(why: impl std::fmt::Display) -> Error {
-    Error::Request(format!("this CA cannot be used: {why}"))
+fn unusable(reason: impl std::fmt::Display) -> Error {
+    Error::Request(format!("this CA cannot be used: {reason}"))
 }
 
 /// The certificates of a stored text, up to the first one that cannot be read.
@@ -330,8 +330,8 @@ mod tests {
             ((&*rootless, &*ca.key), "corp.test", "it is no root"),
             (pair(&ca), "localhost", "must permit localhost,"),
         ] {
-            let why = accept(world, given, &names(&["a.corp.test", name])).err().unwrap().to_string();
-            assert!(why.contains(words), "{why}");
+            let reason = accept(world, given, &names(&["a.corp.test", name])).err().unwrap().to_string();
+            assert!(reason.contains(words), "{reason}");
         }
         let both = ca.key.clone() + &ca.certificate;
         let accepted = accept(world, (&both, &both), &names(&["a.corp.test"])).unwrap();

@@ -43,9 +43,9 @@ fn the_exit_code_decides_and_both_outputs_are_shown() {
         ] {
             assert_eq!(see(&world, shell(script)).await, (status, output.to_owned()), "{script}");
         }
-        for (words, why) in [(vec!["/no/such/program".to_owned()], "No such file"), (Vec::new(), "cannot run")] {
+        for (words, reason) in [(vec!["/no/such/program".to_owned()], "No such file"), (Vec::new(), "cannot run")] {
             let (status, output) = see(&world, Target::Command { words }).await;
-            assert!(status == Status::Critical && output.contains(why), "{output}");
+            assert!(status == Status::Critical && output.contains(reason), "{output}");
         }
     })
     .unwrap();

@@ -126,11 +126,11 @@ fn a_command_runs_in_a_container() {
             let late = "Timed out (300ms) running check".to_owned();
             assert_eq!(see_shortly(&world, run("web-1", "hang")).await, (Status::Critical, late));
         }
-        for (host, why) in
+        for (host, reason) in
             [("unix:///no/such", "no daemon at unix:///no/such: No such file"), ("ssh://a", "only unix://")]
         {
             let (status, output) = see(&machine(&world, host, None), run("web-1", "good")).await;
-            assert!(status == Status::Critical && output.contains(why), "{output}");
+            assert!(status == Status::Critical && output.contains(reason), "{output}");
         }
     })
     .unwrap();

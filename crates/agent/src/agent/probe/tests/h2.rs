@@ -71,7 +71,7 @@ fn a_server_says_by_grpc_whether_a_service_is_serving() {
             let success = format!("gRPC health {address}/{service}: Success");
             assert_eq!(see(&world, health(&address, service, None)).await, (Status::Passing, success));
         }
-        for (service, why) in [
+        for (service, reason) in [
             ("off", "it is not serving"),
             ("nul", "its health is unknown"),
             ("bad", "its answer is none about health"),
@@ -80,7 +80,7 @@ fn a_server_says_by_grpc_whether_a_service_is_serving() {
             ("m", "it does not offer the health protocol"),
             ("o", "it answered with gRPC status 14: try later"),
         ] {
-            let failure = format!("gRPC health {address}/{service}: {why}");
+            let failure = format!("gRPC health {address}/{service}: {reason}");
             assert_eq!(see(&world, health(&address, service, None)).await, (Status::Critical, failure));
         }
     })

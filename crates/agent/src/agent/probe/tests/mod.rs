@@ -83,11 +83,11 @@ fn a_tcp_connection_is_enough() {
         let gone = nobody(&world).await;
         let refused = format!("TCP connect {gone}: Connection refused");
         assert_eq!(see(&world, tcp(&gone)).await, (Status::Critical, refused));
-        for (address, why) in
+        for (address, reason) in
             [("127.0.0.1", "not of the form HOST:PORT"), ("no.such.host.invalid:80", "no.such.host.invalid:80: ")]
         {
             let (status, output) = see(&world, tcp(address)).await;
-            assert!(status == Status::Critical && output.contains(why), "{output}");
+            assert!(status == Status::Critical && output.contains(reason), "{output}");
         }
     })
     .unwrap();

@@ -66,7 +66,7 @@ fn a_majority_refuses_a_second_leader_of_its_term() {
         for Server { raft, .. } in &servers {
             until(&world, || raft.voters().len() == 3 && raft.knows_leader()).await;
             let error = hear_second_leader(raft, raft.inner.wal.vote().unwrap().term).await.unwrap_err();
-            assert!(matches!(&error, Error::Retry(why) if why.contains("two leaders")), "{error}");
+            assert!(matches!(&error, Error::Retry(reason) if reason.contains("two leaders")), "{error}");
             assert!(raft.inner.second_leader.borrow().is_none());
         }
         goes_on(&world, &servers).await;

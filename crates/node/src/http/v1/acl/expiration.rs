@@ -13,7 +13,7 @@ const YEAR_10000: u64 = 253_402_300_800_000;
 
 /// The time until a new token expires.
 pub(super) fn life(asked: &api::Token, now: WallTime) -> Result<Option<Duration>, Failure> {
-    let wrong = |why: &str| Failure::internal(format!("Invalid expiration of the token: {why}"));
+    let wrong = |reason: &str| Failure::internal(format!("Invalid expiration of the token: {reason}"));
     let written = Some(&*asked.expiration_time).filter(|time| *time != NEVER);
     let life = match (&asked.expiration_ttl, written.unwrap_or_default()) {
         (Some(ttl), "") => ttl.to_std().ok_or_else(|| wrong("ExpirationTTL must be above 0"))?,

@@ -26,7 +26,7 @@ use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
 use crate::login::attempt::LoginAttempt;
 use crate::login::binding::{self, Bound};
-use crate::login::unbound::why_unbound;
+use crate::login::unbound::unbound_reason;
 use crate::login::{Verified, accepts_any_audience};
 use crate::secret::Secret;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Extension, IdentityChange, Indexed, Link, Token};
@@ -158,8 +158,8 @@ pub(super) async fn issue_token(
     match try_issue_token(call, row, verified, meta).await.map_err(|failure| logged(call, method, failure))? {
         Issued::Token(response) => Ok(Some(response)),
         Issued::MethodChanged => Ok(None),
-        Issued::Unbound(why) => {
-            attempt(call).log_failure(method, &format!("the login of {subject:?} gets no permissions: {why}"));
+        Issued::Unbound(reason) => {
+            attempt(call).log_failure(method, &format!("the login of {subject:?} gets no permissions: {reason}"));
             Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied"))
         }
     }
@@ -192,14 +192,14 @@ async fn try_issue_token(
         let (method, datacenter) = (method.clone(), datacenter.clone());
         move || {
             let bound = binding::bind(&acl, &method, &claims, &datacenter)?;
-            let unbound = (bound == Bound::default()).then(|| why_unbound(&acl, &method, &claims));
+            let unbound = (bound == Bound::default()).then(|| unbound_reason(&acl, &method, &claims));
             Ok::<_, String>((bound, unbound))
         }
     };
     let bound = call.offload().run_if_costly(bind).await?;
-    let (bound, unbound) = bound.map_err(|why| Failure::internal(format!("A binding rule fails: {why}")))?;
-    if let Some(why) = unbound {
-        return Ok(Issued::Unbound(why));
+    let (bound, unbound) = bound.map_err(|reason| Failure::internal(format!("A binding rule fails: {reason}")))?;
+    if let Some(reason) = unbound {
+        return Ok(Issued::Unbound(reason));
     }
     let (id, created) = (world.entropy.uuid(), call.edge.access.time());
     let life = crate::login::token_life(method);
@@ -240,7 +240,7 @@ async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
 /// Refuses a method whose tokens this datacenter could not store.
 fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
     let is_hashed = |state: &State| state.replicas().acl().is_some_and(|row| row.source.hashed);
-    let why = match (&*method.token_locality, &call.edge.access.primary) {
+    let reason = match (&*method.token_locality, &call.edge.access.primary) {
         ("global", Some(primary)) => format!("only the primary datacenter {primary} has methods with global tokens"),
         ("" | "local", Some(_)) if call.store.unchecked().here(is_hashed) => {
             "local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter".into()
@@ -248,7 +248,7 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure>
         ("" | "local" | "global", _) => return Ok(()),
         (other, _) => format!("TokenLocality is local or global, not {other:?}"),
     };
-    Err(invalid_method(why))
+    Err(invalid_method(reason))
 }
 
 /// Refuses a login in a secondary datacenter that waits for its first copy. With a token of its own, it would take none.
@@ -263,8 +263,8 @@ fn check_copy(call: &ServerCall) -> Result<(), Failure> {
     }
 }
 
-fn invalid_method(why: String) -> Failure {
-    Failure::internal(format!("Invalid Auth Method: {why}"))
+fn invalid_method(reason: String) -> Failure {
+    Failure::internal(format!("Invalid Auth Method: {reason}"))
 }
 
 async fn methods(call: ServerCall) -> Outcome {
@@ -323,8 +323,8 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
 async fn check_audience(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
     let did_before = |acl: &Acl| acl.auth_method(&method.name).is_some_and(|old| accepts_any_audience(&old.value));
     if accepts_any_audience(method) && !resolve(call, did_before).await? {
-        let why = "set BoundAudiences, because otherwise a JWT that is meant for any other service would log in";
-        return Err(invalid_method(why.into()));
+        let reason = "set BoundAudiences, because otherwise a JWT that is meant for any other service would log in";
+        return Err(invalid_method(reason.into()));
     }
     Ok(())
 }
@@ -393,7 +393,7 @@ async fn set_rule(call: ServerCall, body: Body) -> Outcome {
     rule.auth_method = method.value.name.clone();
     let checked = rule.clone();
     let checked = call.offload().run_if_costly(move || binding::check(&checked, &method.value)).await?;
-    checked.map_err(|why| Failure::internal(format!("Invalid Binding Rule: {why}")))?;
+    checked.map_err(|reason| Failure::internal(format!("Invalid Binding Rule: {reason}")))?;
     change_or_refuse(&call, Change::SetBindingRule { id, new, rule }).await?;
     answer(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
 }

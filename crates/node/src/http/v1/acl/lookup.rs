@@ -27,7 +27,7 @@ pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Re
 pub(super) async fn made<T>(call: &ServerCall, look: impl Fn(&Acl) -> Option<T>) -> Result<T, Failure> {
     let response = match stored(call, look).await {
         Ok(response) => response,
-        Err(why) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {why}")).into()),
+        Err(reason) => return Err(Error::Unknown(format!("It was changed, but cannot be shown: {reason}")).into()),
     };
     response
         .ok_or_else(|| Failure::internal("It was written, but cannot be read back: somebody may have deleted it since"))

@@ -73,16 +73,16 @@ fn digest(merges: &Merges) -> String {
     hash.map_or(String::new(), |hash| codec::hex(&hash.finalize()[..16]))
 }
 
-fn refuse(why: &str, cure: &str) -> Failure {
-    Failure::new(StatusCode::CONFLICT, format!("{why}. Nothing was written: {cure}"))
+fn refuse(reason: &str, cure: &str) -> Failure {
+    Failure::new(StatusCode::CONFLICT, format!("{reason}. Nothing was written: {cure}"))
 }
 
 /// The merged values, if none is a conflict.
 fn resolved(merges: Merges, name: &str) -> Result<Vec<Edit>, Failure> {
     let edit = |(key, merged): (Key, Result<Value, Conflict>)| match merged {
         Ok(value) => Ok(Edit { key, value: Some(value) }),
-        Err(why) => Err(refuse(
-            &format!("Draft {name:?} conflicts with a later change of \"{key}\": {why}"),
+        Err(reason) => Err(refuse(
+            &format!("Draft {name:?} conflicts with a later change of \"{key}\": {reason}"),
             "resolve the conflict, and store the draft again",
         )),
     };
@@ -176,8 +176,8 @@ pub(super) async fn publish(call: &ServerCall, prefix: Key, name: &str, revision
     let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
     let edits = resolved(merges, name)?;
     if !is_approved {
-        let why = format!("Draft {name:?} now merges into another result than the one that was reviewed");
-        return Err(refuse(&why, "review it again"));
+        let reason = format!("Draft {name:?} now merges into another result than the one that was reviewed");
+        return Err(refuse(&reason, "review it again"));
     }
     let merged = Commit { prefix, base: Some(state.revision()), upload: None, edits, draft: None };
     let change = |merged| FolderChange::Merge { name: name.into(), revision, merged };
@@ -205,8 +205,8 @@ pub async fn amend(call: ServerCall, body: Body) -> Outcome {
         let earlier = (&draft.stamp, seen.0.edits_of(&draft).count());
         message = combined_message(earlier, (&stamp, commit.edits.len()), *canary != draft.canary);
         if message.len() > limits::MAX_MESSAGE {
-            let why = format!("The messages of draft {name:?} would have more than {} bytes", limits::MAX_MESSAGE);
-            return Err(refuse(&why, "publish the draft, or begin another"));
+            let reason = format!("The messages of draft {name:?} would have more than {} bytes", limits::MAX_MESSAGE);
+            return Err(refuse(&reason, "publish the draft, or begin another"));
         }
         let merges = merge(&call, seen.clone(), draft.clone(), State::skips_in_draft).await?;
         let is_approved = digest(&merges) == call.query.text("merge").unwrap_or_default();
@@ -253,8 +253,8 @@ fn amended(
     }
     let merged = resolved(merges, name)?;
     if let Some(Edit { key, .. }) = merged.first().filter(|_| !is_approved) {
-        let why = format!("Draft {name:?} must be merged with a later change of \"{key}\"");
-        return Err(refuse(&why, "review that result, and name its digest in ?merge="));
+        let reason = format!("Draft {name:?} must be merged with a later change of \"{key}\"");
+        return Err(refuse(&reason, "review that result, and name its digest in ?merge="));
     }
     let rebased = readable(state, authorizer, draft).cloned().chain(merged);
     let mut values = BTreeMap::from_iter(rebased.map(|edit| (edit.key, edit.value)));
@@ -266,8 +266,8 @@ fn amended(
             None => value,
             Some(drafted) if value == base => drafted,
             Some(_) => {
-                let why = format!("This change of \"{key}\" conflicts with the one in draft {name:?}");
-                return Err(refuse(&why, "edit the key in the draft, or overwrite it there"));
+                let reason = format!("This change of \"{key}\" conflicts with the one in draft {name:?}");
+                return Err(refuse(&reason, "edit the key in the draft, or overwrite it there"));
             }
         };
         values.insert(key, value);

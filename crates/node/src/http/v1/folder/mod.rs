@@ -261,14 +261,14 @@ fn no_draft(prefix: &Key, name: &str) -> Failure {
 }
 
 /// 410. It names a key only if the client may see it.
-fn gone(why: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> Failure {
+fn gone(reason: &Unreachable, revision: u64, may_see: impl Fn(&Key) -> bool) -> Failure {
     let name = |key: &Key| if may_see(key) { format!("\"{key}\"") } else { "a key".into() };
-    let why = match why {
+    let reason = match reason {
         Unreachable::Unversioned => {
             "no rule kept versions of all these keys then. Set one with quorate kv rule set".into()
         }
         Unreachable::Dropped(key) => format!("{} has changed more often since than its rule keeps versions", name(key)),
         Unreachable::Erased(key) => format!("the value of {} was erased", name(key)),
     };
-    Failure::new(StatusCode::GONE, format!("Gone: revision {revision} is not stored any more, because {why}"))
+    Failure::new(StatusCode::GONE, format!("Gone: revision {revision} is not stored any more, because {reason}"))
 }

@@ -248,9 +248,9 @@ impl Selection {
                 let now = state.revision();
                 return Err(Failure::bad_request(format!("revision {at} is ahead of the store, which is at {now}")));
             }
-            Some(at) => {
-                state.keys_at(prefix, true, at).map_err(|why| gone(&why, at, |key| authorizer.key(key.as_bytes())))?
-            }
+            Some(at) => state
+                .keys_at(prefix, true, at)
+                .map_err(|reason| gone(&reason, at, |key| authorizer.key(key.as_bytes())))?,
         };
         let draft = self.draft(state)?;
         let since = self.since(state, authorizer).filter(|_| draft.is_none());

@@ -212,9 +212,9 @@ pub async fn publish(call: ServerCall) -> Outcome {
             state.rules().review_of(key).is_some() && authorizer.permissions().allows(Resource::Key, key, Access::Write)
         };
         if named.is_none() && state.edits_of(draft).any(needs_review) {
-            let why =
+            let reason =
                 "Missing parameter: ?revision= names the draft that you have reviewed, which its author can replace";
-            return Ok(Err(Failure::bad_request(why)));
+            return Ok(Err(Failure::bad_request(reason)));
         }
         Ok(check_whole(&call, state, state.edits_of(draft)).map(|()| draft.revision))
     };

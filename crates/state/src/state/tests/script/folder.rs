@@ -121,7 +121,7 @@ pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
                 Ok(then) => {
                     then.prefix(prefix).try_for_each(|(key, row)| writeln!(shown, "{key} = {:?}", row.value))?
                 }
-                Err(why) => writeln!(shown, "{why:?}")?,
+                Err(reason) => writeln!(shown, "{reason:?}")?,
             },
             (None, Some(since)) => writeln!(shown, "deleted {:?}", state.deleted_since(prefix, since))?,
             (None, None) => writeln!(shown, "revision {}", state.folder_revision(prefix))?,

@@ -138,7 +138,7 @@ fn an_import_does_not_begin_on_a_lock_and_its_copy_knows_no_session_of_the_sourc
     let mut cluster = Cluster::new();
     let session = cluster.open(5);
     cluster.write(session, create("/lock", Mode::Ephemeral)).unwrap();
-    assert!(matches!(cluster.begin_import("/lock", &[]), Err(why) if why.to_string().contains("conflicts")));
+    assert!(matches!(cluster.begin_import("/lock", &[]), Err(reason) if reason.to_string().contains("conflicts")));
 
     cluster.begin_import("/a", &[]).unwrap();
     let held = Znode { kind: Kind::Ephemeral(6), ..Znode::default() };

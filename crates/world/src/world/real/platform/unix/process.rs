@@ -13,7 +13,7 @@ pub fn run_main(_can_be_service: bool, main: fn() -> ExitCode) -> ExitCode {
 }
 
 /// Tells the operator of a Windows service why it ends. Here the service manager keeps standard error.
-pub fn report_failure(_why: &str) {}
+pub fn report_failure(_reason: &str) {}
 
 pub fn read_clock(clock: ClockId) -> Duration {
     let time = clock_gettime(clock);

@@ -29,9 +29,9 @@ pub(super) fn with_large_stack(main: fn() -> ExitCode) -> ExitCode {
 }
 
 /// Tells the operator of a service why it ends. A service has no standard error, so this goes to the event log.
-pub fn report_failure(why: &str) {
+pub fn report_failure(reason: &str) {
     if service::is_service() {
-        calls::log_event(service::NAME, why);
+        calls::log_event(service::NAME, reason);
     }
 }
 
