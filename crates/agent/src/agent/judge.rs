@@ -28,18 +28,18 @@ impl Judge {
     }
 
     /// Takes the next result, and returns the new status.
-    pub fn judge(&mut self, result: Status, standing: Status) -> Status {
+    pub fn judge(&mut self, result: Status, current: Status) -> Status {
         self.is_known = true;
         if result == Status::Critical {
             (self.good, self.bad) = (0, self.bad.saturating_add(1));
             match self.bad {
                 bad if bad >= self.critical => Status::Critical,
                 bad if bad >= self.warning => Status::Warning,
-                _ => standing,
+                _ => current,
             }
         } else {
             (self.good, self.bad) = (self.good.saturating_add(1), 0);
-            if self.good >= self.passing { result } else { standing }
+            if self.good >= self.passing { result } else { current }
         }
     }
 
@@ -106,7 +106,7 @@ mod tests {
     use super::*;
     use Status::{Critical, Passing, Warning};
 
-    fn standing(passing: u32, warning: u32, critical: u32, results: &[Status]) -> Vec<Status> {
+    fn statuses_after(passing: u32, warning: u32, critical: u32, results: &[Status]) -> Vec<Status> {
         let mut judge = Judge::of(&CheckDefinition {
             success_before_passing: passing,
             failures_before_warning: warning,
@@ -124,20 +124,23 @@ mod tests {
     #[test]
     fn without_thresholds_every_result_counts() {
         let results = [Passing, Critical, Warning, Passing, Critical];
-        assert_eq!(standing(0, 0, 0, &results), results);
+        assert_eq!(statuses_after(0, 0, 0, &results), results);
     }
 
     #[test]
     fn the_first_result_counts_and_later_ones_only_in_a_row() {
         let results = [Passing, Critical, Critical, Passing, Critical, Critical, Critical, Passing, Passing];
         let stands = [Passing, Passing, Passing, Passing, Passing, Passing, Critical, Critical, Passing];
-        assert_eq!(standing(2, 0, 3, &results), stands);
-        assert_eq!(standing(0, 0, 30, &[Critical, Passing, Critical]), [Critical, Passing, Passing]);
+        assert_eq!(statuses_after(2, 0, 3, &results), stands);
+        assert_eq!(statuses_after(0, 0, 30, &[Critical, Passing, Critical]), [Critical, Passing, Passing]);
     }
 
     #[test]
     fn a_check_may_warn_before_it_is_critical() {
-        assert_eq!(standing(0, 1, 3, &[Passing, Critical, Critical, Critical]), [Passing, Warning, Warning, Critical]);
+        assert_eq!(
+            statuses_after(0, 1, 3, &[Passing, Critical, Critical, Critical]),
+            [Passing, Warning, Warning, Critical]
+        );
     }
 
     #[test]

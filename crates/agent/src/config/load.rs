@@ -32,7 +32,7 @@ pub async fn load_config(world: &World, flags: &Flags) -> Result<Config> {
     warnings.extend(merged.warnings());
     let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev, &mut warnings)).await?;
     let read = rules::Read::new(&merged, &*world.net);
-    warnings.extend(secrets::check(&read, secrets::standing(world, &read, managed.is_some() || flags.dev).await)?);
+    warnings.extend(secrets::check(&read, secrets::host_stage(world, &read, managed.is_some() || flags.dev).await)?);
     let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
     config.managed = managed.map(Box::new);
     config.dns.recursors = dns::recursors(&read, world).await?;

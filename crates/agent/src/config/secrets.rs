@@ -100,7 +100,7 @@ async fn has_run_consul(world: &World, dir: &Path) -> bool {
 
 /// What a host is, as far as its empty secrets matter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Standing {
+pub(super) enum HostStage {
     /// Its cluster provides its secrets, or it is a server of `-dev`.
     Provided,
     /// It has been in a cluster, so it must start again after an upgrade.
@@ -108,11 +108,11 @@ pub(super) enum Standing {
     New,
 }
 
-pub(super) async fn standing(world: &World, read: &Read<'_>, is_provided: bool) -> Standing {
+pub(super) async fn host_stage(world: &World, read: &Read<'_>, is_provided: bool) -> HostStage {
     match read.text("data_dir").map(Path::new) {
-        _ if is_provided => Standing::Provided,
-        Some(dir) if has_been_member(world, dir).await => Standing::Member,
-        _ => Standing::New,
+        _ if is_provided => HostStage::Provided,
+        Some(dir) if has_been_member(world, dir).await => HostStage::Member,
+        _ => HostStage::New,
     }
 }
 
@@ -120,7 +120,7 @@ pub(super) async fn standing(world: &World, read: &Read<'_>, is_provided: bool) 
 ///
 /// # Errors
 /// A new host would run without the protection that its operator has tried to turn on.
-pub(super) fn check(read: &Read, standing: Standing) -> Result<Vec<String>> {
+pub(super) fn check(read: &Read, stage: HostStage) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (key, setting) in read.merged.settings() {
         let Some(purpose) = purpose(key) else { continue };
@@ -130,9 +130,9 @@ pub(super) fn check(read: &Read, standing: Standing) -> Result<Vec<String>> {
             warnings.push(format!("{place}: a password begins or ends with white space, which clients must send too"));
         }
         let is_empty = texts(key, &mut value).iter().any(|text| text.as_str() == Some(""));
-        let Some(risk) = risk(read, purpose, standing).filter(|_| is_empty) else { continue };
+        let Some(risk) = risk(read, purpose, stage).filter(|_| is_empty) else { continue };
         let message = format!("{risk}: give it a value, or remove it if that is intended");
-        if standing == Standing::New && is_mistake(read, purpose, setting) {
+        if stage == HostStage::New && is_mistake(read, purpose, setting) {
             return Err(read.wrong(key.path, message));
         }
         warnings.push(format!("{place}: {message}"));
@@ -145,10 +145,10 @@ fn is_set(read: &Read, key: &str) -> bool {
 }
 
 /// `None` if an empty secret weakens nothing.
-fn risk(read: &Read, purpose: Purpose, standing: Standing) -> Option<&'static str> {
+fn risk(read: &Read, purpose: Purpose, stage: HostStage) -> Option<&'static str> {
     match purpose {
         Purpose::ClientToken => Some("has an empty token, so that client gets the rights of clients without a token"),
-        _ if standing == Standing::Provided => None,
+        _ if stage == HostStage::Provided => None,
         Purpose::Enrollment => Some("is empty, so this host gets neither TLS nor access control from a join token"),
         Purpose::GossipKey => Some("is empty, so it does not encrypt the traffic between agents"),
         Purpose::TlsKey if !is_set(read, "tls.defaults.key_file") => Some("is empty, so it turns on no TLS"),

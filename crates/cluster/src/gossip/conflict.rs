@@ -21,12 +21,12 @@ use crate::world::ProblemKind;
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Claim {
     pub(super) info: MemberInfo,
-    pub(super) standing: Standing,
+    pub(super) rank: ClaimRank,
 }
 
 /// How good a claim is, the best first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) enum Standing {
+pub(super) enum ClaimRank {
     /// A member since this wall time. Clocks only matter if both hosts have managed to join.
     Joined(u64),
     /// A member that was too busy to say since when.
@@ -38,8 +38,8 @@ pub(super) enum Standing {
 
 impl Claim {
     fn beats(&self, other: &Claim) -> bool {
-        let rank = |Claim { info, standing }: &Claim| (*standing, info.generation, info.run_id);
-        rank(self) < rank(other)
+        let order = |Claim { info, rank }: &Claim| (*rank, info.generation, info.run_id);
+        order(self) < order(other)
     }
 }
 
@@ -60,7 +60,7 @@ fn conflict(first: &MemberInfo, second: &MemberInfo) -> Error {
 
 impl Core {
     pub(super) fn claim(&self) -> Claim {
-        Claim { info: self.swim.identity().clone(), standing: self.standing }
+        Claim { info: self.swim.identity().clone(), rank: self.rank }
     }
 
     /// Others may remember a newer generation of this node, if its clock was set back or its data was lost.
@@ -122,8 +122,8 @@ impl Inner {
         }
         let mut core = self.core();
         if core.withdrawn_for.take().is_some() {
-            debug_assert_eq!(core.standing, Standing::Withdrawn, "only this step ends a withdrawal");
-            core.standing = Standing::Joining;
+            debug_assert_eq!(core.rank, ClaimRank::Withdrawn, "only this step ends a withdrawal");
+            core.rank = ClaimRank::Joining;
         }
         Ok(())
     }
@@ -159,7 +159,7 @@ impl Inner {
                 if matches!(&known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_))) {
                     return None;
                 }
-                Claim { info: known.map_or_else(|_| info.clone(), |known| known.own), standing: Standing::Unstated }
+                Claim { info: known.map_or_else(|_| info.clone(), |known| known.own), rank: ClaimRank::Unstated }
             }
             Outcome::Foreign(_) | Outcome::Silent => return None,
         };
@@ -168,7 +168,7 @@ impl Inner {
             return None;
         }
         // A host that has moved can still answer at its old address.
-        (claim.info.address == info.address && claim.standing != Standing::Withdrawn).then_some(claim)
+        (claim.info.address == info.address && claim.rank != ClaimRank::Withdrawn).then_some(claim)
     }
 
     /// Both hosts call this with the same two claims.
@@ -179,13 +179,13 @@ impl Inner {
             false => self.report(&other.info, &own.info),
         }
         self.update(|core, _, output| {
-            if first && matches!(other.standing, Standing::Joined(_)) {
+            if first && matches!(other.rank, ClaimRank::Joined(_)) {
                 // Some members have the other info.
                 core.raise_generation(other.info.generation, output);
-            } else if !first && core.standing != Standing::Withdrawn {
+            } else if !first && core.rank != ClaimRank::Withdrawn {
                 probe!("a host leaves its node id to another host");
                 self.forget_members(core, output);
-                (core.standing, core.withdrawn_for) = (Standing::Withdrawn, Some(other.info.clone()));
+                (core.rank, core.withdrawn_for) = (ClaimRank::Withdrawn, Some(other.info.clone()));
             }
         })
         .await;

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use tokio::sync::watch;
 
-use super::conflict::Standing;
+use super::conflict::ClaimRank;
 use super::exchange::{read, write};
 use super::member_info::Gone;
 use super::{Inner, Member, distance, swim};
@@ -89,7 +89,7 @@ impl Inner {
     /// this node needs an exchange to join.
     fn digest(&self) -> Option<Digest> {
         let core = self.core();
-        let Standing::Joined(_) = core.standing else { return None };
+        let ClaimRank::Joined(_) = core.rank else { return None };
         let known = swim::state(&core.swim);
         drop(core);
         let mut members = Vec::from_iter(known.iter().map(|member| (member.id(), swim::lives(member))));

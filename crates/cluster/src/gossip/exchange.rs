@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::area::Area;
-use super::conflict::Standing;
+use super::conflict::ClaimRank;
 use super::datacenters::DescribeResponse;
 use super::join::{LOCATE, LOCATE_WAN, locate_response, locate_wan_response};
 use super::member_info::{Gone, MemberInfo};
@@ -193,10 +193,10 @@ impl Inner {
     async fn merge(&self, peer: &MemberInfo, cluster: Option<Uuid>, updates: Vec<(Known, Duration)>) -> Result<()> {
         self.update(|core, now, output| {
             self.check_cluster(cluster)?;
-            match core.standing {
-                Standing::Withdrawn => return Err(withdrawn()),
-                Standing::Joining => core.standing = Standing::Joined(self.world.clock.wall().0),
-                Standing::Joined(_) | Standing::Unstated => {}
+            match core.rank {
+                ClaimRank::Withdrawn => return Err(withdrawn()),
+                ClaimRank::Joining => core.rank = ClaimRank::Joined(self.world.clock.wall().0),
+                ClaimRank::Joined(_) | ClaimRank::Unstated => {}
             }
             let capacity = Memory::of(&self.world).members();
             for (member, age) in updates {
@@ -238,7 +238,7 @@ impl Inner {
     /// Nobody answers there, the node belongs to another datacenter or cluster, or a member has the id of this node.
     pub(super) async fn exchange(&self, with: SocketAddr) -> Result<(), RpcError> {
         // A newcomer reads before it shows its info. So it displaces no host with its id, and enters only one cluster.
-        if !matches!(self.core().standing, Standing::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
+        if !matches!(self.core().rank, ClaimRank::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
             let known = self.peek(with, self.identity.cluster()).await?;
             self.adopt(known.cluster, &known.members).map_err(RpcError::Answered)?;
             self.check_id(&known.members).await.map_err(RpcError::Answered)?;
@@ -308,7 +308,7 @@ impl rpc::Service for Service {
             (_, None) => return locate_wan_response(None),
         };
         match call {
-            EXCHANGE if inner.core().standing == Standing::Withdrawn => Err(withdrawn()),
+            EXCHANGE if inner.core().rank == ClaimRank::Withdrawn => Err(withdrawn()),
             EXCHANGE => {
                 let request = PushPullMessage::decode(&body)?;
                 let from = request.own.id;

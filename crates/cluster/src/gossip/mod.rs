@@ -64,7 +64,7 @@ use crate::world::{Instant, Socket, Task, World};
 use crate::{limits, rpc};
 
 use area::Area;
-use conflict::Standing;
+use conflict::ClaimRank;
 use detector::Detector;
 use distance::Place;
 use encryption::Encryption;
@@ -263,7 +263,7 @@ struct Core {
     timing: GossipLan,
     reconnect: Duration,
     detector: Detector,
-    standing: Standing,
+    rank: ClaimRank,
     /// The host to which this node has left its id.
     withdrawn_for: Option<MemberInfo>,
     servers: Servers,
@@ -280,7 +280,7 @@ impl Core {
             timing,
             reconnect,
             detector: Detector::default(),
-            standing: Standing::Joining,
+            rank: ClaimRank::Joining,
             withdrawn_for: None,
             servers: Servers::default(),
             revoked: BTreeSet::new(),

@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::Inner;
-use super::conflict::{Claim, Standing};
+use super::conflict::{Claim, ClaimRank};
 use super::detector::Probe;
 use super::exchange::{PROBE, read, write};
 use super::member_info::{Gone, MemberInfo};
@@ -74,7 +74,7 @@ impl Inner {
             (timeout.max(limits::TCP_PROBE_TIMEOUT), core.claim())
         };
         let foreign = match self.probe(info, &ProbeRequest { sender, challenger: None }, timeout).await {
-            Outcome::Answered(Some(Claim { standing: Standing::Withdrawn, .. })) | Outcome::Silent => None,
+            Outcome::Answered(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | Outcome::Silent => None,
             Outcome::Foreign(cluster) => Some(cluster),
             Outcome::Answered(claim) => {
                 probe!("a suspected member answers over TCP");
@@ -123,7 +123,7 @@ impl Inner {
         };
         let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
-            Outcome::Answered(Some(claim)) => claim.info.gone == Gone::No && claim.standing != Standing::Withdrawn,
+            Outcome::Answered(Some(claim)) => claim.info.gone == Gone::No && claim.rank != ClaimRank::Withdrawn,
             // If it leaves, it will be silent soon.
             Outcome::Answered(None) => true,
             Outcome::Foreign(_) | Outcome::Silent => false,

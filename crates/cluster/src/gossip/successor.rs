@@ -13,7 +13,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::area::Area;
-use super::conflict::Standing;
+use super::conflict::ClaimRank;
 use super::member_info::MemberInfo;
 use super::swim::{self, Known};
 use super::{Gossip, Inner, Life, Member, known};
@@ -191,7 +191,7 @@ impl Inner {
                 probe!("a client agent follows new servers");
                 probe!(!is_related(cluster, old), "a client agent follows a rebuilt cluster");
                 self.forget_members(core, output);
-                core.standing = core.standing.max(Standing::Joining);
+                core.rank = core.rank.max(ClaimRank::Joining);
                 self.identity.follow(cluster);
                 self.rpc_identity.follow(cluster);
                 debug_assert_eq!(core.swim.num_members(), 0, "no member is carried into another cluster");

@@ -17,7 +17,7 @@ use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
 use crate::limits;
-use crate::state::Standing;
+use crate::state::SessionStatus;
 use crate::world::Instant;
 
 /// The leases of one server. Empty unless it leads. A renewal takes logarithmic time.
@@ -91,12 +91,12 @@ impl Leases {
     /// created meanwhile may lie before that one, and must be [learned](Leases::learn).
     pub(super) fn load<I>(&mut self, most: usize, now: Instant, after: impl FnOnce(Option<Uuid>) -> I)
     where
-        I: Iterator<Item = (Uuid, Standing)>,
+        I: Iterator<Item = (Uuid, SessionStatus)>,
     {
         let Some(Loading { last }) = self.loading.take() else { return };
         probe!(last.is_some(), "a leader loads its leases in several steps");
-        for (count, (session, standing)) in (1..=most).zip(after(last)) {
-            self.learn(session, standing, now);
+        for (count, (session, status)) in (1..=most).zip(after(last)) {
+            self.learn(session, status, now);
             self.loading = (count == most).then_some(Loading { last: Some(session) });
         }
     }
@@ -117,33 +117,35 @@ impl Leases {
 
     /// Takes the state of a session after an entry of the log. A new session gets a lease, and the lease of an ended
     /// one is dropped.
-    pub fn learn(&mut self, session: Uuid, standing: Standing, now: Instant) {
+    pub fn learn(&mut self, session: Uuid, status: SessionStatus, now: Instant) {
         if self.term.is_none() {
             return;
         }
-        match standing {
-            Standing::Renewable(ttl) | Standing::Condemned(ttl) if !self.leases.contains_key(&session) => {
+        match status {
+            SessionStatus::Renewable(ttl) | SessionStatus::Condemned(ttl) if !self.leases.contains_key(&session) => {
                 self.begin(session, ttl, now);
             }
-            Standing::Renewable(_) | Standing::Condemned(_) => {}
-            Standing::Gone | Standing::Endless => self.forget(session),
+            SessionStatus::Renewable(_) | SessionStatus::Condemned(_) => {}
+            SessionStatus::Gone | SessionStatus::Endless => self.forget(session),
         }
     }
 
-    /// Renews a session. A majority must have confirmed this leader after the request arrived, and `standing` must come
+    /// Renews a session. A majority must have confirmed this leader after the request arrived, and `status` must come
     /// from a state after that (G1.1).
-    pub fn renew(&mut self, session: Uuid, standing: Standing, now: Instant) -> Renewal {
+    pub fn renew(&mut self, session: Uuid, status: SessionStatus, now: Instant) -> Renewal {
         if self.term.is_none() {
             return Renewal::Elsewhere;
         }
         probe!(self.is_ending(session), "a renewal arrives while the end of its session is proposed");
-        probe!(matches!(standing, Standing::Condemned(_)), "a condemned session is not renewed");
-        let ttl = match standing {
-            Standing::Gone => return Renewal::Gone,
-            Standing::Endless => return Renewal::Endless,
-            Standing::Renewable(_) | Standing::Condemned(_) if self.is_ending(session) => return Renewal::Undecided,
-            Standing::Condemned(_) => return Renewal::Refused,
-            Standing::Renewable(ttl) => ttl,
+        probe!(matches!(status, SessionStatus::Condemned(_)), "a condemned session is not renewed");
+        let ttl = match status {
+            SessionStatus::Gone => return Renewal::Gone,
+            SessionStatus::Endless => return Renewal::Endless,
+            SessionStatus::Renewable(_) | SessionStatus::Condemned(_) if self.is_ending(session) => {
+                return Renewal::Undecided;
+            }
+            SessionStatus::Condemned(_) => return Renewal::Refused,
+            SessionStatus::Renewable(ttl) => ttl,
         };
         self.begin(session, ttl, now);
         debug_assert_eq!(self.left(session, now), Some(ttl), "G1: a renewal grants another time than the lease has");
@@ -257,7 +259,7 @@ mod tests {
     use super::*;
 
     const TTL: Duration = Duration::from_secs(10);
-    const ALIVE: Standing = Standing::Renewable(TTL);
+    const ALIVE: SessionStatus = SessionStatus::Renewable(TTL);
 
     fn session(number: u128) -> Uuid {
         Uuid::from_u128(number)
@@ -288,10 +290,10 @@ mod tests {
     #[test]
     fn a_renewal_is_granted_only_to_a_session_that_the_state_has() {
         let mut leases = leader();
-        assert_eq!(leases.renew(session(1), Standing::Gone, at(1)), Renewal::Gone, "whatever the leases say");
-        assert_eq!(leases.renew(session(2), Standing::Gone, at(1)), Renewal::Gone);
+        assert_eq!(leases.renew(session(1), SessionStatus::Gone, at(1)), Renewal::Gone, "whatever the leases say");
+        assert_eq!(leases.renew(session(2), SessionStatus::Gone, at(1)), Renewal::Gone);
         assert_eq!(leases.renew(session(2), ALIVE, at(1)), Renewal::Granted(TTL), "whatever the leases say");
-        assert_eq!(leases.renew(session(3), Standing::Endless, at(1)), Renewal::Endless);
+        assert_eq!(leases.renew(session(3), SessionStatus::Endless, at(1)), Renewal::Endless);
         assert_eq!(leases.count(), 2, "a session without a TTL has no lease");
     }
 
@@ -318,9 +320,9 @@ mod tests {
     #[test]
     fn changes_and_renewals_between_the_steps_of_loading_are_not_lost() {
         let mut state = BTreeMap::from_iter((1..=6).map(|number| (session(number), ALIVE)));
-        state.insert(session(2), Standing::Endless);
+        state.insert(session(2), SessionStatus::Endless);
         let mut leases = Leases::unloaded(5);
-        let load = |leases: &mut Leases, state: &BTreeMap<Uuid, Standing>, millis| {
+        let load = |leases: &mut Leases, state: &BTreeMap<Uuid, SessionStatus>, millis| {
             let after = |last| state.clone().into_iter().filter(move |(id, _)| Some(*id) > last);
             leases.load(2, at(millis), after);
             (leases.count(), leases.is_loading())
@@ -329,8 +331,8 @@ mod tests {
         assert_eq!(leases.renew(session(6), ALIVE, at(1)), Renewal::Granted(TTL));
         state.retain(|id, _| ![session(2), session(3)].contains(id));
         state.insert(session(0), ALIVE);
-        for (number, standing) in [(2, Standing::Gone), (3, Standing::Gone), (0, ALIVE)] {
-            leases.learn(session(number), standing, at(2));
+        for (number, status) in [(2, SessionStatus::Gone), (3, SessionStatus::Gone), (0, ALIVE)] {
+            leases.learn(session(number), status, at(2));
         }
         assert_eq!([3, 4].map(|millis| load(&mut leases, &state, millis)), [(5, true), (5, false)]);
         let left = [0, 1, 3, 4, 5, 6].map(|number| leases.left(session(number), at(10_000)).map(|it| it.as_millis()));
@@ -343,7 +345,7 @@ mod tests {
         let max_wait = |leases: &Leases, number, millis| leases.max_wait(session(number), at(millis), 50).as_millis();
         assert_eq!([0, 1_999, 2_000, 3_999, 4_000].map(|millis| max_wait(&leases, 1, millis)), [0, 0, 200, 200, 0]);
         assert_eq!(max_wait(&leases, 2, 3_000), 0, "it is not loaded");
-        leases.learn(session(2), Standing::Renewable(TTL * 100), at(0));
+        leases.learn(session(2), SessionStatus::Renewable(TTL * 100), at(0));
         leases.renew(session(1), ALIVE, at(300_000));
         let later = [303_999, 304_000].map(|millis| max_wait(&leases, 2, millis));
         assert_eq!(later, [20_000, 0], "its client may renew session 1 next");
@@ -366,10 +368,10 @@ mod tests {
     fn a_renewal_waits_while_the_end_is_undecided() {
         let mut leases = leader();
         let [expiry] = leases.expire(at(10_000), 9)[..] else { panic!("it has run out") };
-        for standing in [ALIVE, Standing::Condemned(TTL)] {
-            assert_eq!(leases.renew(session(1), standing, at(10_001)), Renewal::Undecided);
+        for status in [ALIVE, SessionStatus::Condemned(TTL)] {
+            assert_eq!(leases.renew(session(1), status, at(10_001)), Renewal::Undecided);
         }
-        assert_eq!(leases.renew(session(1), Standing::Gone, at(10_002)), Renewal::Gone, "applied");
+        assert_eq!(leases.renew(session(1), SessionStatus::Gone, at(10_002)), Renewal::Gone, "applied");
         leases.decided(expiry, at(10_003));
         assert_eq!(leases.renew(session(1), ALIVE, at(10_004)), Renewal::Granted(TTL), "discarded");
         assert_eq!(leases.next(), Some(at(20_004)));
@@ -379,8 +381,8 @@ mod tests {
     fn a_condemned_session_is_not_renewed_and_ends_with_its_last_lease() {
         let mut leases = leader();
         leases.renew(session(1), ALIVE, at(2_000));
-        assert_eq!(leases.renew(session(1), Standing::Condemned(TTL), at(5_000)), Renewal::Refused);
-        leases.learn(session(1), Standing::Condemned(TTL), at(6_000));
+        assert_eq!(leases.renew(session(1), SessionStatus::Condemned(TTL), at(5_000)), Renewal::Refused);
+        leases.learn(session(1), SessionStatus::Condemned(TTL), at(6_000));
         assert_eq!(leases.next(), Some(at(12_000)));
         assert_eq!(leases.expire(at(12_000), 9).len(), 1);
     }
@@ -390,8 +392,8 @@ mod tests {
         let mut leases = leader();
         leases.learn(session(2), ALIVE, at(1_000));
         assert_eq!(leases.expire(at(10_000), 9).len(), 1);
-        leases.learn(session(1), Standing::Gone, at(10_001));
-        leases.learn(session(2), Standing::Gone, at(10_002));
+        leases.learn(session(1), SessionStatus::Gone, at(10_001));
+        leases.learn(session(2), SessionStatus::Gone, at(10_002));
         assert_eq!((leases.count(), leases.queue.len()), (0, 0));
     }
 
@@ -447,20 +449,20 @@ mod tests {
                         model.entry(number).or_insert(now + TTL);
                     }
                     Step::Learn(number, false) => {
-                        leases.learn(session(number), Standing::Gone, now);
+                        leases.learn(session(number), SessionStatus::Gone, now);
                         model.remove(&number);
                         undecided.retain(|expiry| expiry.session != session(number));
                     }
                     Step::Renew(number) => {
                         let there = model.contains_key(&number);
-                        let standing = if there { ALIVE } else { Standing::Gone };
+                        let status = if there { ALIVE } else { SessionStatus::Gone };
                         let ending = undecided.iter().any(|expiry| expiry.session == session(number));
                         let expected = match (there, ending) {
                             (false, _) => Renewal::Gone,
                             (true, true) => Renewal::Undecided,
                             (true, false) => Renewal::Granted(TTL),
                         };
-                        prop_assert_eq!(leases.renew(session(number), standing, now), expected);
+                        prop_assert_eq!(leases.renew(session(number), status, now), expected);
                         if expected == Renewal::Granted(TTL) {
                             model.insert(number, now + TTL);
                         }
@@ -476,7 +478,7 @@ mod tests {
                     Step::Decide(ended) => {
                         let Some(expiry) = undecided.pop() else { continue };
                         if ended {
-                            leases.learn(expiry.session, Standing::Gone, now);
+                            leases.learn(expiry.session, SessionStatus::Gone, now);
                             model.remove(&expiry.session.as_u128());
                         } else {
                             model.insert(expiry.session.as_u128(), now + TTL);

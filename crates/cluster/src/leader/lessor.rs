@@ -7,7 +7,7 @@
 //! Consul's sessions, etcd's leases and ZooKeeper's sessions have a [`Lessor`] each, and one policy (G1):
 //!
 //! - A lease ends no earlier than its whole time after the last acknowledged sign of life, and soon after that.
-//!   [`Leased::standing`] gives that time, and nothing but a request of the client causes a renewal.
+//!   [`Leased::status`] gives that time, and nothing but a request of the client causes a renewal.
 //! - A renewal needs a token that exists and has the permission. The server of the client checks that before it asks here.
 //! - After a restore or a recovery, no rival gets what a holder may still rely on. From the seal on, nothing is renewed.
 //!   The state then ends or condemns the leases that have lost something, and delays their locks by their whole time.
@@ -33,7 +33,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::{Observer, Raft, View};
 use crate::state::cursor::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
-use crate::state::{self, Command, SessionRow, Standing, State, Subject, Touched, etcd, zookeeper};
+use crate::state::{self, Command, SessionRow, SessionStatus, State, Subject, Touched, etcd, zookeeper};
 use crate::sync::MutexExt;
 use crate::world::retry::Retry;
 use crate::world::{FaultPoint, Instant, World};
@@ -44,7 +44,7 @@ pub(super) trait Leased: Sized + Send + Sync + 'static {
     const SUBJECT: Subject;
 
     fn find(state: &State, id: Uuid) -> Option<Self>;
-    fn standing(state: &State, id: Uuid) -> Standing;
+    fn status(state: &State, id: Uuid) -> SessionStatus;
     /// The ids behind one, which need not exist any more.
     fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid>;
     fn expire(id: Uuid, term: u64) -> Command;
@@ -57,8 +57,8 @@ impl Leased for SessionRow {
         state.sessions().get(id).map(|row| SessionRow::clone(row))
     }
 
-    fn standing(state: &State, id: Uuid) -> Standing {
-        state.standing(id)
+    fn status(state: &State, id: Uuid) -> SessionStatus {
+        state.session_status(id)
     }
 
     fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
@@ -77,7 +77,7 @@ impl Leased for etcd::Lease {
         state.etcd().lease_of(timer)
     }
 
-    fn standing(state: &State, timer: Uuid) -> Standing {
+    fn status(state: &State, timer: Uuid) -> SessionStatus {
         state.etcd_standing(timer)
     }
 
@@ -97,8 +97,8 @@ impl Leased for zookeeper::Session {
         state.zookeeper().session(timer).map(|session| Self::clone(session))
     }
 
-    fn standing(state: &State, timer: Uuid) -> Standing {
-        state.zookeeper().session(timer).map_or(Standing::Gone, |session| Standing::Renewable(session.life()))
+    fn status(state: &State, timer: Uuid) -> SessionStatus {
+        state.zookeeper().session(timer).map_or(SessionStatus::Gone, |session| SessionStatus::Renewable(session.life()))
     }
 
     fn ids_after(state: &State, last: Option<Uuid>) -> impl Iterator<Item = Uuid> {
@@ -164,9 +164,9 @@ impl<R: Leased> Lessor<R> {
     pub(super) fn left(&self, state: &State, sessions: &[Uuid]) -> Result<Vec<Option<Duration>>> {
         let (leases, now) = (self.hold(), self.world.clock.now());
         leases.term().ok_or_else(|| Error::Retry(NO_LEADER.into()))?;
-        let unloaded = |session| match leases.is_loading().then(|| R::standing(state, session))? {
-            Standing::Renewable(ttl) | Standing::Condemned(ttl) => Some(ttl),
-            Standing::Gone | Standing::Endless => None,
+        let unloaded = |session| match leases.is_loading().then(|| R::status(state, session))? {
+            SessionStatus::Renewable(ttl) | SessionStatus::Condemned(ttl) => Some(ttl),
+            SessionStatus::Gone | SessionStatus::Endless => None,
         };
         Ok(sessions.iter().map(|session| leases.left(*session, now).or_else(|| unloaded(*session))).collect())
     }
@@ -220,9 +220,9 @@ impl<R: Leased> Lessor<R> {
             return (Renewal::Undecided, None);
         }
         let loaded = leases.count();
-        let renewal = leases.renew(session, R::standing(state, session), self.world.clock.now());
+        let renewal = leases.renew(session, R::status(state, session), self.world.clock.now());
         debug_assert!(
-            !matches!(renewal, Renewal::Granted(_)) || matches!(R::standing(state, session), Standing::Renewable(_)),
+            !matches!(renewal, Renewal::Granted(_)) || matches!(R::status(state, session), SessionStatus::Renewable(_)),
             "G1: a session is renewed against the state"
         );
         if leases.count() > loaded {
@@ -271,7 +271,7 @@ impl<R: Leased> Lessor<R> {
             // The state is read under the lock, so later states are learned after this. The clock is read after the
             // state, so no lease begins before its session was created.
             let (view, now) = (newest(), self.world.clock.now());
-            let after = |last| R::ids_after(&view.state, last).map(|id| (id, R::standing(&view.state, id)));
+            let after = |last| R::ids_after(&view.state, last).map(|id| (id, R::status(&view.state, id)));
             leases.load(self.world.entropy.portion(limits::LEASES_AT_ONCE), now, after);
             probe!(leases.count() > 0, "a leader inherits leases");
             expensive_check(|| Self::assert_matches(leases, &view.state));
@@ -284,7 +284,8 @@ impl<R: Leased> Lessor<R> {
         if leases.term().is_none() || leases.is_loading() {
             return;
         }
-        let has_ttl = |id: &Uuid| matches!(R::standing(state, *id), Standing::Renewable(_) | Standing::Condemned(_));
+        let has_ttl =
+            |id: &Uuid| matches!(R::status(state, *id), SessionStatus::Renewable(_) | SessionStatus::Condemned(_));
         let sessions = Vec::from_iter(R::ids_after(state, None).filter(has_ttl));
         for id in &sessions {
             assert!(leases.left(*id, Instant::default()).is_some(), "G4: {:?} {id} would never expire", R::SUBJECT);
@@ -380,9 +381,9 @@ impl<R: Leased> Observer for Lessor<R> {
         // A heavy entry is published on another thread. Raft's thread gets the lock while that one looks up a step.
         while ids.peek().is_some() {
             let step =
-                Vec::from_iter(ids.by_ref().take(limits::LEASES_AT_ONCE).map(|id| (id, R::standing(&view.state, id))));
+                Vec::from_iter(ids.by_ref().take(limits::LEASES_AT_ONCE).map(|id| (id, R::status(&view.state, id))));
             let now = self.world.clock.now();
-            self.update(|leases| step.into_iter().for_each(|(id, standing)| leases.learn(id, standing, now)));
+            self.update(|leases| step.into_iter().for_each(|(id, status)| leases.learn(id, status, now)));
         }
         expensive_check(|| Self::assert_matches(&self.hold(), &view.state));
         self.decided.notify_waiters();

@@ -13,7 +13,7 @@ use super::migration::Record;
 use super::restore::Stage;
 use super::session::SERF_HEALTH;
 use super::txn::Operation;
-use super::{Command, Key, Standing, State, Subject, etcd, zookeeper};
+use super::{Command, Key, SessionStatus, State, Subject, etcd, zookeeper};
 
 /// The leases of one state that the commands after it may end. All calls must pass that state.
 #[derive(Debug, Clone, Default)]
@@ -37,16 +37,16 @@ impl LeaseEnds {
             _ if self.all || self.ids.contains(&id) => false,
             Subject::Session => state.sessions.get(id).is_some_and(|row| {
                 let node = node_key(&row.session.node);
-                let needs_checks = match state.standing(id) {
-                    Standing::Renewable(_) => row.session.checks().any(|check| check != SERF_HEALTH),
-                    Standing::Endless => true,
-                    Standing::Gone | Standing::Condemned(_) => return false,
+                let needs_checks = match state.session_status(id) {
+                    SessionStatus::Renewable(_) => row.session.checks().any(|check| check != SERF_HEALTH),
+                    SessionStatus::Endless => true,
+                    SessionStatus::Gone | SessionStatus::Condemned(_) => return false,
                 };
                 !(self.nodes.contains(&node) || (needs_checks && self.checks.contains(&node)))
                     && self.breaches.spare(state, id)
             }),
             Subject::EtcdLease => {
-                matches!(state.etcd_standing(id), Standing::Renewable(_))
+                matches!(state.etcd_standing(id), SessionStatus::Renewable(_))
                     && state.etcd.lease_of(id).is_some_and(|lease| !self.etcd.contains(&lease.id))
             }
             Subject::ZooKeeperSession => state.zookeeper.session(id).is_some_and(|it| !self.zookeeper.contains(&it.id)),

@@ -116,7 +116,7 @@ pub use queue::{Queues, Waiter};
 pub use quota::Quota;
 pub use recovery::RestoreDelay;
 pub use revoked::RevokedHold;
-pub use session::{Session, SessionRow, SessionTable, Standing};
+pub use session::{Session, SessionRow, SessionStatus, SessionTable};
 pub use stored::{Loader, StoredRow};
 pub use subject::Subject;
 

@@ -92,7 +92,7 @@ impl Row for SessionRow {
 
 /// Whether a session can be renewed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum SessionStatus {
     /// It does not exist.
     Gone,
     /// It has no TTL, so it needs no renewal.
@@ -161,21 +161,21 @@ fn id_of(key: &Key) -> Uuid {
 }
 
 impl State {
-    pub fn standing(&self, id: Uuid) -> Standing {
+    pub fn session_status(&self, id: Uuid) -> SessionStatus {
         let Some(row) = self.sessions.get(id) else {
-            return self.revoked.life_of(id).map_or(Standing::Gone, Standing::Condemned);
+            return self.revoked.life_of(id).map_or(SessionStatus::Gone, SessionStatus::Condemned);
         };
         let session = &row.session;
         // `serfHealth` only says that the node does not answer. A renewal proves that the client is alive.
         let mut named = session.checks().filter(|check| *check != SERF_HEALTH);
         match () {
-            () if session.ttl.is_zero() => Standing::Endless,
+            () if session.ttl.is_zero() => SessionStatus::Endless,
             () if self.sessions.owners.is_remote(id) && named.clone().next().is_none() => {
-                Standing::Renewable(session.life())
+                SessionStatus::Renewable(session.life())
             }
-            () if self.catalog.node(&session.node).is_none() => Standing::Condemned(session.life()),
-            () if named.any(|check| !self.passes(&session.node, check)) => Standing::Condemned(session.life()),
-            () => Standing::Renewable(session.life()),
+            () if self.catalog.node(&session.node).is_none() => SessionStatus::Condemned(session.life()),
+            () if named.any(|check| !self.passes(&session.node, check)) => SessionStatus::Condemned(session.life()),
+            () => SessionStatus::Renewable(session.life()),
         }
     }
 
@@ -217,7 +217,7 @@ impl State {
     /// Creates a session with an id that the proposer drew.
     pub(super) fn create_session(&mut self, id: Uuid, session: &Session, step: &mut Step<'_>) -> Result<Reply> {
         check(session)?;
-        if id.is_nil() || self.standing(id) != Standing::Gone {
+        if id.is_nil() || self.session_status(id) != SessionStatus::Gone {
             return Err(Refusal::SessionIdTaken { id });
         }
         let node = self.catalog.node(&session.node);

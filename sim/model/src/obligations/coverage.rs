@@ -49,7 +49,7 @@ struct Row {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Standing {
+enum CoverageStatus {
     Met,
     Scripted,
     Excepted,
@@ -57,12 +57,12 @@ enum Standing {
 }
 
 impl Row {
-    fn standing(&self) -> Standing {
+    fn status(&self) -> CoverageStatus {
         match self {
-            Row { random: 1.., .. } => Standing::Met,
-            Row { fixed: 1.., is_scripted: true, .. } => Standing::Scripted,
-            Row { is_excepted: true, .. } => Standing::Excepted,
-            _ => Standing::Missing,
+            Row { random: 1.., .. } => CoverageStatus::Met,
+            Row { fixed: 1.., is_scripted: true, .. } => CoverageStatus::Scripted,
+            Row { is_excepted: true, .. } => CoverageStatus::Excepted,
+            _ => CoverageStatus::Missing,
         }
     }
 }
@@ -79,7 +79,7 @@ impl Coverage {
 
     /// What no random request has reached, unless the lists allow that.
     pub fn missing(&self) -> impl Iterator<Item = &Item> {
-        self.0.iter().filter(|row| row.standing() == Standing::Missing).map(|row| &row.item)
+        self.0.iter().filter(|row| row.status() == CoverageStatus::Missing).map(|row| &row.item)
     }
 
     /// What is listed as scripted, although no fixed request has reached it.
@@ -90,9 +90,9 @@ impl Coverage {
     /// The sums of each kind, and the items that need attention. `verbose` adds all counts.
     pub fn table(&self, verbose: bool) -> String {
         let line = |title: &str, rows: &[Row]| {
-            let all = [Standing::Met, Standing::Scripted, Standing::Excepted, Standing::Missing];
-            let counts =
-                all.map(|wanted| format!("{:>10}", rows.iter().filter(|row| row.standing() == wanted).count()));
+            let all =
+                [CoverageStatus::Met, CoverageStatus::Scripted, CoverageStatus::Excepted, CoverageStatus::Missing];
+            let counts = all.map(|wanted| format!("{:>10}", rows.iter().filter(|row| row.status() == wanted).count()));
             format!("  {title:<26}{}\n", counts.concat())
         };
         let mut text =
@@ -104,7 +104,7 @@ impl Coverage {
         text += &self.section("reached", |row| verbose && row.random + row.fixed > 0);
         text += &self.section("listed as scripted, but met", |row| row.is_scripted && row.random > 0);
         text += &self.section("excepted, but reached", |row| row.is_excepted && row.random + row.fixed > 0);
-        text + &self.section("missing", |row| row.standing() == Standing::Missing)
+        text + &self.section("missing", |row| row.status() == CoverageStatus::Missing)
     }
 
     fn section(&self, title: &str, has: impl Fn(&Row) -> bool) -> String {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::plan::Standing;
+use super::plan::ServerStatus;
 use crate::gossip::Life;
 use crate::limits;
 use crate::raft::Contact;
@@ -79,7 +79,7 @@ impl Health {
     }
 
     /// The condition of a server, for the decision.
-    pub fn of(&self, Look { contact, replica, .. }: &Look<'_>, now: Instant) -> Standing {
+    pub fn of(&self, Look { contact, replica, .. }: &Look<'_>, now: Instant) -> ServerStatus {
         let server = &contact.server;
         let record = self.servers.get(&server.id);
         let dead = |record: &Record| {
@@ -87,7 +87,7 @@ impl Health {
             let grace = if record.stranger { limits::UNKNOWN_NODE_GRACE } else { Duration::ZERO };
             now.since(record.missed?).checked_sub(grace)
         };
-        Standing {
+        ServerStatus {
             id: server.id,
             leader: server.leader,
             voter: server.voter,
@@ -148,7 +148,7 @@ mod tests {
             let looks = [look(&leader, life.map(|_| Life::Alive)), look(&other, life)];
             self.0.look(&CONFIG, HEARTBEAT, &looks, now);
             assert!(self.0.of(&looks[0], now).healthy.is_some(), "a leader is healthy");
-            let Standing { healthy, dead, .. } = self.0.of(&looks[1], now);
+            let ServerStatus { healthy, dead, .. } = self.0.of(&looks[1], now);
             (healthy.map(|time| time.as_secs()), dead.map(|time| time.as_secs()))
         }
 

@@ -31,7 +31,7 @@ use crate::raft::{Roster, Server};
 use crate::sync::{Mutex, MutexExt};
 
 use health::{Health, Look};
-use plan::{Standing, Step};
+use plan::{ServerStatus, Step};
 
 /// The health of all servers, as their leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -135,22 +135,22 @@ impl Pilot {
         let looks: Vec<Look<'_>> = looks.collect();
         let now = world.clock.now();
         self.health.look(&config, raft.heartbeat(), &looks, now);
-        let standings: Vec<Standing> = looks.iter().map(|look| self.health.of(look, now)).collect();
-        inner.reported.set(Some(self.report(inner, &looks, &standings)));
-        match plan::next(&config, &standings) {
+        let statuses: Vec<ServerStatus> = looks.iter().map(|look| self.health.of(look, now)).collect();
+        inner.reported.set(Some(self.report(inner, &looks, &statuses)));
+        match plan::next(&config, &statuses) {
             Some(step) => execute(inner, &roster, step).await.map(|()| true),
             None => Ok(false),
         }
     }
 
-    fn report(&self, inner: &Inner, looks: &[Look<'_>], standings: &[Standing]) -> ServerHealthResponse {
+    fn report(&self, inner: &Inner, looks: &[Look<'_>], statuses: &[ServerStatus]) -> ServerHealthResponse {
         let (now, wall) = (inner.world.clock.now(), inner.world.clock.wall().0);
-        let condition = |(look, standing): (&Look<'_>, &Standing)| {
-            let lasts = self.health.since(standing.id).map(|since| now.since(since)).unwrap_or_default();
+        let condition = |(look, status): (&Look<'_>, &ServerStatus)| {
+            let lasts = self.health.since(status.id).map(|since| now.since(since)).unwrap_or_default();
             Condition {
                 server: look.contact.server.clone(),
-                read_replica: standing.replica == Some(true),
-                healthy: standing.healthy.is_some(),
+                read_replica: status.replica == Some(true),
+                healthy: status.healthy.is_some(),
                 since: wall.saturating_sub(lasts.as_millis() as u64),
                 last_contact: look.contact.silence.unwrap_or(lasts),
                 last_term: look.contact.last_term,
@@ -158,13 +158,13 @@ impl Pilot {
                     Some(Life::Failed) => "failed",
                     Some(Life::Left) => "left",
                     Some(Life::Unknown) => "none",
-                    None if standing.healthy.is_none() => "none",
+                    None if status.healthy.is_none() => "none",
                     Some(Life::Alive) | None => "alive",
                 }
                 .into(),
             }
         };
-        ServerHealthResponse(looks.iter().zip(standings).map(condition).collect())
+        ServerHealthResponse(looks.iter().zip(statuses).map(condition).collect())
     }
 }
 

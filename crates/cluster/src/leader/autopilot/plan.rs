@@ -16,7 +16,7 @@ use crate::state::AutopilotConfig;
 
 /// The condition of a server, as the leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct ServerStatus {
     pub id: Uuid,
     pub leader: bool,
     pub voter: bool,
@@ -43,8 +43,8 @@ pub enum Step {
 }
 
 /// The next step. `None` if nothing has to change.
-pub fn next(config: &AutopilotConfig, servers: &[Standing]) -> Option<Step> {
-    let some = |which: &dyn Fn(&Standing) -> bool| -> BTreeSet<Uuid> {
+pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<Step> {
+    let some = |which: &dyn Fn(&ServerStatus) -> bool| -> BTreeSet<Uuid> {
         servers.iter().filter(|server| which(server)).map(|server| server.id).collect()
     };
     let healthy = some(&|server| server.healthy.is_some());
@@ -63,15 +63,15 @@ pub fn next(config: &AutopilotConfig, servers: &[Standing]) -> Option<Step> {
     }
 
     let stable = |time: Option<Duration>| time.is_some_and(|time| time >= config.server_stabilization_time);
-    let dead = |server: &Standing| config.cleanup_dead_servers && !server.leader && stable(server.dead);
+    let dead = |server: &ServerStatus| config.cleanup_dead_servers && !server.leader && stable(server.dead);
     // A stored membership can have a leader without a vote.
     let mut next =
         some(&|server| server.voter || server.leader || (server.replica == Some(false) && stable(server.healthy)));
-    let mut newcomers: Vec<&Standing> = servers.iter().filter(|server| !next.contains(&server.id)).collect();
+    let mut newcomers: Vec<&ServerStatus> = servers.iter().filter(|server| !next.contains(&server.id)).collect();
     newcomers.retain(|server| server.replica == Some(false) && server.healthy.is_some());
     newcomers.sort_by_key(|server| server.healthy);
 
-    let mut graves: Vec<&Standing> = servers.iter().filter(|server| server.voter && dead(server)).collect();
+    let mut graves: Vec<&ServerStatus> = servers.iter().filter(|server| server.voter && dead(server)).collect();
     graves.sort_by_key(|server| Reverse(server.dead));
     for server in graves {
         let rest = without(&next, server.id);
@@ -117,7 +117,7 @@ mod tests {
     /// A line of servers. The first one leads. The letter is the kind: `V`oter, `L`earner, read `R`eplica without a
     /// vote, or with a vote that it no longer wants (`W`), `U`nknown. The sign is the condition: `+` healthy for a
     /// minute, `~` for a second, `?` late, `!` dead for a second, `x` for a minute.
-    fn servers(line: &str) -> Vec<Standing> {
+    fn servers(line: &str) -> Vec<ServerStatus> {
         let server = |(number, word): (u128, &str)| {
             let (what, how) = word.split_at(1);
             let [minute, second] = [60, 1].map(Duration::from_secs);
@@ -129,7 +129,7 @@ mod tests {
                 "x" => (None, Some(minute)),
                 _ => panic!("{how}"),
             };
-            Standing {
+            ServerStatus {
                 id: Uuid::from_u128(number),
                 leader: number == 1,
                 voter: "VW".contains(what),
@@ -227,11 +227,11 @@ mod tests {
             let before = servers(&line);
             let Some(Step::Change { promote, remove }) = next(&config(0), &before) else { continue };
             let spare = |after: bool| {
-                let votes = |server: &&Standing| match after {
+                let votes = |server: &&ServerStatus| match after {
                     true => (server.voter || promote.contains(&server.id)) && !remove.contains(&server.id),
                     false => server.voter,
                 };
-                let voters: Vec<&Standing> = before.iter().filter(votes).collect();
+                let voters: Vec<&ServerStatus> = before.iter().filter(votes).collect();
                 let healthy = voters.iter().filter(|server| server.healthy.is_some()).count();
                 healthy as i64 - voters.len() as i64 / 2 - 1
             };

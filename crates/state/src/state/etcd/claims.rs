@@ -15,7 +15,7 @@ use super::{Change, KeySpace, Lease, Op, Put, Refusal, Target, Txn};
 use crate::limits::{ETCD_LOCK_LIFE, MAX_RECOVERY_DELAY};
 use crate::state::lifecycle::Restoring;
 use crate::state::refusal::{self, Result};
-use crate::state::{Key, LogTime, Reply, Standing, State, Step};
+use crate::state::{Key, LogTime, Reply, SessionStatus, State, Step};
 
 /// The beginning of the key of a directory's delay. Alone, it is the key of the delay of all claims.
 const DELAY: &[u8] = b"\0etcd\0";
@@ -71,12 +71,12 @@ impl KeySpace {
 
 impl State {
     /// Whether the lease with this [timer](Lease::timer) can be renewed.
-    pub fn etcd_standing(&self, timer: uuid::Uuid) -> Standing {
+    pub fn etcd_standing(&self, timer: uuid::Uuid) -> SessionStatus {
         match self.etcd.lease_of(timer) {
-            Some(lease) if self.is_suspended_lease(lease) => Standing::Endless,
-            Some(lease) if self.is_condemned_lease(lease) => Standing::Condemned(lease.life()),
-            Some(lease) => Standing::Renewable(lease.life()),
-            None => Standing::Gone,
+            Some(lease) if self.is_suspended_lease(lease) => SessionStatus::Endless,
+            Some(lease) if self.is_condemned_lease(lease) => SessionStatus::Condemned(lease.life()),
+            Some(lease) => SessionStatus::Renewable(lease.life()),
+            None => SessionStatus::Gone,
         }
     }
 

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::state::restore::Stage;
-use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, STATE_FORMAT, Standing, State};
+use crate::state::{ClusterChange, Command, Entry, LogTime, Reply, STATE_FORMAT, SessionStatus, State};
 
 fn state() -> State {
     let mut state = State::default();
@@ -305,7 +305,7 @@ fn restored_locks(version: u8) -> State {
 
 fn renewable(state: &State) -> Vec<i64> {
     let leases =
-        state.etcd().leases().filter(|lease| matches!(state.etcd_standing(lease.timer()), Standing::Renewable(_)));
+        state.etcd().leases().filter(|lease| matches!(state.etcd_standing(lease.timer()), SessionStatus::Renewable(_)));
     leases.map(|lease| lease.id).collect()
 }
 

@@ -4,7 +4,7 @@ use super::*;
 use crate::codec;
 use crate::state::etcd::{self, KeyRow};
 use crate::state::restore::Stage;
-use crate::state::{Command, Entry, Response, STATE_FORMAT, Standing};
+use crate::state::{Command, Entry, Response, STATE_FORMAT, SessionStatus};
 
 const FIRST: Uuid = Uuid::from_u128(1);
 const SECOND: Uuid = Uuid::from_u128(2);
@@ -83,13 +83,13 @@ fn the_latest_cutovers_are_recorded_and_do_not_count_as_imports() {
 fn a_lease_of_the_copy_runs_only_after_the_cutover() {
     let state = &mut following();
     let timer = |state: &State| state.etcd.lease(7).unwrap().timer();
-    assert_eq!(state.etcd_standing(timer(state)), Standing::Endless);
+    assert_eq!(state.etcd_standing(timer(state)), SessionStatus::Endless);
     let ends = [etcd::Change::Revoke(7), etcd::Change::Expire { timer: timer(state), term: 1 }];
     for command in ends.map(|change| Command::Etcd(change.into())).into_iter().chain([put("b", 7)]) {
         assert_eq!(run(state, command), Err(Refusal::ReadOnlyImport { root: "a/".into() }));
     }
     assert_eq!(run(state, step(FIRST, Action::Cutover { writes: 10 })), Ok(true));
-    assert!(matches!(state.etcd_standing(timer(state)), Standing::Renewable(_)));
+    assert!(matches!(state.etcd_standing(timer(state)), SessionStatus::Renewable(_)));
 }
 
 #[test]

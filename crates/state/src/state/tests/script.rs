@@ -165,7 +165,7 @@ impl goldenscript::Runner for Runner {
                 let name = args.next_pos().ok_or("for what?")?;
                 self.state.queries().named(name).map_or("nobody".into(), |(id, _)| name_of(id))
             }
-            "standing" => format!("{:?}", self.state.standing(id_of(args.next_pos().ok_or("of whom?")?))),
+            "standing" => format!("{:?}", self.state.session_status(id_of(args.next_pos().ok_or("of whom?")?))),
             "catalog" => show_catalog(self.state.catalog()),
             "instances" => {
                 let name = args.next_pos().ok_or("of what?")?;
