@@ -16,8 +16,8 @@ use anyhow::Context as _;
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use quorate_agent::backup::Decoder;
-use quorate_agent::backup::reading::{BackupReader, Identity};
+use quorate_agent::backup::AsyncBackupDecoder;
+use quorate_agent::backup::reading::{AgeIdentityFile, BackupReader};
 use quorate_state::archive::Purpose;
 use quorate_state::import::Decoded;
 
@@ -80,7 +80,8 @@ struct Input<'a> {
 
 impl<'a> Input<'a> {
     async fn open(cx: &Context, path: &'a Path, identity: Option<&Path>) -> anyhow::Result<Input<'a>> {
-        let opening = Box::pin(BackupReader::open(&cx.world, path, Identity { file: identity, option: "-identity" }));
+        let opening =
+            Box::pin(BackupReader::open(&cx.world, path, AgeIdentityFile { file: identity, option: "-identity" }));
         Ok(Input { path, reader: opening.await.with_context(|| format!("cannot read {}", path.display()))? })
     }
 
@@ -100,7 +101,7 @@ impl<'a> Input<'a> {
         mut visit: impl FnMut(Bytes) -> crate::error::Result<()>,
     ) -> anyhow::Result<Decoded> {
         let (bar, name) = (progress(cx, "Checking", self.reader.size())?, self.path.display().to_string());
-        let mut decoder = Decoder::new(&cx.world, purpose);
+        let mut decoder = AsyncBackupDecoder::new(&cx.world, purpose);
         while let Some(piece) = self.next().await? {
             bar.inc(piece.len() as u64);
             decoder.feed(piece.clone()).await.and_then(|()| visit(piece)).with_context(|| name.clone())?;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
-use quorate_agent::backup::writing::{Encryption, Receipt};
+use quorate_agent::backup::writing::{BackupEncryptor, EncryptionReceipt};
 use quorate_agent::config::recipients::Recipients;
 use quorate_state::archive::{Meta, Purpose};
 use serde_json::json;
@@ -159,7 +159,7 @@ fn is_temporary(name: &str, prefix: &str) -> bool {
     name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))
 }
 
-async fn read_back(cx: &Context, path: &Path, receipt: Option<Receipt>) -> anyhow::Result<Meta> {
+async fn read_back(cx: &Context, path: &Path, receipt: Option<EncryptionReceipt>) -> anyhow::Result<Meta> {
     let Some(receipt) = receipt else {
         return Ok(Input::open(cx, path, None).await?.check(cx, Purpose::Verify, |_| Ok(())).await?.archive.meta);
     };
@@ -177,8 +177,8 @@ async fn write(
     path: &Path,
     mut download: Download,
     recipients: Option<&Recipients>,
-) -> anyhow::Result<Option<Receipt>> {
-    let mut encryption = recipients.map(|recipients| Encryption::new(&cx.world, recipients)).transpose()?;
+) -> anyhow::Result<Option<EncryptionReceipt>> {
+    let mut encryption = recipients.map(|recipients| BackupEncryptor::new(&cx.world, recipients)).transpose()?;
     let unwritten = || format!("cannot write {}", path.display());
     let file = cx.world.disk.open(path, OpenMode::Create).await.with_context(unwritten)?;
     let (bar, mut size) = (super::progress(cx, "Saving", download.size())?, 0);

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use quorate_agent::backup::Decoder;
+use quorate_agent::backup::AsyncBackupDecoder;
 use quorate_state::archive::Purpose;
 use quorate_state::import::Decoded;
 use quorate_state::state::{Difference, Mismatch};
@@ -43,7 +43,7 @@ pub async fn run(cx: &mut Context, verify: Verify) -> anyhow::Result<ExitCode> {
         write!(cx.err, "{report}")?;
     }
     let mut download = client.snapshot_download(verify.http.stale, verify.http.datacenter.as_deref()).await?;
-    let mut decoder = Decoder::new(&cx.world, Purpose::Load);
+    let mut decoder = AsyncBackupDecoder::new(&cx.world, Purpose::Load);
     while let Some(piece) = download.next().await? {
         decoder.feed(piece).await?;
     }

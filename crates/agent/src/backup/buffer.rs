@@ -8,15 +8,15 @@ use crate::sync::{Mutex, MutexExt};
 
 /// `age` owns one clone. Whoever has the other one bounds the content, by filling or emptying it in turns with `age`.
 #[derive(Clone, Default)]
-pub(super) struct Buffer(Arc<Mutex<Content>>);
+pub(super) struct CipherBuffer(Arc<Mutex<BufferState>>);
 
 #[derive(Default)]
-struct Content {
+struct BufferState {
     bytes: VecDeque<u8>,
     has_ended: bool,
 }
 
-impl Buffer {
+impl CipherBuffer {
     pub fn push(&self, bytes: &[u8]) {
         self.0.locked().bytes.extend(bytes);
     }
@@ -31,7 +31,7 @@ impl Buffer {
     }
 }
 
-impl Read for Buffer {
+impl Read for CipherBuffer {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
         let mut content = self.0.locked();
         if content.bytes.is_empty() && !content.has_ended {
@@ -41,7 +41,7 @@ impl Read for Buffer {
     }
 }
 
-impl Write for Buffer {
+impl Write for CipherBuffer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.push(bytes);
         Ok(bytes.len())

@@ -1,11 +1,11 @@
 //! Describes the scheduled backups of a server for `quorate status` and the web UI.
 
-use super::Backups;
+use super::BackupScheduler;
 use crate::api::problem::ScheduledBackups;
 use crate::config::BackupSchedule;
 
 /// The schedule and the newest files, from memory.
-pub fn describe_backups(backups: &Backups) -> ScheduledBackups {
+pub fn describe_backups(backups: &BackupScheduler) -> ScheduledBackups {
     let mut described = ScheduledBackups::default();
     described.directory = backups.schedule.dir.display().to_string();
     described.interval = backups.schedule.interval.into();

@@ -16,9 +16,9 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Iso8601;
 use uuid::Uuid;
 
-use super::space::Allowance;
-use super::writing::Encryption;
-use super::{Decoder, Encoder, Reader};
+use super::space::DiskAllowance;
+use super::writing::BackupEncryptor;
+use super::{AsyncBackupDecoder, AsyncBackupEncoder, FileChunkReader};
 use crate::api::problem::BackupFile;
 use crate::api::time::date;
 use crate::archive::{self, Purpose};
@@ -34,9 +34,9 @@ use crate::world::{OpenMode, WallTime, World};
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 
 /// Is called after each step of a backup.
-pub(super) type Progress<'a> = &'a (dyn Fn() + Sync);
+pub(super) type ProgressCallback<'a> = &'a (dyn Fn() + Sync);
 
-pub(super) struct Directory {
+pub(super) struct BackupDirectory {
     world: World,
     dir: PathBuf,
     /// `DATACENTER-NODE-CLUSTER`
@@ -50,42 +50,42 @@ pub(super) struct Directory {
 
 /// One backup. The revision orders them, because the clock can go back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Entry {
+pub(super) struct StoredBackup {
     pub revision: u64,
     /// In whole seconds.
     pub time: WallTime,
     pub is_encrypted: bool,
 }
 
-pub(super) struct Listing {
+pub(super) struct BackupListing {
     /// The oldest first.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<StoredBackup>,
     /// Whether a backup was begun and not finished.
     pub interrupted: bool,
     /// Why a file could not be read. Its cluster is unknown, so it is not among the entries.
     pub unreadable: Option<Error>,
 }
 
-impl Directory {
-    pub fn new(world: &World, dir: &Path, datacenter: &str, node: &str, cluster: Uuid) -> Directory {
+impl BackupDirectory {
+    pub fn new(world: &World, dir: &Path, datacenter: &str, node: &str, cluster: Uuid) -> BackupDirectory {
         let owner = format!("{datacenter}-{}-{:08x}", utf8_percent_encode(node, ESCAPED), cluster.as_fields().0);
-        Directory { world: world.clone(), dir: dir.into(), owner, cluster, recipients: None, data: None }
+        BackupDirectory { world: world.clone(), dir: dir.into(), owner, cluster, recipients: None, data: None }
     }
 
-    pub fn with_recipients(self, recipients: Option<Recipients>) -> Directory {
-        Directory { recipients, ..self }
+    pub fn with_recipients(self, recipients: Option<Recipients>) -> BackupDirectory {
+        BackupDirectory { recipients, ..self }
     }
 
     /// New backups leave the server what it needs, if they are on the disk of its data.
-    pub fn beside(self, data_dir: &Path, needs: DiskNeeds) -> Directory {
-        Directory { data: Some((data_dir.into(), needs)), ..self }
+    pub fn beside(self, data_dir: &Path, needs: DiskNeeds) -> BackupDirectory {
+        BackupDirectory { data: Some((data_dir.into(), needs)), ..self }
     }
 
-    pub fn path(&self, entry: Entry) -> PathBuf {
+    pub fn path(&self, entry: StoredBackup) -> PathBuf {
         self.dir.join(self.name(entry))
     }
 
-    fn name(&self, entry: Entry) -> String {
+    fn name(&self, entry: StoredBackup) -> String {
         let time = log::timestamp(entry.time).replace(['-', ':'], "").replace(".000", "");
         let (prefix, suffix) = self.affixes(entry.is_encrypted);
         format!("{prefix}{time}-{}{suffix}", entry.revision)
@@ -102,17 +102,17 @@ impl Directory {
         format!("{}.unverified", self.owner)
     }
 
-    fn parse(&self, name: &str) -> Option<Entry> {
+    fn parse(&self, name: &str) -> Option<StoredBackup> {
         let is_encrypted = name.ends_with(".age");
         let (prefix, suffix) = self.affixes(is_encrypted);
         let rest = name.strip_prefix(&prefix)?.strip_suffix(suffix)?;
         let (time, revision) = rest.split_once('-')?;
         let seconds = u64::try_from(OffsetDateTime::parse(time, &Iso8601::PARSING).ok()?.unix_timestamp()).ok()?;
-        let entry = Entry { revision: revision.parse().ok()?, time: WallTime(seconds * 1000), is_encrypted };
+        let entry = StoredBackup { revision: revision.parse().ok()?, time: WallTime(seconds * 1000), is_encrypted };
         (self.name(entry) == name).then_some(entry)
     }
 
-    pub async fn list(&self) -> Result<Listing> {
+    pub async fn list(&self) -> Result<BackupListing> {
         let names = self.world.disk.list(&self.dir).await.map_err(|error| self.failed("list", &self.dir, &error))?;
         let (mut entries, mut unreadable) = (Vec::new(), None);
         for entry in names.iter().filter_map(|name| self.parse(name)) {
@@ -125,11 +125,11 @@ impl Directory {
             }
         }
         entries.sort();
-        Ok(Listing { entries, interrupted: names.contains(&self.unverified()), unreadable })
+        Ok(BackupListing { entries, interrupted: names.contains(&self.unverified()), unreadable })
     }
 
     /// Describes the last of these backups, the newest first. It leaves out those that cannot be opened.
-    pub async fn newest(&self, entries: &[Entry]) -> Vec<(Entry, BackupFile)> {
+    pub async fn newest(&self, entries: &[StoredBackup]) -> Vec<(StoredBackup, BackupFile)> {
         let mut files = Vec::new();
         for entry in entries.iter().rev().take(DETAIL_BACKUPS) {
             let Ok(size) = self.size(*entry).await else { continue };
@@ -140,14 +140,14 @@ impl Directory {
         files
     }
 
-    async fn size(&self, entry: Entry) -> io::Result<u64> {
+    async fn size(&self, entry: StoredBackup) -> io::Result<u64> {
         self.world.disk.open(&self.path(entry), OpenMode::Read).await?.size().await
     }
 
     /// `None` unless the backups are on the disk of the data.
-    async fn allowance(&self) -> Option<Allowance> {
+    async fn allowance(&self) -> Option<DiskAllowance> {
         let (data_dir, needs) = self.data.as_ref()?;
-        Allowance::measure(&self.world, &self.dir, data_dir, *needs).await
+        DiskAllowance::measure(&self.world, &self.dir, data_dir, *needs).await
     }
 
     /// Whether another backup of this size would replace older ones for lack of room.
@@ -156,7 +156,7 @@ impl Directory {
     }
 
     /// The backups with their sizes, the oldest first. It leaves out those that cannot be opened.
-    async fn sizes(&self) -> Result<VecDeque<(Entry, u64)>> {
+    async fn sizes(&self) -> Result<VecDeque<(StoredBackup, u64)>> {
         let mut sizes = VecDeque::new();
         for entry in self.list().await?.entries {
             sizes.extend(self.size(entry).await.ok().map(|size| (entry, size)));
@@ -173,9 +173,15 @@ impl Directory {
     /// Writes a backup under another name, reads it back, checks it, and then renames it. Returns it with its size.
     ///
     /// The directory is never created: if it is missing, its disk may not be mounted.
-    pub async fn write(&self, backup: Box<Backup>, time: WallTime, progress: Progress<'_>) -> Result<(Entry, u64)> {
+    pub async fn write(
+        &self,
+        backup: Box<Backup>,
+        time: WallTime,
+        progress: ProgressCallback<'_>,
+    ) -> Result<(StoredBackup, u64)> {
         let is_encrypted = self.recipients.is_some();
-        let entry = Entry { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000), is_encrypted };
+        let entry =
+            StoredBackup { revision: backup.state.revision(), time: WallTime(time.0 / 1000 * 1000), is_encrypted };
         let (disk, unverified, path) = (&self.world.disk, self.dir.join(self.unverified()), self.path(entry));
         self.remove(&unverified).await?;
         let writing = async {
@@ -192,7 +198,7 @@ impl Directory {
         written
     }
 
-    async fn write_verified(&self, path: &Path, backup: Box<Backup>, progress: Progress<'_>) -> Result<u64> {
+    async fn write_verified(&self, path: &Path, backup: Box<Backup>, progress: ProgressCallback<'_>) -> Result<u64> {
         let unwritten = |error: io::Error| self.failed("write", path, &error);
         let mut allowance = self.allowance().await;
         if let Some(allowance) = &mut allowance {
@@ -202,8 +208,9 @@ impl Directory {
         self.make_room(&mut allowance, 0).await?;
         // The file comes first, so that the next process finds it if the work ends this one.
         let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
-        let (mut encoder, mut size) = (Encoder::new(&self.world, backup, progress).await?, 0);
-        let mut encryption = self.recipients.as_ref().map(|keys| Encryption::new(&self.world, keys)).transpose()?;
+        let (mut encoder, mut size) = (AsyncBackupEncoder::new(&self.world, backup, progress).await?, 0);
+        let mut encryption =
+            self.recipients.as_ref().map(|keys| BackupEncryptor::new(&self.world, keys)).transpose()?;
         while let Some(mut piece) = encoder.next().await? {
             if let Some(encryption) = &mut encryption {
                 piece = encryption.encrypt(piece.into()).await?;
@@ -232,7 +239,7 @@ impl Directory {
     }
 
     /// Removes old backups until so many more bytes fit, or fails if they would take the server's reserve.
-    async fn make_room(&self, allowance: &mut Option<Allowance>, bytes: u64) -> Result<()> {
+    async fn make_room(&self, allowance: &mut Option<DiskAllowance>, bytes: u64) -> Result<()> {
         let Some(allowance) = allowance else { return Ok(()) };
         while let Some(oldest) = allowance.next_to_remove(bytes) {
             let path = self.path(oldest);
@@ -242,11 +249,11 @@ impl Directory {
         allowance.spend(bytes).await
     }
 
-    async fn verify(&self, path: &Path, progress: Progress<'_>) -> Result<()> {
+    async fn verify(&self, path: &Path, progress: ProgressCallback<'_>) -> Result<()> {
         let unread = |error: io::Error| self.failed("read", path, &error);
         let damaged = |reason: Error| damaged(path, reason);
-        let mut reader = Reader::open(&self.world, path).await.map_err(unread)?;
-        let mut decoder = Decoder::new(&self.world, Purpose::Verify);
+        let mut reader = FileChunkReader::open(&self.world, path).await.map_err(unread)?;
+        let mut decoder = AsyncBackupDecoder::new(&self.world, Purpose::Verify);
         while let Some(piece) = reader.next().await.map_err(unread)? {
             decoder.feed(piece).await.map_err(damaged)?;
             progress();
@@ -256,8 +263,8 @@ impl Directory {
 
     /// Removes the oldest backups until `retain` are left, but never `newest`. It goes on after a file that it cannot
     /// read or remove.
-    pub async fn prune(&self, retain: usize, newest: Option<Entry>) -> Result<()> {
-        let Listing { entries, unreadable, .. } = self.list().await?;
+    pub async fn prune(&self, retain: usize, newest: Option<StoredBackup>) -> Result<()> {
+        let BackupListing { entries, unreadable, .. } = self.list().await?;
         let mut outcome = unreadable.map_or(Ok(()), Err);
         for entry in entries.iter().filter(|entry| Some(**entry) != newest).take(entries.len().saturating_sub(retain)) {
             outcome = outcome.and(self.remove(&self.path(*entry)).await);

@@ -41,29 +41,29 @@ use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
 use crate::world::{Instant, Pool, ProblemKind, WallTime, World};
 
-use directory::{Directory, Entry, Listing, Progress};
-use secrets::{SavedSecrets, Secrets};
+use directory::{BackupDirectory, BackupListing, ProgressCallback, StoredBackup};
+use secrets::{SavedSecrets, SecretsFingerprint};
 
-pub use steps::{Decoder, Encoder, Reader};
+pub use steps::{AsyncBackupDecoder, AsyncBackupEncoder, FileChunkReader};
 
 /// The scheduled backups of one server.
-pub struct Backups {
+pub struct BackupScheduler {
     /// Its blocking work has a thread with a low priority, which no request waits for.
     world: World,
     store: Store,
     schedule: BackupSchedule,
-    status: Mutex<Status>,
+    status: Mutex<SchedulerStatus>,
 }
 
 #[derive(Default)]
-struct Status {
+struct SchedulerStatus {
     /// A moment, and the age of the last backup at this moment.
     last: Option<(Instant, Duration)>,
     /// The size of the last backup, if this process has written it.
     bytes: Option<u64>,
     failures: u64,
     /// The newest backups, the newest first, so that no request waits for the disk.
-    files: Vec<(Entry, BackupFile)>,
+    files: Vec<(StoredBackup, BackupFile)>,
     saved: Option<SavedSecrets>,
 }
 
@@ -71,13 +71,17 @@ struct Status {
 ///
 /// # Errors
 /// [`Error::Operator`] if there is no thread for them.
-pub fn start(world: &World, store: Store, schedule: BackupSchedule) -> Result<(Arc<Backups>, BoxFuture<'static, ()>)> {
+pub fn start(
+    world: &World,
+    store: Store,
+    schedule: BackupSchedule,
+) -> Result<(Arc<BackupScheduler>, BoxFuture<'static, ()>)> {
     let world = world.pool(Pool::Background, 1).map_err(|e| Error::io("cannot start the thread for backups", &e))?;
-    let backups = Arc::new(Backups { world, store, schedule, status: Mutex::default() });
+    let backups = Arc::new(BackupScheduler { world, store, schedule, status: Mutex::default() });
     Ok((backups.clone(), Box::pin(async move { backups.run().await })))
 }
 
-impl Backups {
+impl BackupScheduler {
     pub fn metrics(&self) -> Vec<Metric> {
         let status = self.status();
         let age = status.last.map(|(at, age)| age + self.world.clock.now().since(at));
@@ -139,16 +143,18 @@ impl Backups {
     }
 
     fn has_new_secrets(&self) -> bool {
-        let Some(present @ Secrets::Settled(_)) = self.store.here(Secrets::of) else { return false };
+        let Some(present @ SecretsFingerprint::Settled(_)) = self.store.here(SecretsFingerprint::of) else {
+            return false;
+        };
         self.status().saved.as_ref().is_none_or(|saved| saved.secrets != present)
     }
 
     /// Whether the newest file lacks the present secrets of the cluster.
     fn is_outdated(&self) -> bool {
-        let (present, status) = (self.store.here(Secrets::of), self.status());
+        let (present, status) = (self.store.here(SecretsFingerprint::of), self.status());
         let Some((present, (newest, _))) = present.zip(status.files.first()) else { return false };
         let has_present = |saved: &SavedSecrets| saved.secrets == present && saved.since <= newest.revision;
-        present == Secrets::Changing || !status.saved.as_ref().is_some_and(has_present)
+        present == SecretsFingerprint::Changing || !status.saved.as_ref().is_some_and(has_present)
     }
 
     /// Opens the newest backups. Only if one has changed, or there is none, it lists the directory, which reads from all.
@@ -200,13 +206,13 @@ impl Backups {
         }
     }
 
-    async fn save(&self, progress: Progress<'_>) -> Result<()> {
+    async fn save(&self, progress: ProgressCallback<'_>) -> Result<()> {
         let (began, time) = (self.world.clock.now(), self.world.clock.wall());
         let backup = self.read(Consistency::Consistent).await?;
         let directory = self.directory(backup.origin.cluster);
         // A lower `retain` must make room also on a full disk. An error comes again below.
         let _ = directory.prune(self.schedule.retain, None).await;
-        let secrets = Secrets::of(&backup.state);
+        let secrets = SecretsFingerprint::of(&backup.state);
         let (entry, bytes) = directory.write(backup, time, progress).await?;
         if let Some(secrets) = secrets {
             self.note_secrets(SavedSecrets { secrets, since: entry.revision }).await;
@@ -228,7 +234,7 @@ impl Backups {
     }
 
     /// Reports it if the disk of the data has room for fewer backups of this size than the setting asks for.
-    async fn report_room(&self, directory: &Directory, count: usize, bytes: u64) {
+    async fn report_room(&self, directory: &BackupDirectory, count: usize, bytes: u64) {
         let BackupSchedule { dir, retain, .. } = &self.schedule;
         if count < *retain && directory.is_crowded(bytes).await {
             let cause = format!(
@@ -249,7 +255,7 @@ impl Backups {
     }
 
     /// Lists the directory, and remembers its newest backups.
-    async fn survey(&self, directory: &Directory) -> Result<Listing> {
+    async fn survey(&self, directory: &BackupDirectory) -> Result<BackupListing> {
         let listing = directory.list().await.inspect_err(|_| self.status().files.clear())?;
         let files = directory.newest(&listing.entries).await;
         self.status().files = files;
@@ -261,28 +267,28 @@ impl Backups {
         answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))
     }
 
-    fn directory(&self, cluster: Uuid) -> Directory {
+    fn directory(&self, cluster: Uuid) -> BackupDirectory {
         let identity = self.store.identity();
-        Directory::new(&self.world, &self.schedule.dir, &identity.datacenter, &identity.name, cluster)
+        BackupDirectory::new(&self.world, &self.schedule.dir, &identity.datacenter, &identity.name, cluster)
             .with_recipients(self.schedule.recipients.clone())
             .beside(self.schedule.data_dir(), self.store.disk_needs())
     }
 
-    fn status(&self) -> MutexGuard<'_, Status> {
+    fn status(&self) -> MutexGuard<'_, SchedulerStatus> {
         self.status.locked()
     }
 }
 
 /// The age of the last backup at a start, and the time until the next one. Only the wall clock outlives a process. If it
 /// went back, the age is unknown, and a backup is due.
-fn first_pause(listing: &Listing, now: WallTime, interval: Duration) -> (Option<Duration>, Duration) {
+fn first_pause(listing: &BackupListing, now: WallTime, interval: Duration) -> (Option<Duration>, Duration) {
     let age = listing.entries.last().and_then(|last| now.0.checked_sub(last.time.0)).map(Duration::from_millis);
     let due = age.map_or(Duration::ZERO, |age| interval.saturating_sub(age));
     (age, due.max(least_pause(listing, interval)))
 }
 
 /// A backup may have ended the last process, by using up its memory. It must not do so again at each start.
-fn least_pause(listing: &Listing, interval: Duration) -> Duration {
+fn least_pause(listing: &BackupListing, interval: Duration) -> Duration {
     if listing.interrupted { interval.min(limits::MAX_BACKUP_RETRY) } else { Duration::ZERO }
 }
 

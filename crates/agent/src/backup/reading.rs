@@ -8,8 +8,8 @@ use age::DecryptError;
 use age::stream::StreamReader;
 use bytes::Bytes;
 
-use super::buffer::Buffer;
-use super::steps::Reader;
+use super::buffer::CipherBuffer;
+use super::steps::FileChunkReader;
 use crate::limits;
 use crate::world::World;
 
@@ -19,7 +19,7 @@ const ARMOR: &[u8] = b"-----BEGIN AGE ENCRYPTED FILE-----";
 
 /// The file with the secret keys, as the user has named it.
 #[derive(Debug, Clone, Copy)]
-pub struct Identity<'a> {
+pub struct AgeIdentityFile<'a> {
     pub file: Option<&'a Path>,
     /// The flag or setting that names it, for errors.
     pub option: &'static str,
@@ -27,7 +27,7 @@ pub struct Identity<'a> {
 
 /// The caller adds the name of the backup. No message quotes the identity's file.
 #[derive(Debug, thiserror::Error)]
-pub enum ReadError {
+pub enum BackupReadError {
     #[error(transparent)]
     Io(#[from] io::Error),
     #[error("the backup is encrypted: name the file with the secret key of one of its recipients with {option}")]
@@ -54,19 +54,19 @@ pub enum ReadError {
 
 /// The plain bytes of a backup, from a file or a pipe.
 pub struct BackupReader {
-    file: Reader,
+    file: FileChunkReader,
     /// The beginning of a plain file, until it is returned.
     head: Option<Bytes>,
-    decryption: Option<Decryption>,
-    keys: Keys,
+    decryption: Option<BackupDecryptor>,
+    keys: DecryptionKeys,
 }
 
-struct Decryption {
-    input: Buffer,
-    plain: StreamReader<BufReader<Buffer>>,
+struct BackupDecryptor {
+    input: CipherBuffer,
+    plain: StreamReader<BufReader<CipherBuffer>>,
 }
 
-struct Keys {
+struct DecryptionKeys {
     file: Option<PathBuf>,
     option: &'static str,
     identities: Vec<Box<dyn age::Identity + Send + Sync>>,
@@ -74,9 +74,14 @@ struct Keys {
 
 impl BackupReader {
     /// A plain backup needs no identity, and may have one, so one command serves for both kinds.
-    pub async fn open(world: &World, path: &Path, identity: Identity<'_>) -> Result<BackupReader, ReadError> {
-        let keys = Keys::read(world, identity).await?;
-        let mut reader = BackupReader { file: Reader::open(world, path).await?, head: None, decryption: None, keys };
+    pub async fn open(
+        world: &World,
+        path: &Path,
+        identity: AgeIdentityFile<'_>,
+    ) -> Result<BackupReader, BackupReadError> {
+        let keys = DecryptionKeys::read(world, identity).await?;
+        let mut reader =
+            BackupReader { file: FileChunkReader::open(world, path).await?, head: None, decryption: None, keys };
         reader.begin().await?;
         Ok(reader)
     }
@@ -87,14 +92,14 @@ impl BackupReader {
     }
 
     /// Goes back to the beginning of a file.
-    pub async fn rewind(&mut self) -> Result<(), ReadError> {
+    pub async fn rewind(&mut self) -> Result<(), BackupReadError> {
         self.file.rewind();
         self.begin().await
     }
 
     /// Returns only bytes that were authenticated, and `None` only after the true end of an encrypted file.
-    pub async fn next(&mut self) -> Result<Option<Bytes>, ReadError> {
-        let Some(Decryption { input, plain }) = &mut self.decryption else {
+    pub async fn next(&mut self) -> Result<Option<Bytes>, BackupReadError> {
+        let Some(BackupDecryptor { input, plain }) = &mut self.decryption else {
             return Ok(if self.head.is_some() { self.head.take() } else { self.file.next().await? });
         };
         let mut piece = vec![0; limits::BACKUP_READ];
@@ -107,15 +112,15 @@ impl BackupReader {
                     Some(bytes) => input.push(&bytes),
                     None => input.end(),
                 },
-                Err(_) => return Err(ReadError::Damaged),
+                Err(_) => return Err(BackupReadError::Damaged),
             }
         }
     }
 
-    async fn begin(&mut self) -> Result<(), ReadError> {
+    async fn begin(&mut self) -> Result<(), BackupReadError> {
         let head = read_at_least(&mut self.file, limits::MAX_AGE_HEADER).await?;
         if head.starts_with(ARMOR) {
-            return Err(ReadError::Unsupported);
+            return Err(BackupReadError::Unsupported);
         }
         self.decryption = head.starts_with(MAGIC).then(|| self.keys.open(&head)).transpose()?;
         self.head = (self.decryption.is_none() && !head.is_empty()).then(|| head.into());
@@ -123,37 +128,42 @@ impl BackupReader {
     }
 }
 
-impl Keys {
-    async fn read(world: &World, Identity { file, option }: Identity<'_>) -> Result<Keys, ReadError> {
-        let Some(file) = file else { return Ok(Keys { file: None, option, identities: Vec::new() }) };
+impl DecryptionKeys {
+    async fn read(
+        world: &World,
+        AgeIdentityFile { file, option }: AgeIdentityFile<'_>,
+    ) -> Result<DecryptionKeys, BackupReadError> {
+        let Some(file) = file else { return Ok(DecryptionKeys { file: None, option, identities: Vec::new() }) };
         // It can be a pipe, so that the secret need not touch a disk.
-        let reading =
-            async { read_at_least(&mut Reader::open(world, file).await?, limits::MAX_IDENTITY_FILE + 1).await };
+        let reading = async {
+            read_at_least(&mut FileChunkReader::open(world, file).await?, limits::MAX_IDENTITY_FILE + 1).await
+        };
         let bytes =
-            reading.await.map_err(|cause| ReadError::UnreadableIdentity { file: file.into(), cause, option })?;
-        let identities = parse_identities(&bytes).ok_or_else(|| ReadError::InvalidIdentity { file: file.into() })?;
-        Ok(Keys { file: Some(file.into()), option, identities })
+            reading.await.map_err(|cause| BackupReadError::UnreadableIdentity { file: file.into(), cause, option })?;
+        let identities =
+            parse_identities(&bytes).ok_or_else(|| BackupReadError::InvalidIdentity { file: file.into() })?;
+        Ok(DecryptionKeys { file: Some(file.into()), option, identities })
     }
 
-    fn open(&self, head: &[u8]) -> Result<Decryption, ReadError> {
+    fn open(&self, head: &[u8]) -> Result<BackupDecryptor, BackupReadError> {
         let (header, rest) = head.split_at(head.len().min(limits::MAX_AGE_HEADER));
-        let input = Buffer::default();
+        let input = CipherBuffer::default();
         input.push(header);
         let decryptor = age::Decryptor::new_buffered(BufReader::new(input.clone())).map_err(|error| match error {
-            DecryptError::UnknownFormat => ReadError::Unsupported,
-            _ => ReadError::Damaged,
+            DecryptError::UnknownFormat => BackupReadError::Unsupported,
+            _ => BackupReadError::Damaged,
         })?;
         if decryptor.is_scrypt() {
-            return Err(ReadError::Unsupported);
+            return Err(BackupReadError::Unsupported);
         }
-        let file = self.file.as_ref().ok_or(ReadError::NoIdentity { option: self.option })?;
+        let file = self.file.as_ref().ok_or(BackupReadError::NoIdentity { option: self.option })?;
         let identities = self.identities.iter().map(|identity| &**identity as &dyn age::Identity);
         let plain = decryptor.decrypt(identities).map_err(|error| match error {
-            DecryptError::NoMatchingKeys => ReadError::WrongIdentity { file: file.clone() },
-            _ => ReadError::Damaged,
+            DecryptError::NoMatchingKeys => BackupReadError::WrongIdentity { file: file.clone() },
+            _ => BackupReadError::Damaged,
         })?;
         input.push(rest);
-        Ok(Decryption { input, plain })
+        Ok(BackupDecryptor { input, plain })
     }
 }
 
@@ -165,7 +175,7 @@ fn parse_identities(bytes: &[u8]) -> Option<Vec<Box<dyn age::Identity + Send + S
 }
 
 /// Returns fewer bytes only at the end of the file.
-async fn read_at_least(file: &mut Reader, len: usize) -> io::Result<Vec<u8>> {
+async fn read_at_least(file: &mut FileChunkReader, len: usize) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     while bytes.len() < len
         && let Some(piece) = file.next().await?

@@ -17,17 +17,17 @@ use crate::world::World;
 
 /// A hash of the public names of the secrets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Secrets {
+pub(super) enum SecretsFingerprint {
     /// The rebuild key is gone, and the leader is about to make the next one.
     Changing,
     Settled(String),
 }
 
-impl Secrets {
+impl SecretsFingerprint {
     /// `None` without join tokens.
-    pub fn of(state: &State) -> Option<Secrets> {
+    pub fn of(state: &State) -> Option<SecretsFingerprint> {
         let row = EnrollmentView::of(state).roll()?;
-        let Some(rebuild_key) = &row.roll.rebuild_key else { return Some(Secrets::Changing) };
+        let Some(rebuild_key) = &row.roll.rebuild_key else { return Some(SecretsFingerprint::Changing) };
         let mut hash = Context::new(&SHA256);
         hash.update(rebuild_key);
         for accessor in row.admins.iter().filter(|accessor| state.acl().token(**accessor).is_some()) {
@@ -39,14 +39,14 @@ impl Secrets {
             hash.update(row.datacenter.name.as_bytes());
             hash.update(row.datacenter.first_server.as_bytes());
         }
-        Some(Secrets::Settled(codec::hex(hash.finish().as_ref())))
+        Some(SecretsFingerprint::Settled(codec::hex(hash.finish().as_ref())))
     }
 }
 
 /// The secrets of this server's last backup.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct SavedSecrets {
-    pub secrets: Secrets,
+    pub secrets: SecretsFingerprint,
     /// The revision of its first backup with them.
     pub since: u64,
 }

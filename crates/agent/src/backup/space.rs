@@ -9,7 +9,7 @@
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 
-use super::directory::Entry;
+use super::directory::StoredBackup;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::room::DiskNeeds;
@@ -19,7 +19,7 @@ use crate::world::World;
 const READINGS: usize = 5;
 
 /// The room for one new backup on the disk of the data.
-pub(super) struct Allowance {
+pub(super) struct DiskAllowance {
     world: World,
     dir: PathBuf,
     reserve: u64,
@@ -28,14 +28,14 @@ pub(super) struct Allowance {
     /// Counted and not measured, because btrfs, ZFS and XFS show the room of a removed file only later.
     free: u64,
     /// The backups that may go, with their sizes. The oldest comes first.
-    removable: VecDeque<(Entry, u64)>,
+    removable: VecDeque<(StoredBackup, u64)>,
 }
 
-impl Allowance {
+impl DiskAllowance {
     /// `None` if the two directories are on different disks, or if their free space is unknown.
     ///
     /// The free space itself shows that, because subvolumes and datasets share it although they are different devices.
-    pub async fn measure(world: &World, dir: &Path, data_dir: &Path, needs: DiskNeeds) -> Option<Allowance> {
+    pub async fn measure(world: &World, dir: &Path, data_dir: &Path, needs: DiskNeeds) -> Option<DiskAllowance> {
         // It can change between two readings.
         for _ in 0..READINGS {
             let before = available(world, data_dir).await?;
@@ -44,14 +44,14 @@ impl Allowance {
             if (before.min(after)..=before.max(after)).contains(&free) {
                 let wanted = needs.reserve.max(needs.recommended) + limits::BACKUP_MARGIN;
                 let (world, dir, removable) = (world.clone(), dir.into(), VecDeque::new());
-                return Some(Allowance { world, dir, reserve: needs.reserve, wanted, free, removable });
+                return Some(DiskAllowance { world, dir, reserve: needs.reserve, wanted, free, removable });
             }
         }
         None
     }
 
     /// Takes the existing backups with their sizes, the oldest first.
-    pub fn offer(&mut self, mut backups: VecDeque<(Entry, u64)>) {
+    pub fn offer(&mut self, mut backups: VecDeque<(StoredBackup, u64)>) {
         backups.pop_back();
         // If something else has filled the disk, their loss would gain nothing.
         if self.free + backups.iter().map(|(_, size)| size).sum::<u64>() > self.reserve {
@@ -60,7 +60,7 @@ impl Allowance {
     }
 
     /// The next backup that must go before so many more bytes are written.
-    pub fn next_to_remove(&mut self, bytes: u64) -> Option<Entry> {
+    pub fn next_to_remove(&mut self, bytes: u64) -> Option<StoredBackup> {
         if self.has_room_for(bytes) {
             return None;
         }

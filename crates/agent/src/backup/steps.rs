@@ -17,15 +17,15 @@ use crate::store::Backup;
 use crate::world::{File, OpenMode, World};
 
 /// A value that moves to a thread for blocking work and back.
-pub(super) struct Stepper<T> {
+pub(super) struct BlockingStepper<T> {
     world: World,
     /// `None` during a step, and after one that was lost.
     value: Option<Box<T>>,
 }
 
-impl<T: Send + 'static> Stepper<T> {
+impl<T: Send + 'static> BlockingStepper<T> {
     pub fn new(world: &World, value: T) -> Self {
-        Stepper { world: world.clone(), value: Some(Box::new(value)) }
+        BlockingStepper { world: world.clone(), value: Some(Box::new(value)) }
     }
 
     pub async fn step<R: Send + 'static>(&mut self, work: impl FnOnce(&mut T) -> R + Send + 'static) -> Result<R> {
@@ -46,16 +46,16 @@ fn stopped() -> Error {
 }
 
 /// The bytes of a backup's file, made as they are asked for.
-pub struct Encoder {
-    inner: Stepper<archive::Encoder>,
+pub struct AsyncBackupEncoder {
+    inner: BlockingStepper<archive::Encoder>,
     /// The size of the whole file.
     pub size: u64,
 }
 
-impl Encoder {
+impl AsyncBackupEncoder {
     /// Makes the first pass over the state. `progress` is called after each step.
-    pub async fn new(world: &World, backup: Box<Backup>, progress: impl Fn()) -> Result<Encoder> {
-        let mut sizer = Stepper::new(world, Sizer::new(backup.state, backup.origin));
+    pub async fn new(world: &World, backup: Box<Backup>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
+        let mut sizer = BlockingStepper::new(world, Sizer::new(backup.state, backup.origin));
         while sizer.step(Sizer::step).await? {
             progress();
         }
@@ -64,7 +64,7 @@ impl Encoder {
             let (bytes, limit) = (encoder.plain_size(), limits::MAX_ARCHIVE);
             tracing::error!(bytes, limit, "this backup is larger than a restore accepts: delete data");
         }
-        Ok(Encoder { size: encoder.size(), inner: Stepper::new(world, encoder) })
+        Ok(AsyncBackupEncoder { size: encoder.size(), inner: BlockingStepper::new(world, encoder) })
     }
 
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>> {
@@ -73,14 +73,14 @@ impl Encoder {
 }
 
 /// Checks a backup or a snapshot of Consul as it arrives.
-pub struct Decoder {
-    inner: Stepper<import::Decoder>,
+pub struct AsyncBackupDecoder {
+    inner: BlockingStepper<import::Decoder>,
     has_begun: bool,
 }
 
-impl Decoder {
-    pub fn new(world: &World, purpose: Purpose) -> Decoder {
-        Decoder { inner: Stepper::new(world, import::Decoder::new(purpose)), has_begun: false }
+impl AsyncBackupDecoder {
+    pub fn new(world: &World, purpose: Purpose) -> AsyncBackupDecoder {
+        AsyncBackupDecoder { inner: BlockingStepper::new(world, import::Decoder::new(purpose)), has_begun: false }
     }
 
     pub async fn feed(&mut self, mut bytes: Bytes) -> Result<()> {
@@ -113,18 +113,18 @@ impl Decoder {
 }
 
 /// Reads a file or a pipe in pieces.
-pub struct Reader {
+pub struct FileChunkReader {
     file: Arc<dyn File>,
     offset: u64,
     /// `None` for a pipe.
     pub size: Option<u64>,
 }
 
-impl Reader {
-    pub async fn open(world: &World, path: &Path) -> io::Result<Reader> {
+impl FileChunkReader {
+    pub async fn open(world: &World, path: &Path) -> io::Result<FileChunkReader> {
         let file = world.disk.open(path, OpenMode::Read).await?;
         let size = if file.read_pipe(0).await?.is_some() { None } else { Some(file.size().await?) };
-        Ok(Reader { file, offset: 0, size })
+        Ok(FileChunkReader { file, offset: 0, size })
     }
 
     pub async fn next(&mut self) -> io::Result<Option<Bytes>> {

@@ -12,9 +12,9 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::directory::{Directory, Entry, Listing};
+use super::directory::{BackupDirectory, BackupListing, StoredBackup};
 use super::first_pause;
-use super::reading::{BackupReader, Identity, ReadError};
+use super::reading::{AgeIdentityFile, BackupReadError, BackupReader};
 use crate::archive::{self, Origin};
 use crate::config::recipients::{RecipientError, Recipients};
 use crate::raft::room::DiskNeeds;
@@ -38,8 +38,8 @@ fn backup(writes: u64) -> Box<Backup> {
     Box::new(Backup { state: state.backup(), origin })
 }
 
-fn directory(world: &World, disk: impl Disk + 'static) -> Directory {
-    Directory::new(&World { disk: Arc::new(disk), ..world.clone() }, Path::new("/b"), "dc1", "s1", CLUSTER)
+fn directory(world: &World, disk: impl Disk + 'static) -> BackupDirectory {
+    BackupDirectory::new(&World { disk: Arc::new(disk), ..world.clone() }, Path::new("/b"), "dc1", "s1", CLUSTER)
 }
 
 async fn names(disk: &MemoryDisk) -> Vec<String> {
@@ -201,7 +201,7 @@ fn retention_removes_only_the_oldest_backups_of_this_server_and_cluster() {
         left.retain(|name| !directory.path(entry).ends_with(name));
         assert_eq!(left, foreign);
 
-        let odd = Directory::new(&world, Path::new("/b"), "dc1", "../x", CLUSTER);
+        let odd = BackupDirectory::new(&world, Path::new("/b"), "dc1", "../x", CLUSTER);
         assert_eq!(odd.path(entry).parent(), Some(Path::new("/b")));
     });
     run.unwrap();
@@ -211,14 +211,14 @@ fn retention_removes_only_the_oldest_backups_of_this_server_and_cluster() {
 fn retention_keeps_the_backups_from_before_a_recovery_and_those_that_it_cannot_read() {
     let run = real::block_on(async |world| {
         let dir = tempfile::tempdir().unwrap();
-        let of = |cluster| Directory::new(&world, dir.path(), "dc1", "s1", cluster);
+        let of = |cluster| BackupDirectory::new(&world, dir.path(), "dc1", "s1", cluster);
         let recovered = Uuid::from_u128(CLUSTER.as_u128() + 1);
         let (before, _) = of(CLUSTER).write(backup(1), WallTime(MORNING), &|| {}).await.unwrap();
         let directory = of(recovered);
         assert_eq!(directory.list().await.unwrap().entries, []);
 
-        let [damaged, unreadable] =
-            [1000, 2000].map(|time| directory.path(Entry { revision: 0, time: WallTime(time), is_encrypted: false }));
+        let [damaged, unreadable] = [1000, 2000]
+            .map(|time| directory.path(StoredBackup { revision: 0, time: WallTime(time), is_encrypted: false }));
         world.disk.open(&damaged, OpenMode::Create).await.unwrap();
         world.disk.create_dir_all(&unreadable).await.unwrap();
         for writes in 2..5 {
@@ -257,13 +257,13 @@ fn a_backup_on_the_disk_of_the_data_replaces_the_oldest_and_never_takes_the_rese
             let disk = MemoryDisk::default();
             let directory = directory(&world, Faulty(disk.clone(), fault)).beside(Path::new(data_dir), NEEDS);
             for revision in 1..=4 {
-                let path = directory.path(Entry { revision, time: WallTime(1000), is_encrypted: false });
+                let path = directory.path(StoredBackup { revision, time: WallTime(1000), is_encrypted: false });
                 disk.open(&path, OpenMode::Create).await.unwrap().write_at(0, vec![0; OLD as usize]).await.unwrap();
             }
             let written = directory.write(backup(9), WallTime(MORNING), &|| {}).await;
             assert_eq!(written.is_ok(), is_written, "case {number}: {written:?}");
             assert!(written.err().is_none_or(|error| error.to_string().contains("keeps the last 1 MiB")));
-            let Listing { mut entries, interrupted, .. } = directory.list().await.unwrap();
+            let BackupListing { mut entries, interrupted, .. } = directory.list().await.unwrap();
             entries.retain(|entry| entry.time != WallTime(MORNING));
             assert_eq!(Vec::from_iter(entries.iter().map(|entry| entry.revision)), kept, "case {number}");
             assert!(!interrupted, "case {number}");
@@ -288,7 +288,7 @@ fn an_encrypted_backup_is_read_back_and_retained_by_its_name() {
         assert_eq!(names(&disk).await, [""; 0]);
 
         let world = World { disk: Arc::new(disk.clone()), ..world.clone() };
-        let of = |cluster| Directory::new(&world, Path::new("/b"), "dc1", "s1", cluster);
+        let of = |cluster| BackupDirectory::new(&world, Path::new("/b"), "dc1", "s1", cluster);
         let lost = of(Uuid::from_u128(CLUSTER.as_u128() + 1)).with_recipients(some_recipients());
         let (of_lost, _) = lost.write(backup(1), time, &|| {}).await.unwrap();
         of(CLUSTER).write(backup(2), time, &|| {}).await.unwrap();
@@ -296,19 +296,20 @@ fn an_encrypted_backup_is_read_back_and_retained_by_its_name() {
         directory.write(backup(3), time, &|| {}).await.unwrap();
         let (entry, size) = directory.write(backup(4), time, &|| {}).await.unwrap();
         directory.prune(1, Some(entry)).await.unwrap();
-        let name = |cluster, entry: Entry| format!("dc1-s1-{cluster}-20270115T080000Z-{}.snap.age", entry.revision);
+        let name =
+            |cluster, entry: StoredBackup| format!("dc1-s1-{cluster}-20270115T080000Z-{}.snap.age", entry.revision);
         assert_eq!(names(&disk).await, [name(CLUSTER, entry), name(Uuid::from_u128(CLUSTER.as_u128() + 1), of_lost)]);
         assert_eq!(disk.read_all(&directory.path(entry), 1 << 20).await.unwrap().len() as u64, size);
     });
     run.unwrap();
 }
 
-async fn decrypted(world: &World, file: &[u8], identity: &str) -> Result<Vec<u8>, ReadError> {
+async fn decrypted(world: &World, file: &[u8], identity: &str) -> Result<Vec<u8>, BackupReadError> {
     let world = World { disk: Arc::new(MemoryDisk::default()), ..world.clone() };
     for (path, bytes) in [("/file", file), ("/key", identity.as_bytes())] {
         world.disk.open(Path::new(path), OpenMode::Create).await?.write_at(0, bytes.into()).await?;
     }
-    let identity = Identity { file: Some(Path::new("/key")), option: "-identity" };
+    let identity = AgeIdentityFile { file: Some(Path::new("/key")), option: "-identity" };
     let (mut reader, mut plain) = (BackupReader::open(&world, Path::new("/file"), identity).await?, Vec::new());
     while let Some(piece) = reader.next().await? {
         plain.extend_from_slice(&piece);
@@ -330,7 +331,7 @@ fn an_encrypted_file_is_read_to_its_true_end_or_refused() {
             let cut = [30, file.len() - 17, file.len() - 1].map(|len| file[..len].to_vec());
             for damaged in cut.into_iter().chain([[&file[..], b"x"].concat()]) {
                 let read = decrypted(&world, &damaged, secret.expose_secret()).await.map(|plain| plain.len());
-                assert!(matches!(read, Err(ReadError::Damaged)), "{len}, {}: {read:?}", damaged.len());
+                assert!(matches!(read, Err(BackupReadError::Damaged)), "{len}, {}: {read:?}", damaged.len());
             }
         }
     });
@@ -360,8 +361,9 @@ fn the_most_post_quantum_recipients_fit_into_the_header() {
 fn a_restart_continues_the_schedule() {
     let minutes = |count: u64| Duration::from_secs(60 * count);
     let after = |last: Option<u64>, interrupted| {
-        let entries = Vec::from_iter(last.map(|time| Entry { revision: 1, time: WallTime(time), is_encrypted: false }));
-        first_pause(&Listing { entries, interrupted, unreadable: None }, WallTime(MORNING), minutes(60))
+        let entries =
+            Vec::from_iter(last.map(|time| StoredBackup { revision: 1, time: WallTime(time), is_encrypted: false }));
+        first_pause(&BackupListing { entries, interrupted, unreadable: None }, WallTime(MORNING), minutes(60))
     };
     assert_eq!(after(None, false), (None, minutes(0)));
     assert_eq!(after(Some(MORNING - 20 * 60_000), false), (Some(minutes(20)), minutes(40)));

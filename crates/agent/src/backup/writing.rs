@@ -10,44 +10,44 @@ use age::stream::StreamWriter;
 use bytes::Bytes;
 use ring::digest::{Context, Digest, SHA256};
 
-use super::buffer::Buffer;
-use super::steps::{Decoder, Reader, Stepper};
+use super::buffer::CipherBuffer;
+use super::steps::{AsyncBackupDecoder, BlockingStepper, FileChunkReader};
 use crate::archive::{Meta, Purpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::world::World;
 
 /// Turns the pieces of a backup into those of an encrypted file.
-pub struct Encryption {
-    decoder: Decoder,
-    cipher: Stepper<Cipher>,
+pub struct BackupEncryptor {
+    decoder: AsyncBackupDecoder,
+    cipher: BlockingStepper<AgeCipher>,
 }
 
-struct Cipher {
-    writer: StreamWriter<Buffer>,
-    output: Buffer,
+struct AgeCipher {
+    writer: StreamWriter<CipherBuffer>,
+    output: CipherBuffer,
     hash: Context,
 }
 
 /// Says that a whole backup was encrypted, and what its file must contain.
-pub struct Receipt {
+pub struct EncryptionReceipt {
     pub meta: Meta,
     hash: Digest,
 }
 
-impl Encryption {
-    pub fn new(world: &World, recipients: &Recipients) -> Result<Encryption> {
-        let output = Buffer::default();
+impl BackupEncryptor {
+    pub fn new(world: &World, recipients: &Recipients) -> Result<BackupEncryptor> {
+        let output = CipherBuffer::default();
         let encryptor = age::Encryptor::with_recipients(recipients.keys().into_iter()).map_err(failed)?;
         let writer = encryptor.wrap_output(output.clone()).map_err(failed)?;
-        let cipher = Stepper::new(world, Cipher { writer, output, hash: Context::new(&SHA256) });
-        Ok(Encryption { decoder: Decoder::new(world, Purpose::Verify), cipher })
+        let cipher = BlockingStepper::new(world, AgeCipher { writer, output, hash: Context::new(&SHA256) });
+        Ok(BackupEncryptor { decoder: AsyncBackupDecoder::new(world, Purpose::Verify), cipher })
     }
 
     /// Returns the next bytes of the file, which can be none.
     pub async fn encrypt(&mut self, piece: Bytes) -> Result<Vec<u8>> {
         self.decoder.feed(piece.clone()).await?;
-        let step = move |cipher: &mut Cipher| -> Result<Vec<u8>> {
+        let step = move |cipher: &mut AgeCipher| -> Result<Vec<u8>> {
             cipher.writer.write_all(&piece).map_err(failed)?;
             let bytes = cipher.output.take_all();
             cipher.hash.update(&bytes);
@@ -57,22 +57,23 @@ impl Encryption {
     }
 
     /// Returns the last bytes of the file.
-    pub async fn finish(self) -> Result<(Vec<u8>, Receipt)> {
+    pub async fn finish(self) -> Result<(Vec<u8>, EncryptionReceipt)> {
         let meta = self.decoder.finish().await?.archive.meta;
-        let finish = move |Cipher { writer, output, mut hash }: Cipher| {
+        let finish = move |AgeCipher { writer, output, mut hash }: AgeCipher| {
             writer.finish().map_err(failed)?;
             let bytes = output.take_all();
             hash.update(&bytes);
-            Ok((bytes, Receipt { meta, hash: hash.finish() }))
+            Ok((bytes, EncryptionReceipt { meta, hash: hash.finish() }))
         };
         self.cipher.finish(finish).await
     }
 }
 
-impl Receipt {
+impl EncryptionReceipt {
     /// Reads the file back. `progress` is called after each piece.
     pub async fn matches(&self, world: &World, path: &Path, progress: impl Fn()) -> io::Result<bool> {
-        let (mut reader, mut hash) = (Reader::open(world, path).await?, Stepper::new(world, Context::new(&SHA256)));
+        let (mut reader, mut hash) =
+            (FileChunkReader::open(world, path).await?, BlockingStepper::new(world, Context::new(&SHA256)));
         while let Some(piece) = reader.next().await? {
             hash.step(move |hash| hash.update(&piece)).await.map_err(io::Error::other)?;
             progress();

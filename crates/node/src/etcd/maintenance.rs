@@ -13,7 +13,7 @@ use super::messages::{
 use super::status::{self, Code, Status};
 use super::{Call, short_id};
 use crate::acl::{Access, Permission};
-use crate::backup::Encoder;
+use crate::backup::AsyncBackupEncoder;
 use crate::error::Error;
 use crate::limits;
 use crate::serve::backups;
@@ -129,7 +129,7 @@ pub(super) async fn snapshot(
     call.authorize(NEEDS, Confirm::IfPossible).await?;
     let backup = backup.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     let header = call.service.header(backup.state.etcd().revision());
-    let encoder = Box::pin(Encoder::new(store.world(), backup, || {})).await?;
+    let encoder = Box::pin(AsyncBackupEncoder::new(store.world(), backup, || {})).await?;
     let size = encoder.size;
     let pieces = with_trailer(backups::send(store.world(), &call.account, encoder, permits, permit), size);
     let message = move |(blob, remaining_bytes)| SnapshotResponse {

@@ -7,7 +7,7 @@ use super::protection::Protection;
 use crate::api::problem::{CertificateExpiry, NodeDetails, RunningRotation};
 use crate::api::rotation::RotationStep;
 use crate::api::time::date;
-use crate::backup::Backups;
+use crate::backup::BackupScheduler;
 use crate::backup::details::describe_backups;
 use crate::config::{Config, Managed};
 use crate::gossip::diagnosis::DetailSource;
@@ -21,7 +21,7 @@ pub(super) fn source(
     config: &Config,
     protection: &Protection,
     store: Option<Store>,
-    backups: Option<Arc<Backups>>,
+    backups: Option<Arc<BackupScheduler>>,
 ) -> Arc<DetailSource> {
     let (monitor, issued) = (protection.expiry(), protection.issued.clone());
     let managed_dir = config.managed.as_ref().map(|managed| managed.dir.clone());

@@ -256,7 +256,7 @@ fn auto_encrypt_task(
     }
 }
 
-fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<backup::Backups>, Stopping)>> {
+fn schedule_backups(context: &Context, config: &Config) -> Result<Option<(Arc<backup::BackupScheduler>, Stopping)>> {
     let Some((store, schedule)) = context.backend.store().zip(config.backup.clone()) else { return Ok(None) };
     let (backups, task) = backup::start(&context.world, store.clone(), schedule)?;
     let measured = backups.clone();

@@ -10,7 +10,7 @@ use futures_util::stream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use super::view;
-use crate::backup::Encoder;
+use crate::backup::AsyncBackupEncoder;
 use crate::budget::Account;
 use crate::busy;
 use crate::error::{Error, Result};
@@ -69,7 +69,7 @@ impl Credit {
 pub fn send(
     world: &World,
     account: &Account,
-    encoder: Encoder,
+    encoder: AsyncBackupEncoder,
     permits: &Permits,
     permit: OwnedSemaphorePermit,
 ) -> Body {
@@ -95,7 +95,12 @@ pub fn send(
     Body::from_stream(view::evictable(account, Box::pin(pieces)))
 }
 
-async fn produce(world: &World, mut encoder: Encoder, sender: &mpsc::Sender<Bytes>, permits: &Permits) -> Result<()> {
+async fn produce(
+    world: &World,
+    mut encoder: AsyncBackupEncoder,
+    sender: &mpsc::Sender<Bytes>,
+    permits: &Permits,
+) -> Result<()> {
     let mut credit = Credit::new();
     while let Some(piece) = encoder.next().await? {
         let (began, mut timeout) = (world.clock.now(), credit.timeout());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use bytes::Bytes;
-use quorate_agent::backup::Decoder;
+use quorate_agent::backup::AsyncBackupDecoder;
 use quorate_api::api::cluster::{ClusterStatus, WithAgreement};
 use quorate_api::api::restore::{RestoreLockDelay, RevivedToken};
 use quorate_cluster::rpc::supersedes;
@@ -208,7 +208,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
 /// The data of the cluster.
 async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Box<Archive>> {
     let mut download = Box::pin(client.snapshot_download(false, datacenter)).await?;
-    let mut decoder = Decoder::new(&cx.world, Purpose::Load);
+    let mut decoder = AsyncBackupDecoder::new(&cx.world, Purpose::Load);
     while let Some(piece) = download.next().await? {
         decoder.feed(piece).await?;
     }

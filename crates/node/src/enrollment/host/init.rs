@@ -11,8 +11,8 @@ use quorate_base::probe;
 use super::credentials::Credentials;
 use super::{Host, write};
 use crate::archive::{Archive, Purpose};
-use crate::backup::reading::{BackupReader, Identity};
-use crate::backup::{Decoder, dir_with_backups};
+use crate::backup::reading::{AgeIdentityFile, BackupReader};
+use crate::backup::{AsyncBackupDecoder, dir_with_backups};
 use crate::config::enrollment::in_place::has_implied_deny;
 use crate::config::enrollment::init_file::InitFile;
 use crate::config::{Config, HostIdentity, Managed};
@@ -104,9 +104,9 @@ async fn read_secrets(
     settings: &Managed,
     datacenter: &str,
 ) -> anyhow::Result<FirstSecrets> {
-    let identity = Identity { file: settings.init_identity.as_deref(), option: "-init-identity" };
+    let identity = AgeIdentityFile { file: settings.init_identity.as_deref(), option: "-init-identity" };
     let mut reader = BackupReader::open(world, backup, identity).await?;
-    let mut decoder = Decoder::new(world, Purpose::Load);
+    let mut decoder = AsyncBackupDecoder::new(world, Purpose::Load);
     while let Some(piece) = reader.next().await? {
         decoder.feed(piece).await?;
     }

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::*;
 use crate::archive::{self, Origin, Purpose};
-use crate::backup::Decoder;
+use crate::backup::AsyncBackupDecoder;
 use crate::serve::testing::{HandClock, test_world};
 use crate::state::State;
 use crate::store::Backup;
@@ -34,9 +34,12 @@ fn world() -> (World, Arc<HandClock>) {
     (World { spawn: Arc::new(Inline), ..world }, clock)
 }
 
-fn encoder(world: &World) -> Encoder {
+fn encoder(world: &World) -> AsyncBackupEncoder {
     let origin = Origin { cluster: Uuid::from_u128(7), index: 1, term: 1, servers: Vec::new() };
-    Encoder::new(world, Box::new(Backup { state: State::default(), origin }), || {}).now_or_never().unwrap().unwrap()
+    AsyncBackupEncoder::new(world, Box::new(Backup { state: State::default(), origin }), || {})
+        .now_or_never()
+        .unwrap()
+        .unwrap()
 }
 
 #[test]
@@ -85,7 +88,7 @@ fn a_download_that_was_ended_frees_its_permit_and_ends_with_an_error() {
         assert!(stalled.collect().await.is_err());
         let whole = download().await.collect().await.unwrap().to_bytes();
         assert_eq!(archive::read(&mut &whole[..]).unwrap().meta.index, 1);
-        let mut decoder = Decoder::new(&world, Purpose::Verify);
+        let mut decoder = AsyncBackupDecoder::new(&world, Purpose::Verify);
         decoder.feed(whole).await.unwrap();
         assert_eq!(decoder.finish().await.unwrap().archive.meta.index, 1);
     });

@@ -14,7 +14,7 @@ use hyper::body::Body as _;
 use crate::api::json;
 use crate::api::restore::ENCRYPTS_BACKUPS;
 use crate::archive::Purpose;
-use crate::backup::{Decoder, Encoder};
+use crate::backup::{AsyncBackupDecoder, AsyncBackupEncoder};
 use crate::budget::admission::RunningRestore;
 use crate::error::Error;
 use crate::http::parameters::{FRESH, flag};
@@ -77,7 +77,7 @@ pub async fn save(call: ServerCall) -> Outcome {
     call.store.authorizer_here(&call.caller)?;
     let mut headers = reply::indexed(&answer);
     let backup = answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;
-    let encoder = Encoder::new(store.world(), backup, || {}).await?;
+    let encoder = AsyncBackupEncoder::new(store.world(), backup, || {}).await?;
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());
     if call.edge.config.encrypts_backups {
@@ -109,7 +109,7 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
         }
     };
     let running = RunningRestore::new(&call.edge.budgets);
-    let mut decoder = Decoder::new(world, Purpose::Restore(capacity));
+    let mut decoder = AsyncBackupDecoder::new(world, Purpose::Restore(capacity));
     if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder, &running).await {
         log_failure(&refusal);
         // The client is sending already.

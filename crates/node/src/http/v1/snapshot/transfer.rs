@@ -5,7 +5,7 @@ use bytes::Bytes;
 use http::StatusCode;
 use http_body_util::BodyExt;
 
-use crate::backup::Decoder;
+use crate::backup::AsyncBackupDecoder;
 use crate::budget::admission::RunningRestore;
 use crate::error::{Error, Result};
 use crate::http::server::reply::Failure;
@@ -17,7 +17,7 @@ use crate::world::World;
 pub async fn receive(
     world: &World,
     body: &mut Body,
-    decoder: &mut Decoder,
+    decoder: &mut AsyncBackupDecoder,
     restore: &RunningRestore,
 ) -> Result<(), Failure> {
     let mut credit = Credit::new();
