@@ -155,7 +155,7 @@ impl Create {
     }
 }
 
-fn shown(session: &Session) -> [(&'static str, String); 7] {
+fn to_fields(session: &Session) -> [(&'static str, String); 7] {
     let dash = |text: &str| if text.is_empty() { "-".to_string() } else { text.to_string() };
     let behavior = if session.behavior == Behavior::Delete { "delete" } else { "release" };
     let delay = crate::api::duration::GoDuration(i64::try_from(session.lock_delay).unwrap_or(i64::MAX));
@@ -171,11 +171,11 @@ fn shown(session: &Session) -> [(&'static str, String); 7] {
 }
 
 fn details(session: &Session) -> String {
-    columns(&shown(session).map(|(name, value)| vec![name.to_string(), value]))
+    columns(&to_fields(session).map(|(name, value)| vec![name.to_string(), value]))
 }
 
 fn table(sessions: &[Session]) -> String {
-    let head = sessions.first().map(|session| shown(session).map(|(name, _)| name.to_string()).to_vec());
-    let rows = sessions.iter().map(|session| shown(session).map(|(_, value)| value).to_vec());
+    let head = sessions.first().map(|session| to_fields(session).map(|(name, _)| name.to_string()).to_vec());
+    let rows = sessions.iter().map(|session| to_fields(session).map(|(_, value)| value).to_vec());
     columns(&head.into_iter().chain(rows).collect::<Vec<_>>())
 }

@@ -37,21 +37,21 @@ struct Escaping {
 
 impl Escaping {
     fn show(&mut self, bytes: &[u8]) -> io::Result<()> {
-        let mut shown = String::with_capacity(bytes.len());
+        let mut rendered = String::with_capacity(bytes.len());
         for chunk in bytes.utf8_chunks() {
             let text = chunk.valid();
             for (position, c) in text.char_indices() {
                 let rest = &text[position..];
                 match matches!(c, '\n' | '\t') || rest.starts_with("\r\n") || (self.has_colours && is_colour(rest)) {
-                    true => shown.push(c),
-                    false => push_escaped(&mut shown, c),
+                    true => rendered.push(c),
+                    false => push_escaped(&mut rendered, c),
                 }
             }
             for byte in chunk.invalid() {
-                write!(shown, "\\x{byte:02x}").expect("a String takes every text");
+                write!(rendered, "\\x{byte:02x}").expect("a String takes every text");
             }
         }
-        self.terminal.write_all(shown.as_bytes())
+        self.terminal.write_all(rendered.as_bytes())
     }
 }
 
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
     use crate::cli::tests::Page;
 
-    fn shown<'a>(has_colours: bool, writes: impl IntoIterator<Item = &'a [u8]>) -> String {
+    fn rendered<'a>(has_colours: bool, writes: impl IntoIterator<Item = &'a [u8]>) -> String {
         let page = Page::default();
         let mut filter = Escaping { terminal: Box::new(page.clone()), has_colours, pending: Vec::new() };
         writes.into_iter().for_each(|bytes| filter.write_all(bytes).unwrap());
@@ -103,12 +103,12 @@ mod tests {
     fn only_text_passes_however_the_writes_cut_it() {
         let bytes = ["é上\t\r\n\x1b[31m\rx\u{9b}\u{202e}".as_bytes(), b"\x9b\xe4"].concat();
         for size in 1..=bytes.len() {
-            assert_eq!(shown(false, bytes.chunks(size)), "é上\t\r\n\\u001b[31m\\u000dx\\u009b\\u202e\\x9b\\xe4");
+            assert_eq!(rendered(false, bytes.chunks(size)), "é上\t\r\n\\u001b[31m\\u000dx\\u009b\\u202e\\x9b\\xe4");
         }
     }
 
     #[test]
     fn colours_pass_but_no_other_sequence() {
-        assert_eq!(shown(true, [&b"\x1b[1;31ma\x1b[2K\x1b[0m"[..]]), "\x1b[1;31ma\\u001b[2K\x1b[0m");
+        assert_eq!(rendered(true, [&b"\x1b[1;31ma\x1b[2K\x1b[0m"[..]]), "\x1b[1;31ma\\u001b[2K\x1b[0m");
     }
 }

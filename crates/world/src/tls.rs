@@ -90,7 +90,9 @@ pub async fn connect(
     let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
     let builder = verified(world, &client.trust, &name).await?;
     let mut config = match &client.shows {
-        Some(shown) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown.certified.clone()))),
+        Some(presented) => {
+            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(presented.certified.clone())))
+        }
         None => builder.with_no_client_auth(),
     };
     config.alpn_protocols = protocol.iter().map(|name| name.as_bytes().to_vec()).collect();

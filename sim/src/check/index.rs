@@ -7,7 +7,7 @@
 //!
 //! It says nothing about values: [`revision_order`](super::revision_order) does.
 
-use super::realtime::{Past, Shown};
+use super::realtime::{ObservedNumber, Past};
 use super::verdict::Verdict;
 use crate::record::history::{History, Operation};
 
@@ -31,7 +31,7 @@ pub fn check_subject(history: &History, letters: &[char]) -> Verdict {
 fn past<'a>(operations: impl IntoIterator<Item = &'a Operation>) -> Past<'a> {
     Past::new(operations.into_iter().filter_map(|by| {
         let (_, number) = by.read()?;
-        Some(Shown { moment: by.settled(), number, by })
+        Some(ObservedNumber { moment: by.settled(), number, by })
     }))
 }
 

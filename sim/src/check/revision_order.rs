@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use super::realtime::{Future, Past, Shown};
+use super::realtime::{Future, ObservedNumber, Past};
 use super::verdict::Verdict;
 use super::versions::{Version, Versions};
 use crate::record::history::{Call, ObservedRow, Operation, Outcome};
@@ -36,10 +36,10 @@ struct Key<'a> {
 impl<'a> Key<'a> {
     fn new(operations: &'a [&'a Operation]) -> Self {
         let versions = Versions::learn(operations);
-        let shown = |&by: &&'a Operation| position(by, &versions).map(|number| (by, number));
-        let shown: Vec<(&Operation, u64)> = operations.iter().filter_map(shown).collect();
-        let past = Past::new(shown.iter().map(|&(by, number)| Shown { moment: by.settled(), number, by }));
-        let future = Future::new(shown.iter().map(|&(by, number)| Shown { moment: by.start, number, by }));
+        let observed = |&by: &&'a Operation| position(by, &versions).map(|number| (by, number));
+        let observed: Vec<(&Operation, u64)> = operations.iter().filter_map(observed).collect();
+        let past = Past::new(observed.iter().map(|&(by, number)| ObservedNumber { moment: by.settled(), number, by }));
+        let future = Future::new(observed.iter().map(|&(by, number)| ObservedNumber { moment: by.start, number, by }));
         Key { operations, versions, past, future }
     }
 
@@ -206,17 +206,17 @@ impl<'a> Key<'a> {
         let present = self.operations.iter().filter(|operation| {
             operation.found().is_some() || (operation.written_value().is_some() && operation.is_applied())
         });
-        let present = Past::new(present.map(|&by| Shown { moment: by.settled(), number: by.start, by }));
+        let present = Past::new(present.map(|&by| ObservedNumber { moment: by.settled(), number: by.start, by }));
         let is_delete = |operation: &&&Operation| matches!(operation.call, Call::Delete { .. });
         let deletes = || self.operations.iter().filter(is_delete);
         // The latest moment until which a delete that began early enough may have taken effect.
         let possible = deletes().filter(|delete| delete.may_be_applied());
-        let possible = Past::new(possible.map(|&by| Shown { moment: by.start, number: by.settled(), by }));
+        let possible = Past::new(possible.map(|&by| ObservedNumber { moment: by.start, number: by.settled(), by }));
         // The revision that was certainly there when an acknowledged delete took effect.
         let certain = deletes().filter(|delete| delete.is_applied());
         let certain = Past::new(certain.filter_map(|&by| {
             let number = self.past.before(by.start)?.number;
-            Some(Shown { moment: by.settled(), number, by })
+            Some(ObservedNumber { moment: by.settled(), number, by })
         }));
         self.operations.iter().find_map(|&read| {
             let (found, _) = read.read()?;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::record::history::Operation;
 
 /// Operations shown with a violation. More would not be read; what is left out is counted.
-const SHOWN: usize = 40;
+const MAX_LISTED: usize = 40;
 
 /// What a checker found out.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -71,7 +71,7 @@ impl fmt::Display for Violation {
             return Ok(());
         }
         let mut lines: Vec<(bool, &Operation)> = self.proof.iter().map(|operation| (true, operation)).collect();
-        let room = SHOWN.saturating_sub(lines.len());
+        let room = MAX_LISTED.saturating_sub(lines.len());
         lines.extend(self.context.iter().rev().take(room).map(|operation| (false, operation)));
         lines.sort_by_key(|(_, operation)| operation.start);
         let rows: Vec<[String; 7]> = lines.into_iter().map(|(proof, operation)| row(proof, operation)).collect();

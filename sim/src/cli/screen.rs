@@ -98,12 +98,12 @@ pub fn violations(report: &Report, replay: &str) -> String {
 
 fn violation(Alarm { checker, text, at, .. }: &Alarm) -> String {
     let mut lines = text.lines();
-    let mut shown = String::from("\n") + &field("VIOLATION", lines.next().unwrap_or_default());
+    let mut rendered = String::from("\n") + &field("VIOLATION", lines.next().unwrap_or_default());
     // The further lines have their own layout.
-    shown.extend(lines.map(|line| format!("{:<INDENT$}{line}\n", "")));
-    shown.extend(guarantees::named_in(text).map(|guarantee| field("Guarantee", &guarantee)));
+    rendered.extend(lines.map(|line| format!("{:<INDENT$}{line}\n", "")));
+    rendered.extend(guarantees::named_in(text).map(|guarantee| field("Guarantee", &guarantee)));
     let when = at.map(|at| format!(" at {:.3} s", at.as_secs_f64())).unwrap_or_default();
-    shown + &field("Checker", &format!("{checker}{when}"))
+    rendered + &field("Checker", &format!("{checker}{when}"))
 }
 
 fn verdict(report: &Report) -> String {
@@ -157,16 +157,16 @@ mod tests {
         let mut report = report(Vec::new());
         report.faults = report.scene.draw.plan.iter().map(|planned| (planned.fault.kind, 1)).collect();
         (report.together_after, report.operations.all) = (Some(Duration::ZERO), 1);
-        let mut shown = screen(USUAL_ENGINE, &report, Took { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
+        let mut text = screen(USUAL_ENGINE, &report, Took { time: Duration::ZERO, busy: Duration::ZERO }, "", false);
         // No client has run, so the screen lacks their lines.
         for workload in &report.scene.workloads {
             let unit = workload.counts().first().map_or("", |(unit, _)| unit);
-            shown += &format!(" {} {unit}", workload.about().verdict);
+            text += &format!(" {} {unit}", workload.about().verdict);
         }
         // Without the blocks of code, one of which is this screen.
         let prose = String::from_iter(include_str!("../../../README.md").split("```").step_by(2)).to_lowercase();
-        let shown = shown.to_lowercase();
-        let words = shown.split(|letter: char| !letter.is_alphabetic());
+        let text = text.to_lowercase();
+        let words = text.split(|letter: char| !letter.is_alphabetic());
         let unknown = Vec::from_iter(words.filter(|word| !prose.contains(word.trim_end_matches('s'))));
         assert!(unknown.is_empty(), "explain these in README.md, or use other words: {unknown:?}");
     }

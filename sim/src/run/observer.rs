@@ -134,7 +134,7 @@ async fn come_together(world: &World, shared: &Shared, servers: &[Arc<Node>]) ->
                 return Ok(());
             }
             if waited > TOGETHER {
-                let views: Vec<String> = views.iter().map(shown).collect();
+                let views: Vec<String> = views.iter().map(describe).collect();
                 let reason = if settled { "" } else { " (the operator's errand or the stop of a node does not end)" };
                 let views = views.join("\n  ");
                 return Err(format!("after {TOGETHER:?} of calm the servers do not agree{reason}:\n  {views}"));
@@ -272,7 +272,7 @@ fn held(world: &World, began: Instant, what: impl FnOnce() -> String) -> Result<
     if late { Err(format!("{LET_GO:?} after all clients have hung up, {}", what())) } else { Ok(()) }
 }
 
-fn shown(view: &Option<NodeView>) -> String {
+fn describe(view: &Option<NodeView>) -> String {
     view.as_ref().map_or_else(|| "no answer".into(), NodeView::to_string)
 }
 
@@ -288,14 +288,14 @@ async fn blocked(world: &World, server: &Node) -> Option<u64> {
     let mut line = Http::new(world, server.http_addr());
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
     let Reply::Answer { status: 200, body, .. } = reply else { return None };
-    let Shown { stats } = serde_json::from_slice(&body).ok()?;
+    let AgentSelfBody { stats } = serde_json::from_slice(&body).ok()?;
     stats.get("state")?.get("blocked_queries")?.parse().ok()
 }
 
 /// What `/v1/agent/self` says, as far as it is looked at.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Shown {
+struct AgentSelfBody {
     stats: BTreeMap<String, BTreeMap<String, String>>,
 }
 
@@ -307,7 +307,7 @@ async fn look(line: &mut Http, server: &Node) -> Option<NodeView> {
     if server.machine.boots() != incarnation {
         return None;
     }
-    let Shown { stats } = serde_json::from_slice(&body).ok()?;
+    let AgentSelfBody { stats } = serde_json::from_slice(&body).ok()?;
     let text = |section: &str, name: &str| stats.get(section)?.get(name).cloned();
     let number = |section: &str, name: &str| text(section, name)?.parse::<u64>().ok();
     let view = NodeView {

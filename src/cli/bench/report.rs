@@ -11,7 +11,7 @@ use super::{Plan, Spent};
 use crate::cli::context::Context;
 
 /// More lost keys would not help.
-const SHOWN: usize = 10;
+const MAX_LISTED: usize = 10;
 
 /// The quantiles, with their names for people and for programs.
 const QUANTILES: [(f64, &str, &str); 4] =
@@ -84,16 +84,16 @@ pub fn verdict(cx: &mut Context, plan: &Plan, verdict: &Verdict) -> anyhow::Resu
             "unknown": unknown,
             "keys": keys,
             "lost": lost.len(),
-            "examples": lost.iter().take(SHOWN).collect::<Vec<_>>(),
+            "examples": lost.iter().take(MAX_LISTED).collect::<Vec<_>>(),
         });
         return cx.print_json(&document);
     }
     let out = cx.text_out();
     writeln!(out, "{}: acknowledged {acknowledged}, lost {}", plan.address, lost.len())?;
     writeln!(out, "{keys} keys read back, {unknown} writes of unknown outcome, which may be there or not")?;
-    lost.iter().take(SHOWN).try_for_each(|sentence| writeln!(out, "  {sentence}"))?;
-    if lost.len() > SHOWN {
-        writeln!(out, "  and {} more", lost.len() - SHOWN)?;
+    lost.iter().take(MAX_LISTED).try_for_each(|sentence| writeln!(out, "  {sentence}"))?;
+    if lost.len() > MAX_LISTED {
+        writeln!(out, "  and {} more", lost.len() - MAX_LISTED)?;
     }
     Ok(())
 }

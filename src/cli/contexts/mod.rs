@@ -86,7 +86,7 @@ pub struct Use {
 /// A context without its secrets.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Shown {
+struct ContextSummary {
     name: String,
     address: String,
     current: bool,
@@ -96,13 +96,15 @@ struct Shown {
     has_client_cert: bool,
 }
 
-impl Shown {
-    fn all(file: &ContextFile) -> Vec<Shown> {
-        Vec::from_iter(file.contexts.iter().map(|(name, saved)| Shown::of(name, saved, file.current.as_deref())))
+impl ContextSummary {
+    fn all(file: &ContextFile) -> Vec<ContextSummary> {
+        Vec::from_iter(
+            file.contexts.iter().map(|(name, saved)| ContextSummary::of(name, saved, file.current.as_deref())),
+        )
     }
 
-    fn of(name: &str, saved: &Saved, current: Option<&str>) -> Shown {
-        Shown {
+    fn of(name: &str, saved: &Saved, current: Option<&str>) -> ContextSummary {
+        ContextSummary {
             name: name.into(),
             address: saved.address.clone(),
             current: current == Some(name),
@@ -124,11 +126,11 @@ pub async fn run(cx: &mut Context, contexts: Contexts) -> anyhow::Result<ExitCod
     match contexts {
         Contexts::Add(command) => Box::pin(add(cx, &command)).await?,
         Contexts::List => {
-            let shown = Shown::all(&file::read(cx).await?);
+            let summaries = ContextSummary::all(&file::read(cx).await?);
             let head = ["Current", "Name", "Address", "Has"].map(String::from).to_vec();
-            let rows = Vec::from_iter(std::iter::once(head).chain(shown.iter().map(Shown::row)));
-            cx.print(&shown, |out| write!(out, "{}", columns(&rows)))?;
-            if shown.iter().any(|context| context.current) {
+            let rows = Vec::from_iter(std::iter::once(head).chain(summaries.iter().map(ContextSummary::row)));
+            cx.print(&summaries, |out| write!(out, "{}", columns(&rows)))?;
+            if summaries.iter().any(|context| context.current) {
                 warn_of_variables(cx)?;
             }
         }
@@ -183,7 +185,7 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
     }
     let (address, given) = Box::pin(http.to_save(cx)).await?;
     given.certificates().context("nothing was saved")?;
-    let save = |file: &mut ContextFile| -> anyhow::Result<Shown> {
+    let save = |file: &mut ContextFile| -> anyhow::Result<ContextSummary> {
         let old = file.contexts.remove(name).unwrap_or_else(|| Saved {
             address: address.clone().unwrap_or_else(|| DEFAULT_ADDRESS.into()),
             ..Saved::default()
@@ -205,14 +207,14 @@ async fn add(cx: &mut Context, Add { name, http }: &Add) -> anyhow::Result<()> {
             client_key: given.client_key.or(old.client_key),
             token: given.token.or(old.token).filter(|token| !token.is_empty()),
         };
-        let shown = Shown::of(name, &saved, file.current.as_deref());
+        let summary = ContextSummary::of(name, &saved, file.current.as_deref());
         file.contexts.insert(name.clone(), saved);
-        Ok(shown)
+        Ok(summary)
     };
-    let shown = file::update(cx, save).await?;
-    cx.print(&shown, |out| {
-        writeln!(out, "Saved the context {name} for {}", clean(&shown.address))?;
-        if shown.current {
+    let summary = file::update(cx, save).await?;
+    cx.print(&summary, |out| {
+        writeln!(out, "Saved the context {name} for {}", clean(&summary.address))?;
+        if summary.current {
             Ok(())
         } else {
             writeln!(out, "To use it for all commands, run: quorate context use {name}")

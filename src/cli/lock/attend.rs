@@ -96,7 +96,7 @@ impl<'a> Attendance<'a> {
                 self.late();
             }
             Event::Ended(exit) => {
-                (self.say)(format!("CHILD has ended: {}", shown(exit)));
+                (self.say)(format!("CHILD has ended: {}", describe_exit(exit)));
                 return Some(Some(exit));
             }
             Event::Failed(reason) => {
@@ -162,7 +162,7 @@ impl<'a> Attendance<'a> {
 /// The reason if the agent did nothing wrong.
 const WAS_PAUSED: &str = "this process did not run for a while";
 
-fn shown(exit: Exit) -> String {
+fn describe_exit(exit: Exit) -> String {
     match exit {
         Exit::Code(code) => format!("exit code {code}"),
         Exit::Signal(signal) => format!("killed by signal {signal}"),

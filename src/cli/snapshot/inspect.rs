@@ -37,7 +37,7 @@ pub struct Inspect {
 /// The output, with Consul's names where they exist.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Shown {
+struct Inspection {
     meta: Description,
     stats: Vec<Kind>,
     total_size: u64,
@@ -76,20 +76,20 @@ struct Kind {
 pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode> {
     let summary = inspect.kvdetails.then(|| Summary::with_keys(&inspect.kvfilter, inspect.kvdepth));
     let mut input = inspect.source.open(cx).await?;
-    let shown = shown(input.check(cx, Purpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
+    let inspection = to_inspection(input.check(cx, Purpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
     match cx.is_json() {
         // Three spaces, as in Consul.
-        true => cx.write_json("   ", &shown)?,
-        false => write!(cx.out, "{}", pretty(&shown))?,
+        true => cx.write_json("   ", &inspection)?,
+        false => write!(cx.out, "{}", pretty(&inspection))?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn shown(Decoded { archive, summary, report, .. }: Decoded) -> Shown {
+fn to_inspection(Decoded { archive, summary, report, .. }: Decoded) -> Inspection {
     let (meta, own) = (&archive.meta, &archive.meta.own);
     let (kinds, keys) = summary.into_shares();
     let size = |shares: &[Share]| shares.iter().map(|share| share.size).sum();
-    Shown {
+    Inspection {
         meta: Description {
             id: meta.id.clone(),
             size: meta.size,
@@ -114,8 +114,8 @@ impl From<Share> for Kind {
     }
 }
 
-fn pretty(shown: &Shown) -> String {
-    let Description { id, size, index, term, version, cluster, revision, epoch } = &shown.meta;
+fn pretty(inspection: &Inspection) -> String {
+    let Description { id, size, index, term, version, cluster, revision, epoch } = &inspection.meta;
     let line = |name: &str, value: &dyn ToString| vec![name.to_string(), value.to_string()];
     let mut text = columns(&[
         line("ID", id),
@@ -127,11 +127,11 @@ fn pretty(shown: &Shown) -> String {
         line("Revision", revision),
         line("Epoch", epoch),
     ]);
-    text += &format!("\n{}", table("Type", &shown.stats, shown.total_size));
-    if let Some(keys) = &shown.keys {
-        text += &format!("\n{}", table("Key Name", keys, shown.keys_size));
+    text += &format!("\n{}", table("Type", &inspection.stats, inspection.total_size));
+    if let Some(keys) = &inspection.keys {
+        text += &format!("\n{}", table("Key Name", keys, inspection.keys_size));
     }
-    text.extend(shown.import.as_ref().map(|report| format!("\n{report}")));
+    text.extend(inspection.import.as_ref().map(|report| format!("\n{report}")));
     text
 }
 

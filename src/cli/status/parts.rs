@@ -101,8 +101,8 @@ fn server_address(member: &Member) -> Option<String> {
 }
 
 /// quorate's own version follows the version of Consul that it is compatible with.
-fn version(shown: &str) -> String {
-    shown.split_once("+quorate.").map_or(shown, |(_, own)| own).trim_end_matches(':').into()
+fn version(reported: &str) -> String {
+    reported.split_once("+quorate.").map_or(reported, |(_, own)| own).trim_end_matches(':').into()
 }
 
 fn leader(read: &Readings) -> Part {

@@ -67,7 +67,7 @@ fn healthy() -> Readings {
 }
 
 /// At the beginning of the second day of 1970.
-fn shown(readings: &Readings, has_colours: bool) -> (Level, String) {
+fn rendered(readings: &Readings, has_colours: bool) -> (Level, String) {
     let parts = parts::judge(readings, WallTime(DAY));
     let (level, verdict) = verdict(&parts, "dc1");
     (level, screen(&parts, (level, &verdict), has_colours))
@@ -90,8 +90,8 @@ ok       Certificates  host certificate of h1 expires in 60 days, and renews its
                        CA of h1 expires in 365 days
 ok       Problems      none
 ";
-    assert_eq!(shown(&healthy(), false), (Level::Ok, expected.to_owned()));
-    assert!(shown(&healthy(), true).1.starts_with("\x1b[32mEverything is well in dc1.\x1b[0m\n"));
+    assert_eq!(rendered(&healthy(), false), (Level::Ok, expected.to_owned()));
+    assert!(rendered(&healthy(), true).1.starts_with("\x1b[32mEverything is well in dc1.\x1b[0m\n"));
 }
 
 #[test]
@@ -113,7 +113,7 @@ fn a_large_broken_cluster_fits_on_a_screen_with_the_worst_first() {
         diagnosis: read(json!({"Nodes": 1, "Problems": problems, "Details": details()})),
         ..healthy()
     };
-    let (level, text) = shown(&readings, false);
+    let (level, text) = rendered(&readings, false);
     assert_eq!((level, text.lines().count()), (Level::Error, 23), "{text}");
     assert!(!text.contains('\x1b') && text.lines().all(|line| line.chars().count() <= 100), "{text}");
     let below = |summary: &str| text.lines().skip_while(|line| !line.contains(summary)).nth(1).unwrap().trim();
@@ -131,7 +131,7 @@ fn without_a_leader_gossip_shows_the_lost_quorum() {
         members: read((1..=3).map(|number| member(number, true, number == 1)).collect()),
         ..healthy()
     };
-    let text = shown(&readings, false).1;
+    let text = rendered(&readings, false).1;
     assert!(text.starts_with("Something is broken in dc1: leader.\n"), "{text}");
     assert!(text.contains("none: 1 of 3 voters alive, and a quorum needs 2") && text.contains("h2  failed  0.3.0"));
 }
@@ -170,7 +170,7 @@ fn two_voters_or_a_server_that_waits_for_its_vote_are_not_well() {
 
 #[test]
 fn hosts_without_details_are_unknown() {
-    let text = shown(&Readings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
+    let text = rendered(&Readings { diagnosis: read(json!({"Nodes": 3})), ..healthy() }, false).1;
     assert!(text.starts_with("Cannot tell whether everything is well in dc1. Unknown: backup, certificates.\n"));
     assert!(text.contains("unknown for 3 hosts with no response"), "{text}");
 }
@@ -191,7 +191,8 @@ fn a_backup_is_well_if_one_is_current_and_all_servers_encrypt() {
         let files = [json!({"Name": "a.snap.age", "Size": 7, "Time": format!("1970-01-01T23:{minute}:00Z")})];
         json!({"Node": node, "Backups": {"Interval": "1h", "Outdated": outdated, "Encrypted": encrypted, "Files": files}})
     };
-    let screen = |details: Value| shown(&Readings { diagnosis: read(json!({"Details": details})), ..healthy() }, false);
+    let screen =
+        |details: Value| rendered(&Readings { diagnosis: read(json!({"Details": details})), ..healthy() }, false);
     let (level, text) = screen(json!([server("h1", 50, true, true), server("h2", 40, false, true)]));
     assert!(level == Level::Ok && text.contains("20m ago on h2, 7 B, encrypted"), "{text}");
     let with = |field: &str, value: Value| {
@@ -221,7 +222,7 @@ fn an_unreachable_datacenter_and_a_rotation_appear() {
         diagnosis: read(json!({"Details": [{"Rotation": rotation}]})),
         ..healthy()
     };
-    let text = shown(&readings, false).1;
+    let text = rendered(&readings, false).1;
     assert!(text.starts_with("Something needs attention in dc1: datacenters, rotation.\n"), "{text}");
     for line in ["1 of 2 others reachable", "dc2 is unreachable", "tokens from dc3 is not current", "it waits for h3"] {
         assert!(text.contains(line), "{text}");

@@ -69,7 +69,7 @@ pub fn check(definition: &CheckDefinition, work: &Work, service: Option<&Service
         other => to_api::status_named(other)
             .ok_or_else(|| format!("Status must be passing, warning or critical, not {other:?}"))?,
     };
-    let shown = |time: GoDuration| if time.0 == 0 { String::new() } else { time.to_string() };
+    let to_text = |time: GoDuration| if time.0 == 0 { String::new() } else { time.to_string() };
     let check = Check {
         id: if definition.id.is_empty() { definition.name.clone() } else { definition.id.clone() },
         name: definition.name.clone(),
@@ -81,8 +81,8 @@ pub fn check(definition: &CheckDefinition, work: &Work, service: Option<&Service
         service_tags: service.map(|service| service.tags.clone()).unwrap_or_default(),
         kind: work.kind().into(),
         definition: String::new(),
-        interval: shown(definition.interval),
-        timeout: shown(definition.timeout),
+        interval: to_text(definition.interval),
+        timeout: to_text(definition.timeout),
     };
     check.fits().map_err(|error| error.to_string())?;
     Ok(check)

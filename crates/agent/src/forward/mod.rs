@@ -457,8 +457,9 @@ impl Inner {
         };
         let mut link = link.lock().await;
         // If the key has changed, the request takes a new connection. The old one ends after its last answer.
-        let shown = self.identity.guard.shown();
-        if let Some((_, open)) = link.as_ref().filter(|(made, open)| *made == shown && !open.is_closed()) {
+        let credentials_version = self.identity.guard.credentials_version();
+        if let Some((_, open)) = link.as_ref().filter(|(made, open)| *made == credentials_version && !open.is_closed())
+        {
             return Ok(open.clone());
         }
         let (outgoing, incoming) = self.pool.get(server.0, Some(server.1)).stream(STREAM).await?;
@@ -470,7 +471,7 @@ impl Inner {
         let (open, connection) = shaken.map_err(|error| Error::Retry(format!("{}: {error}", server.0)))?;
         // Its errors are the errors of its requests.
         self.world.spawn(connection.map(drop));
-        Ok(link.insert((shown, open)).1.clone())
+        Ok(link.insert((credentials_version, open)).1.clone())
     }
 }
 

@@ -100,8 +100,9 @@ impl Replication {
         let of_config = config.other_primary.clone().map(|datacenter| replica::Source { datacenter, hashed: false });
         let of_config = (of_config.is_some() || node.config.is_primary).then_some((Dataset::Config, of_config));
         let configured = of_keys.chain(of_tokens).chain(of_config).collect();
-        let (has_acl, shown) = (config.acl.enabled, replicas.clone());
-        let supervisor = Supervisor { node, configured, tokens, has_acl, shown, running: BTreeMap::new() };
+        let (has_acl, shared_replicas) = (config.acl.enabled, replicas.clone());
+        let supervisor =
+            Supervisor { node, configured, tokens, has_acl, replicas: shared_replicas, running: BTreeMap::new() };
         Replication { replicas, _supervisor: Arc::new(Stopping(world.spawn(supervisor.run()))) }
     }
 
@@ -253,7 +254,7 @@ struct Supervisor {
     tokens: Arc<Monitor>,
     /// `acl.enabled`
     has_acl: bool,
-    shown: Arc<Replicas>,
+    replicas: Arc<Replicas>,
     running: BTreeMap<Dataset, Running>,
 }
 
@@ -292,7 +293,7 @@ impl Supervisor {
             if self.node.row(&Dataset::Acl).is_none() {
                 self.tokens.cancel_waits();
             }
-            *hold(&self.shown) =
+            *hold(&self.replicas) =
                 self.running.iter().map(|(dataset, own)| (dataset.clone(), own.replica.clone())).collect();
             store.world().sleep(limits::REPLICA_UPKEEP).await;
         }

@@ -178,8 +178,8 @@ impl DecodeError {
         let actual = match actual {
             Value::Array(_) => "a list".into(),
             Value::Object(_) => "an object".into(),
-            Value::String(text) if text.len() > SHOWN => "a long text".into(),
-            shown => shown.to_string(),
+            Value::String(text) if text.len() > MAX_QUOTED => "a long text".into(),
+            other => other.to_string(),
         };
         Wrong::Value(format!("must be {expected}, found {actual}")).into()
     }
@@ -193,7 +193,7 @@ impl DecodeError {
 }
 
 /// The longest value that an error repeats, in bytes.
-const SHOWN: usize = 64;
+const MAX_QUOTED: usize = 64;
 
 /// Every body can have these fields, but they must be empty.
 const TENANCY: [&str; 3] = ["Namespace", "Partition", "PeerName"];

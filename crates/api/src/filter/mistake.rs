@@ -27,7 +27,7 @@ impl Mistake {
     const QUOTED: usize = 24;
 
     /// The message for the client.
-    pub fn shown(&self, text: &str) -> Error {
+    pub fn to_error(&self, text: &str) -> Error {
         let (before, rest) = text.split_at_checked(self.at).unwrap_or((text, ""));
         let quoted: String = rest.chars().take(Self::QUOTED).collect();
         let place = match quoted.as_str() {

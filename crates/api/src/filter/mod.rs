@@ -85,7 +85,7 @@ fn expression(text: &str) -> Result<grammar::Expression, Error> {
     if text.len() > limits::FILTER_TEXT {
         return Err(Error(format!("Invalid filter: {} bytes, and {} are allowed", text.len(), limits::FILTER_TEXT)));
     }
-    grammar::parse(text).map_err(|mistake| mistake.shown(text))
+    grammar::parse(text).map_err(|mistake| mistake.to_error(text))
 }
 
 impl<T: Selected> Filter<T> {
@@ -98,7 +98,7 @@ impl<T: Selected> Filter<T> {
             return Ok(Filter { test: None });
         }
         let test = selected::test(expression(text)?);
-        test.map(|test| Filter { test: Some(test) }).map_err(|mistake| mistake.shown(text))
+        test.map(|test| Filter { test: Some(test) }).map_err(|mistake| mistake.to_error(text))
     }
 
     /// Drops `guard` together with the filter, such as the permit for its memory.

@@ -215,10 +215,10 @@ impl Inner {
     /// Uses these keys from now on.
     fn take(&self, ring: Ring) -> Result<()> {
         let keys = ring.keys();
-        let shown: Vec<Credential> = keys.iter().map(|key| Credential::of_secret(key)).collect();
+        let credentials: Vec<Credential> = keys.iter().map(|key| Credential::of_secret(key)).collect();
         for guard in &self.guards {
             guard.change(&self.world, |rules| {
-                rules.keys = shown.clone();
+                rules.keys = credentials.clone();
                 (rules.accepts_plain, rules.connects_plain) = (self.accepts_plain, self.connects_plain);
             })?;
         }

@@ -162,11 +162,17 @@ pub fn ping_now(client: &Client) {
 }
 
 async fn connect(dialer: Arc<Dialer>) -> Result<Arc<Calls>, RpcError> {
-    let (hello, shown) = (dialer.hello(Lane::Calls), dialer.identity.guard.shown());
+    let (hello, credentials_version) = (dialer.hello(Lane::Calls), dialer.identity.guard.credentials_version());
     let stream = dialer.dial(&hello).await?;
     let (push, pop) = queue(Room::new());
     let pending = Arc::new(Pending { answers: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
-    let calls = Calls { queue: push, pending: pending.clone(), cluster: hello.cluster, shown, last: Mutex::new(0) };
+    let calls = Calls {
+        queue: push,
+        pending: pending.clone(),
+        cluster: hello.cluster,
+        credentials_version,
+        last: Mutex::new(0),
+    };
     let world = dialer.world.clone();
     world.spawn(async move {
         let begun = dialer.world.clock.now();
@@ -188,8 +194,8 @@ struct Calls {
     pending: Arc<Pending>,
     /// The cluster id that this node sent in the handshake.
     cluster: Option<Uuid>,
-    /// See [`Guard::shown`](super::Guard::shown).
-    shown: u64,
+    /// See [`Guard::credentials_version`](super::Guard::shown).
+    credentials_version: u64,
     last: Mutex<u32>,
 }
 
@@ -207,7 +213,9 @@ impl Calls {
     /// Whether new calls can use this connection. If this node has learned its cluster id or uses another key, it needs
     /// a new one.
     fn usable(&self, identity: &Identity) -> bool {
-        !self.queue.is_gone() && self.cluster == identity.cluster() && self.shown == identity.guard.shown()
+        !self.queue.is_gone()
+            && self.cluster == identity.cluster()
+            && self.credentials_version == identity.guard.credentials_version()
     }
 
     /// Takes an id that no running call has.

@@ -129,7 +129,7 @@ struct Made {
     in_place: Option<InPlace>,
     policy: Policy,
     /// The number of changes of the certificate or the policy.
-    shown: u64,
+    credentials_version: u64,
 }
 
 struct AsHost {
@@ -207,14 +207,14 @@ impl Guard {
             false => {
                 let (host, in_place) = (hold(&self.0.host).clone(), hold(&self.0.in_place).clone());
                 let mut made = Made::new(world, &rules, hold(&self.0.agents).clone(), host, in_place)?;
-                made.shown = match &*self.0.made.borrow() {
+                made.credentials_version = match &*self.0.made.borrow() {
                     Some(old) => {
                         let is_same_host = match (&old.host, &made.host) {
                             (Some(old), Some(new)) => old.certificate.is_same(&new.certificate),
                             (old, new) => old.is_some() == new.is_some(),
                         };
                         let is_same = is_same_host && old.certificate == made.certificate && old.policy == made.policy;
-                        old.shown + u64::from(!is_same)
+                        old.credentials_version + u64::from(!is_same)
                     }
                     None => 1,
                 };
@@ -306,8 +306,8 @@ impl Guard {
 
     /// Changes when this node shows another certificate, or verifies otherwise. Then older connections are replaced,
     /// because they will soon end. It also changes when this node follows another cluster.
-    pub fn shown(&self) -> u64 {
-        self.0.made.borrow().as_ref().map_or(0, |made| made.shown) + hold(&self.1).changes
+    pub fn credentials_version(&self) -> u64 {
+        self.0.made.borrow().as_ref().map_or(0, |made| made.credentials_version) + hold(&self.1).changes
     }
 
     /// Does the server's side of the TLS handshake, if there is one. The caller limits the time.
@@ -327,25 +327,25 @@ impl Guard {
             return Ok(plain(stream));
         }
         let stream = TlsAcceptor::from(made.server.clone()).accept(stream).await.map_err(Lost::in_handshake)?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let (enrolls, welcome) =
-            (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), shown.is_some() || !made.policy.refuses_plain);
+            (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), presented.is_some() || !made.policy.refuses_plain);
         let mut chain = stream.get_ref().1.peer_certificates().into_iter().flatten();
         let is_of_agents = chain.any(|one| made.agents.iter().any(|root| mutual::is_issued_by(one, root)));
-        let holder = shown.as_ref().map(Holder::of);
-        let server = match (&made.server_name, &shown) {
+        let holder = presented.as_ref().map(Holder::of);
+        let server = match (&made.server_name, &presented) {
             _ if matches!(holder, Some(Holder::Service(_))) => {
                 return Err(Lost::Protocol("it shows the certificate of a service, and not that of an agent"));
             }
             // An agent chooses the names in its certificate.
             _ if holder == Some(Holder::Agent) || is_of_agents => false,
             (None, _) => true,
-            (Some(name), Some(shown)) => name.verify(shown).is_ok(),
+            (Some(name), Some(presented)) => name.verify(presented).is_ok(),
             (Some(_), None) => false,
         };
         let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
-        let server = server && !made.is_enrolled_client(&unjudged, shown.as_ref());
-        let stream = self.keep(world, Some(made), Box::new(stream), shown);
+        let server = server && !made.is_enrolled_client(&unjudged, presented.as_ref());
+        let stream = self.keep(world, Some(made), Box::new(stream), presented);
         Ok(Entrance { stream, welcome, server, enrolls, unjudged })
     }
 
@@ -360,9 +360,9 @@ impl Guard {
         let name = ServerName::try_from("quorate").map_err(|error| Lost::Io(error.to_string()))?;
         let connected = TlsConnector::from(made.client.clone()).connect(name, stream).await;
         let stream = connected.map_err(handshake_error)?;
-        let shown = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
+        let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_servers);
-        Ok((self.keep(world, Some(made), Box::new(stream), shown), unjudged))
+        Ok((self.keep(world, Some(made), Box::new(stream), presented), unjudged))
     }
 
     /// Wraps the stream so that it ends when the peer's key is removed, or when a new policy may refuse it.
@@ -371,10 +371,10 @@ impl Guard {
         world: &World,
         made: Option<&Made>,
         stream: BoxStream,
-        shown: Option<CertificateDer<'static>>,
+        presented: Option<CertificateDer<'static>>,
     ) -> BoxStream {
-        let key = shown.clone().filter(|shown| made.is_some_and(|made| made.knows(shown)));
-        let (policy, has_certificate) = (Policy::of(made), shown.is_some() && key.is_none());
+        let key = presented.clone().filter(|presented| made.is_some_and(|made| made.knows(presented)));
+        let (policy, has_certificate) = (Policy::of(made), presented.is_some() && key.is_none());
         let (world, mut made) = (world.clone(), self.0.made.subscribe());
         let ended = async move {
             let is_outdated = |made: &Option<Arc<Made>>| {
@@ -489,7 +489,7 @@ impl Made {
             in_place,
             server_name: name,
             certificate: shows.first().map(|first| first.certificate().clone()),
-            shown: 0,
+            credentials_version: 0,
         })
     }
 
@@ -498,10 +498,12 @@ impl Made {
     }
 
     /// The old rules may take every peer for a server. The start of the roll would then end a client agent's connections.
-    fn is_enrolled_client(&self, unjudged: &Unjudged, shown: Option<&CertificateDer<'_>>) -> bool {
+    fn is_enrolled_client(&self, unjudged: &Unjudged, presented: Option<&CertificateDer<'_>>) -> bool {
         let is_host = unjudged.as_ref().is_some_and(|(_, proof)| proof.attachment.is_some());
-        let Some((in_place, shown)) = self.in_place.as_ref().zip(shown).filter(|_| is_host) else { return false };
-        !Name::parse(&in_place.server_name).is_ok_and(|name| name.verify(shown).is_ok())
+        let Some((in_place, presented)) = self.in_place.as_ref().zip(presented).filter(|_| is_host) else {
+            return false;
+        };
+        !Name::parse(&in_place.server_name).is_ok_and(|name| name.verify(presented).is_ok())
     }
 
     /// Whether this certificate is derived from one of the keys.

@@ -284,7 +284,7 @@ impl Watches {
                     events.last().is_none_or(|event| event.revision <= revision),
                     "E2: an event is ahead of its header"
                 );
-                for (events, fragment) in open.shown(&events) {
+                for (events, fragment) in open.to_messages(&events) {
                     open.is_quiet = false;
                     service.counters.sent(events.len());
                     let last = events.last().and_then(|event| event.kv.as_ref());
@@ -378,7 +378,7 @@ impl Options {
 
 impl Open {
     /// The events of each message, and whether another fragment follows it.
-    fn shown(&self, events: &[Arc<Event>]) -> Vec<(Vec<messages::Event>, bool)> {
+    fn to_messages(&self, events: &[Arc<Event>]) -> Vec<(Vec<messages::Event>, bool)> {
         let (mut fragments, mut size) = (Vec::<(Vec<_>, bool)>::new(), 0);
         for event in events.iter().filter_map(|event| self.options.message(event)) {
             let own = if self.options.fragment { event.encoded_len() } else { 0 };

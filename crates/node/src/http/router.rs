@@ -400,7 +400,7 @@ fn hint(path: &str) -> String {
     let alike = |route: &&Route| route.path.bytes().zip(path.bytes()).take_while(|(a, b)| a == b).count();
     match routes::all().rev().max_by_key(alike).filter(|route| alike(route) > "/v1/".len()) {
         Some(route) => {
-            format!("{INVALID_PATH}: the closest endpoint is {}", route.shown())
+            format!("{INVALID_PATH}: the closest endpoint is {}", route.documented_path())
         }
         None => format!("{INVALID_PATH}: the HTTP API is under /v1/"),
     }

@@ -131,11 +131,11 @@ impl Authorizer {
     }
 
     fn shows(&self, resource: Resource, name: impl AsRef<[u8]>) -> bool {
-        let shown = self.open || self.permissions.allows(resource, name, Access::Read);
-        if !shown {
+        let is_visible = self.open || self.permissions.allows(resource, name, Access::Read);
+        if !is_visible {
             self.filtered.0.store(true, Ordering::Relaxed);
         }
-        shown
+        is_visible
     }
 
     /// Whether a list that needs these permissions can lack rows, whatever rows exist. Its keys begin with `prefix`.

@@ -46,7 +46,7 @@ fn converted<R: 'static, T: Selected>(
     question: &Match,
 ) -> Result<Test<R>, Mistake> {
     let test = T::test(path, question)?;
-    Ok(Box::new(move |row| convert(row).is_some_and(|shown| test(&shown))))
+    Ok(Box::new(move |row| convert(row).is_some_and(|body| test(&body))))
 }
 
 fn of_node<const HEALTH: bool>(test: Test<NodeRow>) -> Test<Instance<HEALTH>> {

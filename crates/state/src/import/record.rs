@@ -152,11 +152,11 @@ pub fn default_port(service: &Json) -> Option<u16> {
 pub fn check_definition(definition: Json) -> Json {
     const DURATIONS: [&str; 4] = ["Interval", "Timeout", "TTL", "DeregisterCriticalServiceAfter"];
     let Json::Object(fields) = definition else { return Json::Null };
-    let shown = |(name, value): (String, Json)| match value.as_u64() {
+    let to_api = |(name, value): (String, Json)| match value.as_u64() {
         Some(nanos) if DURATIONS.contains(&&*name) => {
             (name, GoDuration::from(std::time::Duration::from_nanos(nanos)).to_string().into())
         }
         _ => (name, value),
     };
-    fields.into_iter().filter(|(_, value)| !decode::says_nothing(value)).map(shown).collect()
+    fields.into_iter().filter(|(_, value)| !decode::says_nothing(value)).map(to_api).collect()
 }

@@ -71,7 +71,7 @@ pub fn ttl(dns: &Dns) -> Result<Option<u32>, String> {
 }
 
 /// A query as the API returns it.
-pub fn shown(id: Uuid, row: &QueryRow) -> Query {
+pub fn to_api(id: Uuid, row: &QueryRow) -> Query {
     // The stored text was written from this type, so it can be read.
     let query: Query = serde_json::from_str(&row.query.definition).unwrap_or_default();
     Query { id: id.to_string(), create_index: row.create_index, modify_index: row.modify_index, ..query }
@@ -87,10 +87,10 @@ pub fn resolve(state: &State, asked: &str) -> Result<Option<Query>, String> {
         if row.query.template {
             return Err("This query is a template: ask it by a name that begins with its own, not by its id".into());
         }
-        return Ok(Some(shown(id, row)));
+        return Ok(Some(to_api(id, row)));
     }
     let Some((id, row)) = queries.named(asked) else { return Ok(None) };
-    let query = shown(id, row);
+    let query = to_api(id, row);
     if row.query.template { template::filled(&query, asked).map(Some) } else { Ok(Some(query)) }
 }
 

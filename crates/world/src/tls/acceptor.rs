@@ -132,9 +132,9 @@ fn config(world: &World, served: Served, provider: Arc<CryptoProvider>) -> Resul
     let anybody = served.clients.is_none();
     let clients = verifier::of_clients(served.clients.unwrap_or_else(|| RootCertStore::empty().into()), anybody);
     let clients = clients.map_err(|error| failed(&error))?;
-    let shown = SingleCertAndKey::from(served.credential.certified);
+    let presented = SingleCertAndKey::from(served.credential.certified);
     let builder = builder.map_err(|error| failed(&error))?.with_client_cert_verifier(clients);
-    let mut config = builder.with_cert_resolver(Arc::new(shown));
+    let mut config = builder.with_cert_resolver(Arc::new(presented));
     config.alpn_protocols = vec![HTTP2.to_vec(), b"http/1.1".to_vec()];
     Ok(Arc::new(config))
 }

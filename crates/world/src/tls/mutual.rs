@@ -35,7 +35,8 @@ pub fn server(world: &World, side: Side, anybody: bool) -> Result<Arc<ServerConf
     let builder =
         ServerConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
     let clients = verifier::of_clients(side.believes.clone(), anybody)?;
-    let mut config = builder.with_client_cert_verifier(clients).with_cert_resolver(Arc::new(Shown(side.shows)));
+    let mut config =
+        builder.with_client_cert_verifier(clients).with_cert_resolver(Arc::new(PresentedCredentials(side.shows)));
     // No tickets, so that every new connection checks the certificates.
     config.send_tls13_tickets = 0;
     Ok(Arc::new(config))
@@ -58,7 +59,7 @@ pub fn client_of(world: &World, side: Side, name: Option<Name>) -> Result<Arc<Cl
     let builder =
         ClientConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(believed));
-    let mut config = builder.with_client_cert_resolver(Arc::new(Shown(side.shows)));
+    let mut config = builder.with_client_cert_resolver(Arc::new(PresentedCredentials(side.shows)));
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok(Arc::new(config))
@@ -126,9 +127,9 @@ impl Name {
 
 /// Chooses the certificate to show.
 #[derive(Debug)]
-pub(super) struct Shown(pub Vec<Credential>);
+pub(super) struct PresentedCredentials(pub Vec<Credential>);
 
-impl Shown {
+impl PresentedCredentials {
     fn to(&self, believes: impl Fn(&[u8]) -> bool) -> Option<Arc<CertifiedKey>> {
         let is_known = |credential: &&Credential| credential.authorities.iter().any(|name| believes(name.as_ref()));
         let known = self.0.iter().find(is_known);
@@ -136,14 +137,14 @@ impl Shown {
     }
 }
 
-impl ResolvesServerCert for Shown {
+impl ResolvesServerCert for PresentedCredentials {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let believed = hello.certificate_authorities().unwrap_or_default();
         self.to(|name| believed.iter().any(|known| known.as_ref() == name))
     }
 }
 
-impl ResolvesClientCert for Shown {
+impl ResolvesClientCert for PresentedCredentials {
     fn resolve(&self, believed: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         self.to(|name| believed.contains(&name))
     }

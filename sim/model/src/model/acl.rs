@@ -52,7 +52,7 @@ fn named<'a>(table: &'a Table, name: &str) -> Option<&'a Value> {
 }
 
 /// A row as the API shows it. Links to what was deleted are left out.
-fn shown(model: &Model, row: &Value, with_secret: bool) -> Value {
+fn to_api(model: &Model, row: &Value, with_secret: bool) -> Value {
     let mut row = row.clone();
     row.as_object_mut().and_then(|fields| fields.remove("Subject"));
     if !row["Links"].is_null() {
@@ -71,7 +71,7 @@ fn shown(model: &Model, row: &Value, with_secret: bool) -> Value {
 
 pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<Expected> {
     if request.route == "/v1/acl/token/self" {
-        return Ok(ok(shown(model, model.token_with(&request.token).ok_or(status(403))?, true)).unordered());
+        return Ok(ok(to_api(model, model.token_with(&request.token).ok_or(status(403))?, true)).unordered());
     }
     permissions.demand("acl", "", Level::Read)?;
     let (kind, with_secret) = (kind(request), permissions.allows("acl", "", Level::Write));
@@ -80,7 +80,7 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
         let by_id = || table.get(&request.name).map(|row| &**row);
         let row = request.name.strip_prefix("name/").map_or_else(by_id, |name| named(table, name));
         let row = row.ok_or(status(if kind == "token" { 403 } else { 404 }))?;
-        return Ok(ok(shown(model, row, with_secret)).unordered());
+        return Ok(ok(to_api(model, row, with_secret)).unordered());
     }
     let is_wanted = |row: &&Value| {
         let links = [("policy", "Policies"), ("role", "Roles"), ("servicename", "ServiceIdentities")];
@@ -91,7 +91,7 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
         };
         links.into_iter().all(has) && request.get("authmethod").is_none_or(|name| row["AuthMethod"] == name)
     };
-    let mut found = Vec::from_iter(rows(table).filter(is_wanted).map(|row| shown(model, row, with_secret)));
+    let mut found = Vec::from_iter(rows(table).filter(is_wanted).map(|row| to_api(model, row, with_secret)));
     found.iter_mut().filter(|_| kind == "policy").for_each(|policy| policy["Rules"] = Value::Null);
     Ok(ok(found).shared().unordered())
 }
@@ -245,6 +245,6 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     let (id, revision) = (id.to_owned(), model.revision);
     Ok(Box::new(move |later| {
         let row = later.tables.of_kind(kind).get(&id).filter(|row| number(&row["ModifyIndex"]) >= revision);
-        Some(row.map_or(status(500), |row| ok(shown(later, row, true)).unordered()))
+        Some(row.map_or(status(500), |row| ok(to_api(later, row, true)).unordered()))
     }))
 }

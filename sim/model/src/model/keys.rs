@@ -34,8 +34,8 @@ pub fn read(now: &Model, request: &Request, permissions: &Permissions, past: Pas
     require(!found.is_empty(), 404)?;
     let limit = request.number("limit").map_or(found.len(), |limit| found.len().min(limit as usize));
     let next = (limit < found.len()).then(|| found[limit - 1].0.into());
-    let shown = found[..limit].iter().map(|(name, row)| if request.has("keys") { json!(name) } else { json!(row) });
-    Ok(Expected { next, ..ok(Value::from_iter(shown)) })
+    let bodies = found[..limit].iter().map(|(name, row)| if request.has("keys") { json!(name) } else { json!(row) });
+    Ok(Expected { next, ..ok(Value::from_iter(bodies)) })
 }
 
 pub fn admit(request: &Request, permissions: &Permissions) -> Refusable<()> {

@@ -41,7 +41,7 @@ fn resolve(model: &Model, asked: &str) -> Refusable<Value> {
     Ok(query)
 }
 
-fn shown(query: &Value, permissions: &Permissions) -> Value {
+fn to_api(query: &Value, permissions: &Permissions) -> Value {
     let mut query = query.clone();
     if query["Token"] != "" && !permissions.allows("acl", "", Level::Write) {
         query["Token"] = "<hidden>".into();
@@ -60,16 +60,18 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
                 "" => permissions.allows("acl", "", Level::Write),
                 name => permissions.sees("query", name),
             };
-            Ok(ok(Value::from_iter(rows(&model.tables.queries).filter(is_seen).map(|query| shown(query, permissions))))
-                .shared())
+            Ok(ok(Value::from_iter(
+                rows(&model.tables.queries).filter(is_seen).map(|query| to_api(query, permissions)),
+            ))
+            .shared())
         }
         "/v1/query/{id}" => {
             let query = model.tables.queries.get(&request.name).ok_or(status(404))?;
-            authorize(query, permissions, Level::Read).map(|()| ok(json!([shown(query, permissions)])))
+            authorize(query, permissions, Level::Read).map(|()| ok(json!([to_api(query, permissions)])))
         }
         "/v1/query/{name}/explain" => {
             let query = resolve(model, &request.name)?;
-            authorize(&query, permissions, Level::Read).map(|()| ok(json!({"Query": shown(&query, permissions)})))
+            authorize(&query, permissions, Level::Read).map(|()| ok(json!({"Query": to_api(&query, permissions)})))
         }
         _ => {
             let query = resolve(model, &request.name)?;

@@ -72,18 +72,18 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
     admit(model, request, permissions)?;
     request.get("lock").map_or(Ok(()), |lock| permissions.demand("key", lock, Level::Read))?;
     model.check_fence(request)?;
-    Ok(shown(&execute(&mut model.clone(), request, Some(permissions))?, Some(permissions)))
+    Ok(to_api(&execute(&mut model.clone(), request, Some(permissions))?, Some(permissions)))
 }
 
 pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
     let (results, request) = (execute(model, request, None)?, request.clone());
-    Ok(Box::new(move |later| Some(shown(&results, later.permissions(&request).ok().as_ref()))))
+    Ok(Box::new(move |later| Some(to_api(&results, later.permissions(&request).ok().as_ref()))))
 }
 
 /// A result, with the node that it belongs to.
 type Given = (Value, String);
 
-fn shown(results: &[Given], permissions: Option<&Permissions>) -> Expected {
+fn to_api(results: &[Given], permissions: Option<&Permissions>) -> Expected {
     let is_seen = |(result, node): &&Given| {
         let (kind, _, row) = parts(result);
         permissions.is_some_and(|permissions| match kind {

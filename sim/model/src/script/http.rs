@@ -109,9 +109,9 @@ impl<T: Target> HttpRunner<T> {
             (method, [path]) => self.finish(self.begin(method, path, options)?)?,
             _ => return Err("expected a method and a path".into()),
         };
-        let shown = self.show(&response, options);
+        let rendered = self.show(&response, options);
         self.last_body = response.body;
-        shown
+        rendered
     }
 
     fn begin(&self, method: &str, path: &str, options: &Options) -> Result<(Request, Box<dyn Read>)> {
@@ -158,49 +158,49 @@ impl<T: Target> HttpRunner<T> {
     }
 
     fn show(&mut self, response: &Response, options: &Options) -> Result {
-        let mut shown = response.status.clone();
+        let mut rendered = response.status.clone();
         if self.only_status && response.is_success() {
-            return Ok(shown);
+            return Ok(rendered);
         }
         if let Some(index) = response.header("X-Consul-Index") {
             match index.parse::<u64>()?.checked_sub(self.base) {
-                Some(later) => write!(shown, " index=+{later}")?,
-                None => write!(shown, " index=before")?,
+                Some(later) => write!(rendered, " index=+{later}")?,
+                None => write!(rendered, " index=before")?,
             }
         }
-        shown.push('\n');
+        rendered.push('\n');
         for name in SHOWN.iter().copied().chain(options.show.iter().map(String::as_str)) {
             match response.header(name) {
-                Some(value) => writeln!(shown, "{name}: {value}")?,
+                Some(value) => writeln!(rendered, "{name}: {value}")?,
                 None if SHOWN.contains(&name) => {}
-                None => writeln!(shown, "no {name}")?,
+                None => writeln!(rendered, "no {name}")?,
             }
         }
         let json = response.header("Content-Type") == Some("application/json");
         match &response.body {
             body if body.is_empty() => {}
-            body if body.len() > self.longest_body => writeln!(shown, "({} bytes)", body.len())?,
+            body if body.len() > self.longest_body => writeln!(rendered, "({} bytes)", body.len())?,
             body if json && !options.verbatim => {
                 for document in serde_json::Deserializer::from_slice(body).into_iter() {
-                    self.show_json(&mut shown, document?)?;
+                    self.show_json(&mut rendered, document?)?;
                 }
             }
             body => {
                 let escaped = |line: &[u8]| line.escape_ascii().to_string().replace("\\\"", "\"").replace("\\'", "'");
                 for line in body.strip_suffix(b"\n").unwrap_or(body).split(|byte| *byte == b'\n') {
-                    writeln!(shown, "{}", self.number_known_ids(escaped(line)))?;
+                    writeln!(rendered, "{}", self.number_known_ids(escaped(line)))?;
                 }
             }
         }
-        Ok(shown)
+        Ok(rendered)
     }
 
     /// Prints one entry in each line, with relative indexes and numbered ids.
-    fn show_json(&mut self, shown: &mut String, mut json: serde_json::Value) -> Result<()> {
+    fn show_json(&mut self, rendered: &mut String, mut json: serde_json::Value) -> Result<()> {
         self.make_relative(&mut json);
         match json.as_array().filter(|list| list.iter().any(serde_json::Value::is_object)) {
-            Some(entries) => entries.iter().try_for_each(|entry| writeln!(shown, "{entry}"))?,
-            None => writeln!(shown, "{json}")?,
+            Some(entries) => entries.iter().try_for_each(|entry| writeln!(rendered, "{entry}"))?,
+            None => writeln!(rendered, "{json}")?,
         }
         Ok(())
     }
@@ -243,32 +243,32 @@ impl<T: Target> HttpRunner<T> {
 
     /// The status of a stream, and its next lines.
     fn records(&mut self, name: &str, count: usize) -> Result {
-        let mut shown = String::new();
+        let mut rendered = String::new();
         let (request, mut response, mut records) = match self.later.remove(name) {
             None => self.streams.remove(name).ok_or("no such stream")?,
             Some((request, stream)) => {
                 let mut records = Records::new(stream);
                 let response = Response::of_head(records.head()?.trim_end())?;
                 self.target.check(&request, &response)?;
-                writeln!(shown, "{}", response.status)?;
+                writeln!(rendered, "{}", response.status)?;
                 (request, response, records)
             }
         };
         for _ in 0..count {
             let Some(line) = records.line()? else {
-                shown.push_str("(the end)\n");
+                rendered.push_str("(the end)\n");
                 break;
             };
             response.body = line.clone().into_bytes();
             self.target.check(&request, &response)?;
             match (line.strip_prefix("id: "), line.strip_prefix("data: ").unwrap_or(&line)) {
-                (Some(id), _) => writeln!(shown, "id: +{}", id.parse::<u64>()? - self.base)?,
-                (None, json) if json.starts_with('{') => self.show_json(&mut shown, serde_json::from_str(json)?)?,
-                (None, text) => writeln!(shown, "{text}")?,
+                (Some(id), _) => writeln!(rendered, "id: +{}", id.parse::<u64>()? - self.base)?,
+                (None, json) if json.starts_with('{') => self.show_json(&mut rendered, serde_json::from_str(json)?)?,
+                (None, text) => writeln!(rendered, "{text}")?,
             }
         }
         self.streams.insert(name.into(), (request, response, records));
-        Ok(shown)
+        Ok(rendered)
     }
 
     /// Replaces `{1}`, `{#1}` and `{.ID}`. Other braces stay.

@@ -18,7 +18,7 @@ pub const PORT: u16 = 2181;
 const SILENCE: Duration = Duration::from_millis(50);
 const MALFORMED: &str = "a malformed frame";
 
-type Shown = std::result::Result<String, Malformed>;
+type Rendered = std::result::Result<String, Malformed>;
 
 pub struct Session {
     stream: BoxStream,
@@ -66,7 +66,7 @@ impl Session {
         (&mut self.stream).take(length.into()).read_to_end(&mut frame).await.map(|_| frame)
     }
 
-    fn show(&self, fields: &mut Reader<'_>) -> Shown {
+    fn show(&self, fields: &mut Reader<'_>) -> Rendered {
         let (xid, zxid, error) = (fields.int()?, fields.long()?, fields.int()?);
         if xid == EVENT {
             return Ok(format!("zxid={zxid} event={} state={} {}", fields.int()?, fields.int()?, fields.text()?));
@@ -81,7 +81,7 @@ impl Session {
         Ok(format!("zxid={zxid} {status} {body}"))
     }
 
-    fn body(&self, opcode: i32, fields: &mut Reader<'_>) -> Shown {
+    fn body(&self, opcode: i32, fields: &mut Reader<'_>) -> Rendered {
         Ok(match opcode {
             CREATE | SYNC | SASL => text(fields)?,
             CREATE_WITH_STAT | CREATE_CONTAINER | CREATE_WITH_TTL | GET_DATA => {
@@ -105,7 +105,7 @@ impl Session {
         })
     }
 
-    fn stat(&self, fields: &mut Reader<'_>) -> Shown {
+    fn stat(&self, fields: &mut Reader<'_>) -> Rendered {
         let stat = fields.stat()?;
         let owner = match stat.ephemeral_owner {
             0 => "none",
@@ -120,15 +120,15 @@ impl Session {
     }
 }
 
-fn text(fields: &mut Reader<'_>) -> Shown {
+fn text(fields: &mut Reader<'_>) -> Rendered {
     Ok(fields.buffer()?.map_or("null".into(), |bytes| format!("'{}'", String::from_utf8_lossy(bytes))))
 }
 
-fn identity(fields: &mut Reader<'_>) -> Shown {
+fn identity(fields: &mut Reader<'_>) -> Rendered {
     Ok(format!("{}:{}", fields.text()?, fields.text()?))
 }
 
-fn list(fields: &mut Reader<'_>, item: fn(&mut Reader<'_>) -> Shown) -> Shown {
+fn list(fields: &mut Reader<'_>, item: fn(&mut Reader<'_>) -> Rendered) -> Rendered {
     Ok(match &fields.list(item)?[..] {
         [first, between @ .., last] if between.len() > 20 => format!("[{first}, {} more, {last}]", between.len()),
         items => format!("[{}]", items.join(", ")),

@@ -77,8 +77,8 @@ impl Entries {
     /// By precedence: an exact destination counts more than an exact source.
     fn intentions(&self) -> Vec<Value> {
         let of = |((_, name), entry): (&(_, &str), &Value)| {
-            let shown = |own: &Value| json!({"ID": own["LegacyID"], "SourceName": own["Name"], "DestinationName": name, "Action": own["Action"]});
-            Vec::from_iter(list(&entry["Sources"]).iter().map(shown))
+            let to_api = |own: &Value| json!({"ID": own["LegacyID"], "SourceName": own["Name"], "DestinationName": name, "Action": own["Action"]});
+            Vec::from_iter(list(&entry["Sources"]).iter().map(to_api))
         };
         let mut all = Vec::from_iter(self.0.iter().flat_map(of));
         all.sort_by_key(|own| (rank(own), own["SourceName"].to_string(), own["DestinationName"].to_string()));

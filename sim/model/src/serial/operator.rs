@@ -44,8 +44,8 @@ async fn coordinates(s: &mut Serial) -> Checked {
         s.world.sleep(WRITTEN).await;
         for node in NODES {
             let own = nodes.get(node).copied().flatten();
-            let shown = |place: u64| ok(json!([{"Coord": {"Vec": [place as f64 / 1024.0, 0, 0, 0, 0, 0, 0, 0]}}]));
-            s.expect(&format!("GET /v1/coordinate/node/{node}"), Value::Null, own.map_or(status(404), shown)).await?;
+            let to_api = |place: u64| ok(json!([{"Coord": {"Vec": [place as f64 / 1024.0, 0, 0, 0, 0, 0, 0, 0]}}]));
+            s.expect(&format!("GET /v1/coordinate/node/{node}"), Value::Null, own.map_or(status(404), to_api)).await?;
             let mut sorted = Vec::from_iter(&nodes);
             sorted.sort_by_key(|(name, other)| {
                 (**name != node, own.zip(**other).map_or(u64::MAX, |(a, b)| a.abs_diff(b)))
@@ -60,19 +60,19 @@ async fn coordinates(s: &mut Serial) -> Checked {
 }
 
 async fn autopilot(s: &mut Serial) -> Checked {
-    let mut shown = s.call(&format!("GET {AUTOPILOT}"), Value::Null).await?;
+    let mut body = s.call(&format!("GET {AUTOPILOT}"), Value::Null).await?;
     for _ in 0..10 {
-        let (mut wanted, index) = (shown.clone(), number(&shown["ModifyIndex"]));
+        let (mut wanted, index) = (body.clone(), number(&body["ModifyIndex"]));
         wanted["MaxTrailingLogs"] = s.pick(&[250, 300]).into();
         let cas = s.pick(&[None, Some(index), Some(index), Some(index - 1), Some(0)]);
         let (query, holds) =
             (cas.map_or(String::new(), |cas| format!("?cas={cas}")), cas.is_none_or(|cas| cas == index));
         s.expect(&format!("PUT {AUTOPILOT}{query}"), wanted.clone(), ok(holds)).await?;
-        if holds && wanted != shown {
-            (shown, wanted) = (wanted, at_least(index + 1));
-            shown["ModifyIndex"] = wanted;
+        if holds && wanted != body {
+            (body, wanted) = (wanted, at_least(index + 1));
+            body["ModifyIndex"] = wanted;
         }
-        shown = s.expect(&format!("GET {AUTOPILOT}"), Value::Null, ok(shown)).await?;
+        body = s.expect(&format!("GET {AUTOPILOT}"), Value::Null, ok(body)).await?;
     }
     Ok(())
 }

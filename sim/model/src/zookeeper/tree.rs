@@ -207,7 +207,7 @@ impl Tree {
         who.authorize(path, false).map_err(|denied| if tells_absence { NO_NODE } else { denied })?;
         let Op { data, acl, .. } =
             &self.find(who, path, if opcode == opcode::GET_ACL { READ | ADMIN } else { READ })?.content;
-        let shown = |(permissions, scheme, id): &Grant| match id.split_once(':') {
+        let render = |(permissions, scheme, id): &Grant| match id.split_once(':') {
             Some((user, _)) if !who.is_listed(acl, ADMIN) => (*permissions, *scheme, format!("{user}:x")),
             _ => (*permissions, *scheme, id.clone()),
         };
@@ -215,7 +215,7 @@ impl Tree {
             opcode::GET_DATA => vec![Field::Text(data.clone())],
             opcode::GET_CHILDREN => return Ok(texts(self.children(path))),
             opcode::GET_CHILDREN_WITH_STAT => texts(self.children(path)),
-            opcode::GET_ACL => grants(&Vec::from_iter(acl.iter().map(shown))),
+            opcode::GET_ACL => grants(&Vec::from_iter(acl.iter().map(render))),
             opcode::COUNT_DESCENDANTS => {
                 return Ok(vec![Field::Int(
                     self.nodes.keys().filter(|own| own.starts_with(&format!("{path}/"))).count() as i32,

@@ -231,12 +231,12 @@ async fn follow(
     path: &str,
     mut status: RotationStatus,
 ) -> anyhow::Result<RotationStatus> {
-    let mut shown = String::new();
+    let mut printed = String::new();
     while status.step != RotationStep::Done {
         let line = report::progress(&status);
-        if line != shown {
+        if line != printed {
             writeln!(cx.err, "{line}")?;
-            shown = line;
+            printed = line;
         }
         cx.world.sleep(limits::ROTATE_POLL).await;
         status = send(client, Method::GET, path, Vec::new()).await?;

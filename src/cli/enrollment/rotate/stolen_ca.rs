@@ -20,10 +20,10 @@ pub(super) async fn replace_in_contexts(
         if !saved.ca.as_ref().is_some_and(|ca| share_a_certificate(ca, stolen)) {
             continue;
         }
-        let shown = name.escape_debug();
+        let escaped = name.escape_debug();
         if Some(&saved.address) != address.as_ref() {
-            let cure = format!("If it is for this cluster, run: quorate context add -ca-file=FILE {shown}");
-            writeln!(cx.err, "Warning: the context {shown} still trusts the stolen CA. {cure}")?;
+            let cure = format!("If it is for this cluster, run: quorate context add -ca-file=FILE {escaped}");
+            writeln!(cx.err, "Warning: the context {escaped} still trusts the stolen CA. {cure}")?;
             continue;
         }
         contexts::file::update(cx, |file| {
@@ -33,7 +33,7 @@ pub(super) async fn replace_in_contexts(
             Ok(())
         })
         .await?;
-        writeln!(cx.err, "==> The context {shown} has the new CA.")?;
+        writeln!(cx.err, "==> The context {escaped} has the new CA.")?;
     }
     Ok(())
 }

@@ -263,7 +263,7 @@ impl Directory {
     }
 
     /// The path of the current generation, and its revision.
-    pub async fn shown(&self) -> anyhow::Result<Option<(PathBuf, u64)>> {
+    pub async fn current_generation(&self) -> anyhow::Result<Option<(PathBuf, u64)>> {
         Ok(self.current().await?.map(|now| (self.root.join(now.name), now.manifest.revision)))
     }
 
@@ -449,11 +449,11 @@ impl Directory {
                 self.retire(name, current.as_ref()).await?;
             }
         }
-        let shown = match &current {
+        let current_dir = match &current {
             Some(now) => self.link_names(&now.name).await?,
             None => BTreeSet::new(),
         };
-        for name in listed.iter().filter(|name| !name.starts_with(RESERVED) && !shown.contains(*name)) {
+        for name in listed.iter().filter(|name| !name.starts_with(RESERVED) && !current_dir.contains(*name)) {
             if self.is_our_link(name).await {
                 self.remove(&self.root.join(name)).await?;
             }

@@ -226,7 +226,7 @@ impl Host {
     async fn apply(&mut self, cx: &mut Context) -> Report {
         let mut report = self.follower.report();
         if let Err(error) = Box::pin(self.try_apply(cx, &report)).await {
-            report.error = match self.directory.shown().await {
+            report.error = match self.directory.current_generation().await {
                 Ok(Some((_, kept))) if kept != self.follower.revision() => format!("revision {kept} stays: {error:#}"),
                 _ => format!("{error:#}"),
             };
@@ -289,7 +289,7 @@ impl Host {
     /// Runs the command for the files that a revert has brought back, because a failed restart leaves the program
     /// stopped. Only its success shows that the other files were the cause, so only then are they never tried again.
     async fn reapply_former(&self, cx: &mut Context, rejected: u64, cause: &str) -> anyhow::Result<()> {
-        let Some((generation, revision)) = self.directory.shown().await? else { return Ok(()) };
+        let Some((generation, revision)) = self.directory.current_generation().await? else { return Ok(()) };
         self.run_command(cx, &generation, &Report { revision, ..Report::default() }).await?;
         self.directory.set_rejected(rejected, cause).await
     }

@@ -68,7 +68,7 @@ type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
 /// Sends the request and judges the status. A body that is cut off or does not end has no influence.
 pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, output: usize) -> ProbeResult {
-    let what = format!("HTTP {} {}", question.method, shown(question.url));
+    let what = format!("HTTP {} {}", question.method, without_password(question.url));
     let (mut status, mut body) = (None, Tail::new(output));
     let mut keep = |part: &[u8]| {
         body.push(part);
@@ -99,7 +99,7 @@ pub(crate) async fn fetch_response(
     };
     let asked = ask(world, question, Reach::SameHost, timeout, &mut status, &mut keep);
     let asked = super::within(world, timeout, asked).await;
-    let about = |what: &str| format!("{} {}: {what}", question.method, shown(question.url));
+    let about = |what: &str| format!("{} {}: {what}", question.method, without_password(question.url));
     asked.map_err(|error| about(&reason(&error)))?;
     let Head { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
     if body.len() > most {
@@ -109,7 +109,7 @@ pub(crate) async fn fetch_response(
 }
 
 /// A URL without its password, because everybody who can read the catalog can read the output.
-fn shown(url: &str) -> String {
+fn without_password(url: &str) -> String {
     let Ok(parsed) = fluent_uri::UriRef::parse(url) else {
         return url.rsplit('@').next().unwrap_or_default().to_owned();
     };
@@ -148,7 +148,7 @@ impl Reach {
         let is_same = from.host().unwrap_or_default().eq_ignore_ascii_case(to.host().unwrap_or_default());
         match self {
             Reach::SameHost if !is_same || (from.scheme_str() == Some("https") && to.scheme() != from.scheme()) => {
-                let to = shown(&to.to_string());
+                let to = without_password(&to.to_string());
                 Err(io::Error::other(format!(
                     "it redirects to {to}, which leaves its host or HTTPS: configure that URL"
                 )))

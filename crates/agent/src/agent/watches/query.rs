@@ -71,7 +71,7 @@ impl<'a> Query<'a> {
                 }
             };
             (self.failures, self.refusals) = (0, 0);
-            let mut result = result::shown(self.question.kind, answer.data);
+            let mut result = result::extract(self.question.kind, answer.data);
             if self.question.kind == Kind::Event {
                 self.leave_unheard(&mut result);
             }

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use super::plan::Kind;
 
 /// Extracts the result from an answer. `null` if there is none.
-pub fn shown(kind: Kind, mut answer: Value) -> Value {
+pub fn extract(kind: Kind, mut answer: Value) -> Value {
     let show = match kind {
         Kind::Key | Kind::KeyPrefix => key,
         Kind::Service => instance,
@@ -61,22 +61,22 @@ mod tests {
 
     #[test]
     fn a_key_is_one_object_or_null_and_says_who_holds_it() {
-        assert_eq!(shown(Kind::Key, json!([{ "Key": "a" }])), json!({ "Key": "a", "Session": "" }));
-        assert_eq!(shown(Kind::Key, Value::Null), Value::Null);
+        assert_eq!(extract(Kind::Key, json!([{ "Key": "a" }])), json!({ "Key": "a", "Session": "" }));
+        assert_eq!(extract(Kind::Key, Value::Null), Value::Null);
         let held = json!([{ "Key": "a", "Session": "s" }]);
-        assert_eq!(shown(Kind::KeyPrefix, held.clone()), held);
-        assert_eq!(shown(Kind::KeyPrefix, Value::Null), Value::Null);
+        assert_eq!(extract(Kind::KeyPrefix, held.clone()), held);
+        assert_eq!(extract(Kind::KeyPrefix, Value::Null), Value::Null);
     }
 
     #[test]
     fn a_check_has_every_field_of_its_definition() {
         let check = json!({ "CheckID": "a", "Definition": { "TCP": "h:1" }, "Interval": "", "Timeout": "", "Status": "passing" });
-        let of_service = shown(Kind::Service, json!([{ "Checks": [check.clone()], "Service": { "PeerName": "" } }]));
-        let check = &shown(Kind::Checks, json!([check]))[0];
+        let of_service = extract(Kind::Service, json!([{ "Checks": [check.clone()], "Service": { "PeerName": "" } }]));
+        let check = &extract(Kind::Checks, json!([check]))[0];
         assert_eq!(of_service, json!([{ "Checks": [check], "Service": {} }]));
         assert_eq!(check.as_object().unwrap().keys().collect::<Vec<_>>(), ["CheckID", "Definition", "Status"]);
         assert_eq!((&check["Definition"]["TCP"], &check["Definition"]["Interval"]), (&json!("h:1"), &json!("0s")));
         assert_eq!(check["Definition"].as_object().unwrap().len(), 14);
-        assert_eq!(shown(Kind::Nodes, json!([{ "Node": "a" }])), json!([{ "Node": "a" }]));
+        assert_eq!(extract(Kind::Nodes, json!([{ "Node": "a" }])), json!([{ "Node": "a" }]));
     }
 }

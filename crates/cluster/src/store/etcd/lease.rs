@@ -90,18 +90,18 @@ impl EtcdStore {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let space = view.state.etcd();
         // Only the keys of a lease are secret.
-        let shown = if with_keys { id } else { NO_LEASE };
+        let listed_lease = if with_keys { id } else { NO_LEASE };
         self.permit(caller, &view.state, |permissions| {
-            acl::etcd::permit_lease(space, permissions, shown, Access::Read)
+            acl::etcd::permit_lease(space, permissions, listed_lease, Access::Read)
         })?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
         if check_lease_not_copied(&view.state, id).is_err() {
             // The source can end it at any moment.
-            return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, shown))));
+            return Ok(Some((LeaseLeft { lease, left: Duration::ZERO }, keys_of_lease(space, listed_lease))));
         }
         let LeasesResponse(left) = requests::send(&self.store().inner.raft, requests::EtcdLease(lease.timer())).await?;
         let left = left.first().copied().flatten().unwrap_or(lease.life());
-        Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, shown))))
+        Ok(Some((LeaseLeft { lease, left }, keys_of_lease(space, listed_lease))))
     }
 
     /// The ids of all leases.

@@ -97,5 +97,5 @@ impl Traffic {
 }
 
 fn labels(route: &Route) -> Labels {
-    Labels::from([("method", route.method.to_string()), ("path", route.shown())])
+    Labels::from([("method", route.method.to_string()), ("path", route.documented_path())])
 }

@@ -56,7 +56,7 @@ fn is_tolerated(route: &Route, name: &str) -> bool {
 fn refusal(route: &Route, name: &str) -> Failure {
     let own = Vec::from_iter(route.parameters.iter().copied().flatten().map(|parameter| parameter.name));
     let known = if own.is_empty() { "no parameters of its own".into() } else { format!("only {}", own.join(", ")) };
-    let (method, path) = (&route.method, route.shown());
+    let (method, path) = (&route.method, route.documented_path());
     Failure::bad_request(format!(
         "Invalid query parameter: {name:.100?} - {method} {path} takes {known}. Nothing was done: correct it, or leave it out"
     ))

@@ -102,7 +102,7 @@ impl Route {
     }
 
     /// The path as the documentation writes it: `/v1/kv/:key`.
-    pub fn shown(&self) -> String {
+    pub fn documented_path(&self) -> String {
         self.path.replace("{*", ":").replace('{', ":").replace('}', "")
     }
 }

@@ -1,11 +1,11 @@
 //! `/v1/acl`: tokens, policies and roles. `login.rs` has auth methods and binding rules.
 
+mod bodies;
 mod expiration;
 pub mod login;
 mod lookup;
 pub(crate) mod oidc;
 pub(super) mod primary;
-mod shown;
 pub mod templates;
 
 use std::sync::Arc;
@@ -17,9 +17,9 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
 
+use self::bodies::{behind, policy_of, role_of, token_of};
 use self::expiration::{check_same_expiration, life};
 use self::lookup::{made, resolve, stored};
-use self::shown::{behind, policy_of, role_of, token_of};
 use crate::acl::templates::is_identity_name;
 use crate::acl::{Access, Authorizer, Purpose, Resource, Rules};
 use crate::api::decode::Unknown;
@@ -263,8 +263,8 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
             tokens::has_reset(world, dir).await;
             // Nobody else knows the secret, so the answer must not depend on another read.
             let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
-            let shown = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
-            answer(&call, &api::Token { id: secret, ..shown.base })
+            let created = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
+            answer(&call, &api::Token { id: secret, ..created.base })
         }
         Reply::Done(false) => {
             let index = call.store.unchecked().here(State::bootstrapped);
@@ -324,8 +324,8 @@ pub async fn own_token(call: ServerCall) -> Outcome {
         let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
         let mut token = token_of(acl, id, row, false);
         token.secret_id = call.caller.token().into();
-        let shown = if wants_subject { shown::with_subject(acl, id, &token) } else { json_of(&token) };
-        Ok(ReadResult { value: Some(shown), index: state.index_of(Subject::Acl) })
+        let body = if wants_subject { bodies::with_subject(acl, id, &token) } else { json_of(&token) };
+        Ok(ReadResult { value: Some(body), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
     Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
@@ -341,12 +341,12 @@ pub async fn token(call: ServerCall) -> Outcome {
         let row =
             acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(authorizer));
-        let shown = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
-        Ok(ReadResult { value: Some((shown, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
+        let body = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
+        Ok(ReadResult { value: Some((body, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    let (headers, (shown, etag)) = (reply::indexed(&answer), answer.value.ok_or_else(no_token)?);
-    call.send(reply::with_etag(headers, etag.as_deref()), shown).await
+    let (headers, (body, etag)) = (reply::indexed(&answer), answer.value.ok_or_else(no_token)?);
+    call.send(reply::with_etag(headers, etag.as_deref()), body).await
 }
 
 /// `PUT /v1/acl/token`, also with an accessor at the end.
@@ -445,8 +445,8 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
 
 async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
     change_or_refuse(call, change).await?;
-    let shown = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
-    answer(call, &shown)
+    let stored = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
+    answer(call, &stored)
 }
 
 /// `DELETE /v1/acl/token/:accessor`
@@ -647,7 +647,7 @@ async fn one<T: Serialize + Send + 'static>(
     find: impl Fn(&Acl) -> Option<(T, Option<Editable>)> + Sync,
 ) -> Outcome {
     let look = |state: &State, _: &Authorizer| {
-        let value = find(state.acl()).map(|(shown, object)| (shown, object.and_then(|object| state.etag(&object))));
+        let value = find(state.acl()).map(|(body, object)| (body, object.and_then(|object| state.etag(&object))));
         Ok(ReadResult { value, index: state.index_of(Subject::Acl) })
     };
     let answer = call.read(&call.query.read_options()?, everything(), look).await?;

@@ -92,7 +92,7 @@ pub static ROUTES: &[Route] = &[
 /// `GET /v1/agent/connect/ca/roots`. Some clients wait for it also without a mesh.
 async fn roots(call: ServerCall) -> Outcome {
     let world = cluster_world(&call);
-    let roots = move |state: &State, _: &Authorizer| Document::value(&shown(&world, state.authority()));
+    let roots = move |state: &State, _: &Authorizer| Document::value(&to_api(&world, state.authority()));
     call.answer_subject(Scope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
 }
 
@@ -102,7 +102,7 @@ async fn mesh_roots(call: ServerCall) -> Outcome {
     if !call.query.switch("pem")? {
         return roots(call).await;
     }
-    let roots = shown(&cluster_world(&call), &newest(&call, &call.query.freshness()?).await?).roots.into_iter();
+    let roots = to_api(&cluster_world(&call), &newest(&call, &call.query.freshness()?).await?).roots.into_iter();
     let text: String = roots
         .flat_map(|root| [root.root_cert].into_iter().chain(root.intermediate_certs.into_iter().flatten()))
         .collect();
@@ -118,28 +118,27 @@ fn cluster_world(call: &ServerCall) -> World {
     call.store.unchecked().raft().world_with_cluster_time()
 }
 
-fn shown(world: &World, authority: &Authority) -> Roots {
+fn to_api(world: &World, authority: &Authority) -> Roots {
     let (mut roots, row, Some(active)) = (Roots::default(), authority.row(), authority.root()) else {
         return Roots::default();
     };
     roots.active_root_id.clone_from(&active.root.id);
     roots.trust_domain = format!("{}.consul", active.root.trust_domain);
-    let mut active = shown_root(active);
+    let mut active = root_to_api(active);
     (active.active, active.intermediate_certs) =
         (true, Some(authority::cross_signed(world, authority)).filter(|chain| !chain.is_empty()));
-    roots.roots = row.retired.iter().map(|retired| shown_root(&retired.row)).chain([active]).collect();
+    roots.roots = row.retired.iter().map(|retired| root_to_api(&retired.row)).chain([active]).collect();
     roots
 }
 
-fn shown_root(RootRow { root, create_index }: &RootRow) -> Root {
-    let (own, mut shown) = (root.clone(), Root::default());
-    (shown.id, shown.name, shown.serial_number, shown.signing_key_id) =
-        (own.id, own.name, own.serial, own.signing_key_id);
-    (shown.not_before, shown.not_after) = (date(own.not_before), date(own.not_after));
-    shown.private_key_bits = Description::of(&own.certificate).map_or(0, |description| description.key_bits);
-    (shown.external_trust_domain, shown.private_key_type) = (own.trust_domain.to_string(), "ec".into());
-    (shown.root_cert, shown.create_index, shown.modify_index) = (own.certificate, *create_index, *create_index);
-    shown
+fn root_to_api(RootRow { root, create_index }: &RootRow) -> Root {
+    let (own, mut body) = (root.clone(), Root::default());
+    (body.id, body.name, body.serial_number, body.signing_key_id) = (own.id, own.name, own.serial, own.signing_key_id);
+    (body.not_before, body.not_after) = (date(own.not_before), date(own.not_after));
+    body.private_key_bits = Description::of(&own.certificate).map_or(0, |description| description.key_bits);
+    (body.external_trust_domain, body.private_key_type) = (own.trust_domain.to_string(), "ec".into());
+    (body.root_cert, body.create_index, body.modify_index) = (own.certificate, *create_index, *create_index);
+    body
 }
 
 async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<Authority, Failure> {
@@ -166,7 +165,7 @@ async fn configure(call: ServerCall, body: Body) -> Outcome {
 async fn rotate(call: ServerCall) -> Outcome {
     let (revoke, current) = (call.query.switch("revoke")?, newest(&call, &ReadOptions::default()).await?);
     write(&call, authority::rotate(&cluster_world(&call), &current, revoke)).await?;
-    let roots = shown(&cluster_world(&call), &newest(&call, &ReadOptions::default()).await?);
+    let roots = to_api(&cluster_world(&call), &newest(&call, &ReadOptions::default()).await?);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&roots, call.style())))
 }
 

@@ -66,12 +66,12 @@ pub static ROUTES: &[Route] = &[
 
 /// `GET /v1/operator/autopilot/configuration`
 pub async fn configuration(call: ServerCall) -> Outcome {
-    let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(shown).unwrap_or_default());
+    let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
     let answer = call.glance(&call.query.freshness()?, look).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
 }
 
-fn shown(row: &AutopilotRow) -> Configuration {
+fn to_api(row: &AutopilotRow) -> Configuration {
     let AutopilotRow { config, create_index, modify_index } = *row;
     Configuration {
         cleanup_dead_servers: config.cleanup_dead_servers,
@@ -130,7 +130,7 @@ pub async fn health(call: ServerCall) -> Outcome {
             name: server.member.name.clone(),
             address: server.member.address.clone(),
             serf_status: condition.status.clone(),
-            version: shown_version(call.store.unchecked().version(server)),
+            version: version_to_api(call.store.unchecked().version(server)),
             leader: server.leader,
             last_contact: condition.last_contact.into(),
             last_term: *last_term,
@@ -181,7 +181,7 @@ fn server_state(call: &ServerCall, condition: &Condition) -> ServerState {
         name: server.member.name.clone(),
         address: server.member.address.clone(),
         node_status: condition.status.clone(),
-        version: shown_version(store.version(server)),
+        version: version_to_api(store.version(server)),
         last_contact: condition.last_contact.into(),
         last_term: condition.last_term,
         last_index: server.last_index,
@@ -210,6 +210,6 @@ pub(super) fn tolerance(conditions: &[Condition]) -> usize {
     healthy.saturating_sub(voters.len() / 2 + 1)
 }
 
-fn shown_version(own: String) -> String {
+fn version_to_api(own: String) -> String {
     if own == "unknown" { own } else { compatible_version(&own) }
 }

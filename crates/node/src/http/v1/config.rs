@@ -102,8 +102,8 @@ async fn get(call: ServerCall) -> Outcome {
             let wanted = seen.filter(|own| selected.wants_all() || selected.wants(&own.entry.shown(own.indexes)));
             let names = Vec::from_iter(wanted.map(|own| own.entry.name.clone()));
             let (table, kind, bytes) = (state.config().clone(), kind.clone(), names.iter().map(String::len).sum());
-            let shown = move |name: &String| table.get(&kind, name).map(|own| own.entry.shown(own.indexes));
-            Document::filter_list(names, shown).holding(bytes)
+            let to_body = move |name: &String| table.get(&kind, name).map(|own| own.entry.shown(own.indexes));
+            Document::filter_list(names, to_body).holding(bytes)
         };
         return call.answer_subject(scope, Reuse::Watchers, all).await;
     }

@@ -82,7 +82,7 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
         let catalog = state.catalog();
         let place = |node: &str| {
             let at = catalog.place(node).map_or_else(Coordinate::default, |at| **at);
-            shown(node, &at)
+            to_api(node, &at)
         };
         let servers = catalog.instances(SERVERS).filter(|row| authorizer.node(&row.node_name));
         let coordinates = servers.map(|row| place(&row.node_name)).collect();
@@ -99,10 +99,10 @@ fn of_wan(pool: &Gossip, authorizer: &Authorizer) -> Vec<Datacenter> {
         let name = super::members::node_name(member);
         let place = pool.coordinate_of(member.id).or((member.life == Life::Alive).then(Coordinate::default));
         let places = datacenters.entry(member.datacenter.clone()).or_default();
-        places.extend(place.filter(|_| authorizer.node(name)).map(|at| shown(name, &at)));
+        places.extend(place.filter(|_| authorizer.node(name)).map(|at| to_api(name, &at)));
     }
-    let shown = |(datacenter, coordinates)| Datacenter { datacenter, area_id: "wan".into(), coordinates };
-    datacenters.into_iter().map(shown).collect()
+    let to_api = |(datacenter, coordinates)| Datacenter { datacenter, area_id: "wan".into(), coordinates };
+    datacenters.into_iter().map(to_api).collect()
 }
 
 /// `GET /v1/coordinate/nodes`
@@ -113,7 +113,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         let all = state.catalog().places().filter(|(node, _)| here && authorizer.node(node));
         let all = Vec::from_iter(all.map(|(node, at)| (node.to_owned(), at.clone())));
         let names = all.iter().map(|(node, _)| node.len()).sum();
-        Document::list(all, |(node, at)| shown(node, at)).holding(names)
+        Document::list(all, |(node, at)| to_api(node, at)).holding(names)
     };
     call.answer_subject(Scope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
 }
@@ -130,7 +130,7 @@ pub async fn node(call: ServerCall) -> Outcome {
             .node(&name)
             .filter(|row| here && authorizer.node(&row.node.name))
             .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
-        Ok(ReadResult { value: at.map(|(node, at)| [shown(node, at)]), index: state.index_of(Subject::Place) })
+        Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Place) })
     };
     let scope = Scope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
     let answer = call.read(&call.query.read_options()?, scope, look).await?;
@@ -158,7 +158,7 @@ pub async fn update(call: ServerCall, body: Body) -> Outcome {
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
-fn shown(node: &str, at: &Coordinate) -> Place {
+fn to_api(node: &str, at: &Coordinate) -> Place {
     Place { node: node.into(), segment: String::new(), coord: at.into() }
 }
 

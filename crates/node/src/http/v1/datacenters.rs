@@ -63,21 +63,21 @@ fn describe(replica: &ReplicaStatus) -> (String, String) {
 
 /// `GET /v1/operator/datacenters`
 async fn federation(call: ServerCall) -> Outcome {
-    let mut shown = Federation::default();
-    (shown.datacenter, shown.server) = (call.edge.identity.datacenter.clone(), call.edge.identity.name.clone());
+    let mut body = Federation::default();
+    (body.datacenter, body.server) = (call.edge.identity.datacenter.clone(), call.edge.identity.name.clone());
     for LinkStatus { datacenter, servers, alive, reachable, round_trip, queued } in links(&call.edge) {
         let mut link = Link::default();
         (link.datacenter, link.servers, link.alive_servers) = (datacenter, servers as u64, alive as u64);
         (link.reachable, link.queued_requests) = (reachable, queued);
         link.round_trip_seconds = round_trip.as_ref().map(Duration::as_secs_f64);
-        shown.links.push(link);
+        body.links.push(link);
     }
     // A datacenter that has joined with a token can connect, also while gossip does not know it.
     for row in call.store.unchecked().here(|state| EnrollmentView::of(state).datacenters()).admitted() {
-        if shown.links.iter().all(|link| link.datacenter != row.datacenter.name) {
+        if body.links.iter().all(|link| link.datacenter != row.datacenter.name) {
             let mut link = Link::default();
             (link.datacenter, link.servers) = (row.datacenter.name.clone(), row.datacenter.roll.servers.len() as u64);
-            shown.links.push(link);
+            body.links.push(link);
         }
     }
     for status in replicas(&call.edge) {
@@ -88,17 +88,17 @@ async fn federation(call: ServerCall) -> Outcome {
         replica.source_datacenter = status.source.datacenter;
         replica.error =
             status.health.last_error.filter(|_| status.health.failing).map(|(_, text)| text).unwrap_or_default();
-        shown.replicas.push(replica);
+        body.replicas.push(replica);
     }
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
 /// `GET /v1/acl/replication`
 async fn acl_replication(call: ServerCall) -> Outcome {
-    let mut shown = acl::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() };
+    let mut body = acl::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() };
     if let Some(status) = replicas(&call.edge).into_iter().find(|status| status.dataset == Dataset::Acl) {
         let (last_error, last_error_message) = status.health.last_error.clone().unzip();
-        shown = acl::Replication {
+        body = acl::Replication {
             enabled: true,
             running: status.running,
             replication_type: describe(&status).0,
@@ -106,12 +106,12 @@ async fn acl_replication(call: ServerCall) -> Outcome {
             replicated_role_index: status.index,
             replicated_token_index: if status.source.hashed { 0 } else { status.index },
             source_datacenter: status.source.datacenter,
-            last_success: status.health.last_success.map_or(shown.last_success, timestamp),
-            last_error: last_error.map_or(shown.last_error, timestamp),
+            last_success: status.health.last_success.map_or(body.last_success, timestamp),
+            last_error: last_error.map_or(body.last_error, timestamp),
             last_error_message: last_error_message.unwrap_or_default(),
         };
     }
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
 pub(super) fn metrics(edge: &Edge) -> Vec<Metric> {

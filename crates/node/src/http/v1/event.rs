@@ -75,8 +75,8 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     let id = call.edge.world.entropy.uuid();
     let event = Event { id, time: gossip.events().next_time(), name, payload, node, service, tag };
     gossip.fire(event.clone()).await?;
-    let shown = UserEvent { time: 0, ..shown(&event) };
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&shown, call.style())))
+    let fired = UserEvent { time: 0, ..to_api(&event) };
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&fired, call.style())))
 }
 
 /// `GET /v1/event/list`
@@ -92,7 +92,7 @@ pub async fn list(call: Call) -> Outcome {
         // Internal messages of `quorate exec` are not shown.
         let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
         let visible = heard.iter().filter(|event| wanted(event) && authorizer.event(&event.name));
-        let visible: Vec<UserEvent> = visible.map(|event| shown(event)).collect();
+        let visible: Vec<UserEvent> = visible.map(|event| to_api(event)).collect();
         // Agents receive different events, so the index comes from the newest event of this agent.
         let index = visible.last().map_or(1, |event| index_of(event.id));
         let left = until.since(call.edge.world.clock.now());
@@ -113,7 +113,7 @@ fn index_of(id: uuid::Uuid) -> u64 {
     high ^ low
 }
 
-fn shown(event: &Event) -> UserEvent {
+fn to_api(event: &Event) -> UserEvent {
     let Event { id, time, name, payload, node, service, tag } = event.clone();
     UserEvent {
         id,

@@ -38,11 +38,11 @@ pub async fn get(call: Call) -> Outcome {
     let machine = world.timeout(limits::HOST_TIMEOUT, reading).await.ok_or_else(late)?;
     let machine =
         machine.map_err(|error| Failure::internal(format!("Cannot read the data of this machine: {error}")))?;
-    let body = shown(machine, dir.display().to_string(), Duration::from_millis(world.clock.wall().0));
+    let body = to_api(machine, dir.display().to_string(), Duration::from_millis(world.clock.wall().0));
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
-fn shown(machine: Machine, path: String, since_1970: Duration) -> Host {
+fn to_api(machine: Machine, path: String, since_1970: Duration) -> Host {
     let memory = |name: &str| machine.memory.get(name).copied().unwrap_or_default();
     let (total, available) = (memory("MemTotal"), memory("MemAvailable"));
     let disk = machine.disk;

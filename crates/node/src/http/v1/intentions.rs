@@ -191,12 +191,12 @@ fn allows_by_default(edge: &Edge, state: &State) -> bool {
         && mesh.allows_by_default.unwrap_or(edge.default_acl_policy() == ALLOW && state.acl_mode() < AclMode::Deny)
 }
 
-fn shown(intention: &Intention) -> Intention {
-    let mut shown = intention.clone();
-    if !shown.id.is_empty() {
-        shown.hash = STANDARD.encode(Sha256::digest(json::to_vec(intention, json::Style::Compact)));
+fn to_api(intention: &Intention) -> Intention {
+    let mut body = intention.clone();
+    if !body.id.is_empty() {
+        body.hash = STANDARD.encode(Sha256::digest(json::to_vec(intention, json::Style::Compact)));
     }
-    shown
+    body
 }
 
 fn sorted<'a>(intentions: impl Iterator<Item = &'a Intention>) -> Vec<&'a Intention> {
@@ -215,7 +215,7 @@ fn document<'a>(state: &'a State, intentions: impl Iterator<Item = &'a Intention
     let handles = Vec::from_iter(sorted(intentions).into_iter().filter_map(handle));
     let names = handles.iter().map(|(name, _)| name.len()).sum();
     let find = move |(name, position): &(String, usize)| {
-        table.get(SERVICE_INTENTIONS, name)?.intentions.get(*position).map(shown)
+        table.get(SERVICE_INTENTIONS, name)?.intentions.get(*position).map(to_api)
     };
     Document::filter_list(handles, find).holding(names)
 }
@@ -303,7 +303,7 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
         }
         let object =
             Editable::Intention(intention.destination_name.clone(), Selector::Source(intention.source_name.clone()));
-        Ok((shown(intention), state.etag(&object)))
+        Ok((to_api(intention), state.etag(&object)))
     };
     call.glance(options, find).await?.value.ok_or_else(missing)
 }

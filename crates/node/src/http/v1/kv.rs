@@ -169,12 +169,12 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         headers.insert(reply::FENCE, holder.fence.into());
     }
     if row.value.len() > limits::UNCOUNTED_BYTES {
-        return Box::pin(held::make(&call.account, || shown(call, headers.clone(), &key, &row))).await;
+        return Box::pin(held::make(&call.account, || key_response(call, headers.clone(), &key, &row))).await;
     }
-    Ok(shown(call, headers, &key, &row))
+    Ok(key_response(call, headers, &key, &row))
 }
 
-fn shown(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -> reply::Response {
+fn key_response(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -> reply::Response {
     if call.query.has("raw") {
         return reply::raw(&call.head.headers, headers, row.value.clone());
     }

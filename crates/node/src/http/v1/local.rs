@@ -219,12 +219,12 @@ pub async fn checks(call: Call) -> Outcome {
             node if node.is_empty() => authorizer.node(&edge.identity.name),
             service => authorizer.service(service),
         };
-        let shown = |own: &OwnCheck| {
+        let to_body = |own: &OwnCheck| {
             let check = to_api::check_on(&edge.identity.name, &own.check);
             AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
         };
         // A pattern can take long, and all checks of the agent would wait for its lock.
-        let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(shown).collect());
+        let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());
         let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
         Document::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
     };

@@ -66,7 +66,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let scope = Scope::Key(Subject::Lock, key.clone());
     let look = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
-        Ok(ReadResult { value: shown(state, &key), index: state.index_of(Subject::Lock) })
+        Ok(ReadResult { value: to_api(state, &key), index: state.index_of(Subject::Lock) })
     };
     let answer = call.read(&options, scope, look).await?;
     let headers = reply::indexed(&answer);
@@ -89,7 +89,7 @@ pub async fn put(call: ServerCall) -> Outcome {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
-    let look = call.store.unchecked().glance(&Default::default(), |state| shown(state, &key)).await?;
+    let look = call.store.unchecked().glance(&Default::default(), |state| to_api(state, &key)).await?;
     // The client can have lost its permission while it waited.
     let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
     let lock = match look.value.flatten() {
@@ -116,7 +116,7 @@ fn not_granted(error: WriteError) -> Failure {
     Failure::of_write(error, Failure::internal)
 }
 
-fn shown(state: &State, key: &Key) -> Option<Lock> {
+fn to_api(state: &State, key: &Key) -> Option<Lock> {
     let holder = state.kv().get(key.as_bytes()).and_then(|row| row.holder);
     let waiting = state.queues().of(key).take(limits::MAX_PAGE);
     let queue: Vec<Waiting> = waiting.map(|(place, waiter)| Waiting { session: waiter.session, place }).collect();

@@ -90,10 +90,10 @@ pub async fn members(call: Call) -> Outcome {
     let select = move || {
         let seen =
             current(&members).filter(|member| authorizer.node(if wide { node_name(member) } else { &member.name }));
-        let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&shown(&edge, member)));
+        let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&to_api(&edge, member)));
         let positions = wanted.filter_map(|member| members.element_offset(member));
         let (edge, members) = (edge.clone(), members.clone());
-        Ok(Document::list(positions, move |position| shown(&edge, &members[*position])))
+        Ok(Document::list(positions, move |position| to_api(&edge, &members[*position])))
     };
     call.respond(HeaderMap::new(), is_long, None, select).await
 }
@@ -110,7 +110,7 @@ pub async fn own(edge: &Edge) -> Result<Member, Failure> {
         None => vec![without_gossip(edge)?.member()],
     };
     let own = members.iter().find(|member| member.id == edge.identity.id);
-    Ok(own.map(|member| shown(edge, member)).expect("a node is a member"))
+    Ok(own.map(|member| to_api(edge, member)).expect("a node is a member"))
 }
 
 /// What knows the members if this node does not gossip. Only a server can do without.
@@ -126,13 +126,13 @@ fn without_gossip(edge: &Edge) -> Result<&Store, Failure> {
 fn current(members: &[gossip::Member]) -> impl Iterator<Item = &gossip::Member> {
     members.chunk_by(|one, other| one.name == other.name).flat_map(|same| {
         let one_lives = same.iter().any(|member| member.life == Life::Alive);
-        let shown = if one_lives { same } else { &same[same.len() - 1..] };
-        shown.iter().filter(move |member| !one_lives || member.life == Life::Alive)
+        let listed = if one_lives { same } else { &same[same.len() - 1..] };
+        listed.iter().filter(move |member| !one_lives || member.life == Life::Alive)
     })
 }
 
 /// A member with Consul's names and tags.
-fn shown(edge: &Edge, member: &gossip::Member) -> Member {
+fn to_api(edge: &Edge, member: &gossip::Member) -> Member {
     // Consul's clients recognize a server by this role.
     let role = if member.server_port.is_some() { "consul" } else { "node" };
     let mut tags = BTreeMap::from([

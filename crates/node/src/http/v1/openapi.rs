@@ -118,11 +118,11 @@ fn parameter(parameter: &Parameter) -> Value {
         Kind::Texts => json!({"type": "array", "items": {"type": "string"}}),
         Kind::Duration => json!({"type": "string", "example": "10s"}),
     };
-    let mut shown = json!({"name": parameter.name, "in": "query", "description": parameter.docs, "schema": schema});
+    let mut body = json!({"name": parameter.name, "in": "query", "description": parameter.docs, "schema": schema});
     if parameter.kind == Kind::Flag {
-        shown["allowEmptyValue"] = true.into();
+        body["allowEmptyValue"] = true.into();
     }
-    shown
+    body
 }
 
 #[cfg(test)]

@@ -113,7 +113,7 @@ pub async fn all(call: ServerCall) -> Outcome {
     let all = |state: &State, authorizer: &Authorizer| {
         let rows = state.queries().iter().filter(|(_, row)| authorizer.query(&row.query.name, row.query.template));
         let own = authorizer.clone();
-        Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| shown_to(&own, *id, row))
+        Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
     };
     call.answer_subject(Scope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
 }
@@ -134,7 +134,10 @@ pub async fn get(call: ServerCall) -> Outcome {
     let one = |state: &State, authorizer: &Authorizer| {
         let row = state.queries().get(id);
         row.map_or(Ok(()), |row| readable(authorizer, &row.query.name, row.query.template))?;
-        Ok(ReadResult { value: row.map(|row| [shown_to(authorizer, id, row)]), index: state.index_of(Subject::Query) })
+        Ok(ReadResult {
+            value: row.map(|row| [to_api_for(authorizer, id, row)]),
+            index: state.index_of(Subject::Query),
+        })
     };
     let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
     let answer = call.read(&call.query.read_options()?, scope, one).await?;
@@ -263,15 +266,15 @@ fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), F
 }
 
 /// A query, without its token if the client may not see it.
-fn shown_to(authorizer: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
-    let query = prepared_query::shown(id, row);
+fn to_api_for(authorizer: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
+    let query = prepared_query::to_api(id, row);
     Query { token: hidden(authorizer, query.token), ..query }
 }
 
 /// The token of a query. Only clients that may see all tokens get it.
 fn hidden(authorizer: &Authorizer, token: String) -> String {
-    let shown = token.is_empty() || authorizer.permissions().allows(Resource::Acl, "", Access::Write);
-    if shown { token } else { acl::HIDDEN.into() }
+    let is_visible = token.is_empty() || authorizer.permissions().allows(Resource::Acl, "", Access::Write);
+    if is_visible { token } else { acl::HIDDEN.into() }
 }
 
 fn unknown() -> Failure {

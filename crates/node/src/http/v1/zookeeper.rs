@@ -72,7 +72,7 @@ async fn nodes(call: ServerCall) -> Outcome {
         let all = namespace.children(&path);
         let mut names = all.after(&after).map(|(name, _)| String::from_utf8_lossy(name));
         let children = Document::built(&account, names.by_ref().take(limit))?;
-        (listing.node, listing.has_more) = (Some(shown(&path, node, &acl)), names.next().is_some());
+        (listing.node, listing.has_more) = (Some(to_api(&path, node, &acl)), names.next().is_some());
         Ok(Document::envelope(&listing, [("Children", children)]))
     };
     call.show((answer, headers), call.is_long(limit), Reuse::Watchers, select).await
@@ -91,7 +91,7 @@ fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result
     Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }
 
-fn shown(path: &str, node: &Znode, acl: &Acl) -> Node {
+fn to_api(path: &str, node: &Znode, acl: &Acl) -> Node {
     let (kind, session) = match node.kind {
         Kind::Persistent => ("persistent", String::new()),
         Kind::Ephemeral(session) => ("ephemeral", format!("{session:#x}")),

@@ -574,15 +574,15 @@ fn show_failures(failures: &[txn::Failure]) -> String {
 }
 
 fn show_catalog(catalog: &Catalog) -> String {
-    let mut shown = String::new();
+    let mut out = String::new();
     for row in catalog.nodes() {
         let id = row.node.id.map_or(String::new(), |id| format!(" id {}", name_of(id)));
         let (meta, indexes) = (&row.node.meta, (row.create_index, row.modify_index));
-        let _ = writeln!(shown, "node {}{id} at {} {meta:?} {indexes:?}", row.node.name, row.node.address);
+        let _ = writeln!(out, "node {}{id} at {} {meta:?} {indexes:?}", row.node.name, row.node.address);
         for row in catalog.services_on(&row.node.name) {
             let (service, indexes) = (&row.service, (row.create_index, row.modify_index));
             let _ = writeln!(
-                shown,
+                out,
                 "  service {} id {} {:?} port {} {indexes:?}",
                 service.name, service.id, service.tags, service.port
             );
@@ -590,10 +590,10 @@ fn show_catalog(catalog: &Catalog) -> String {
         for row in catalog.checks_on(&row.node.name) {
             let (check, indexes) = (&row.check, (row.create_index, row.modify_index));
             let of = if check.service_id.is_empty() { String::new() } else { format!(" of {}", check.service_id) };
-            let _ = writeln!(shown, "  check {}{of} {:?} {:?} {indexes:?}", check.id, check.status, check.output);
+            let _ = writeln!(out, "  check {}{of} {:?} {:?} {indexes:?}", check.id, check.status, check.output);
         }
     }
-    shown
+    out
 }
 
 fn show(row: &KvRow) -> String {
@@ -608,13 +608,13 @@ fn show(row: &KvRow) -> String {
 fn show_history(state: &State, args: Args<'_, '_>) -> Output {
     let history = state.kv().history();
     let since = args.next_pos().map_or(Ok(history.floor()), |since| since.parse())?;
-    let mut shown = String::new();
+    let mut out = String::new();
     for change in history.after(since) {
         let row = |row: &Option<std::sync::Arc<KvRow>>| row.as_ref().map_or("nothing".into(), |row| show(row));
-        writeln!(shown, "{}: {} was {}, is {}", change.revision, change.key, row(&change.before), row(&change.after))?;
+        writeln!(out, "{}: {} was {}, is {}", change.revision, change.key, row(&change.before), row(&change.after))?;
     }
-    write!(shown, "floor {}", history.floor())?;
-    Ok(shown)
+    write!(out, "floor {}", history.floor())?;
+    Ok(out)
 }
 
 fn show_stored(row: &StoredRow) -> String {

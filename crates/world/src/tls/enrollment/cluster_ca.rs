@@ -93,7 +93,7 @@ pub(super) mod tests {
     fn a_fingerprint_admits_only_the_named_holder_of_a_certificate_of_that_ca() {
         let test = async |world: World| {
             let [ours, other] = [(); 2].map(|()| create(&world).unwrap());
-            for (signer, shown, name, is_trusted) in [
+            for (signer, presented, name, is_trusted) in [
                 (&ours, &ours, "server.test", true),
                 (&other, &other, "server.test", false),
                 (&other, &ours, "server.test", false),
@@ -102,7 +102,7 @@ pub(super) mod tests {
                 let KeyPair { public, private } = KeyPair::new(&world).unwrap();
                 let wanted = Wanted { names: vec![name.into()], life: limits::CLUSTER_CA_LIFE, ..Wanted::default() };
                 let leaf = sign(&world, (&signer.certificate, &signer.key), &wanted, public).unwrap();
-                let credential = Credential::of_chain(&(leaf + &shown.certificate), &private).unwrap();
+                let credential = Credential::of_chain(&(leaf + &presented.certificate), &private).unwrap();
                 let acceptor = Acceptor::new(&world, Served { credential, clients: None, newest: true }).unwrap();
                 let (near, far) = tokio::io::duplex(1 << 16);
                 let pin = (fingerprint(&ours.certificate).unwrap(), "server.test");

@@ -23,7 +23,7 @@ use super::cluster_ca::Fingerprint;
 use crate::error::Result;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, refused};
-use crate::tls::mutual::{Name, Shown, Side};
+use crate::tls::mutual::{Name, PresentedCredentials, Side};
 use crate::tls::normalize::{Place, normalized};
 use crate::tls::verifier::{self, OfServers, Pinned};
 use crate::tls::{Credential, Time, der, fast_provider, pem, provider, subject};
@@ -249,7 +249,7 @@ impl ServerCertVerifier for Verifier {
 
 /// Shows the host's certificate to a peer that asks for it, and else one of the others.
 #[derive(Debug)]
-struct Preferred(HostCertificate, Shown);
+struct Preferred(HostCertificate, PresentedCredentials);
 
 impl ResolvesServerCert for Preferred {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
@@ -288,8 +288,8 @@ pub fn server(
     let verifier = Arc::new(Verifier::new(world, CaVerifier::OfClients(by_ca), side.believes.subjects(), own));
     let builder =
         ServerConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
-    let shown = Arc::new(Preferred(own.clone(), Shown(side.shows)));
-    let mut config = builder.with_client_cert_verifier(verifier.clone()).with_cert_resolver(shown);
+    let presented = Arc::new(Preferred(own.clone(), PresentedCredentials(side.shows)));
+    let mut config = builder.with_client_cert_verifier(verifier.clone()).with_cert_resolver(presented);
     config.send_tls13_tickets = 0;
     Ok((config, verifier))
 }
@@ -335,7 +335,7 @@ fn client_with(
     let builder =
         ClientConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier.clone());
-    let mut config = builder.with_client_cert_resolver(Arc::new(Preferred(own.clone(), Shown(others))));
+    let mut config = builder.with_client_cert_resolver(Arc::new(Preferred(own.clone(), PresentedCredentials(others))));
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok((config, verifier))

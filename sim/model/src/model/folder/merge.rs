@@ -73,16 +73,17 @@ impl Model {
 
     pub(super) fn preview(&self, prefix: &str, draft: &Value, permissions: &Permissions) -> Refusable<Expected> {
         require(permissions.allows_some("key", prefix, Level::Read), 403)?;
-        let shown = |(key, row): (&str, &Value)| {
+        let rendered = |(key, row): (&str, &Value)| {
             let merged = self.merged(draft, key, row);
             let is_merged = merged.is_some() && self.has_diverged(draft, key, row);
             let after = merged.unwrap_or_else(|| side(row));
-            let mut shown = json!({"Key": key, "Before": self.published(key), "After": after, "Merged": is_merged});
-            shown["Skipped"] = (self.skips(key, row) && self.would_change(key, row)).into();
-            (key.to_owned(), shown)
+            let mut rendered = json!({"Key": key, "Before": self.published(key), "After": after, "Merged": is_merged});
+            rendered["Skipped"] = (self.skips(key, row) && self.would_change(key, row)).into();
+            (key.to_owned(), rendered)
         };
-        let keys =
-            BTreeMap::from_iter(edits(draft).filter(|(key, _)| permissions.allows("key", key, Level::Read)).map(shown));
+        let keys = BTreeMap::from_iter(
+            edits(draft).filter(|(key, _)| permissions.allows("key", key, Level::Read)).map(rendered),
+        );
         if draft.is_null() || keys.is_empty() && !permissions.allows("key", prefix, Level::Read) {
             return Err(status(404));
         }

@@ -115,8 +115,8 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: P
             Ok(if is_old { checked.or(status(409)) } else { checked })
         }
         (_, "rules") => {
-            let shown = |rule: &Value| if request.has("extended") { model.extended(rule) } else { released(rule) };
-            Ok(ok(Value::from_iter(rows(&folders.rules).filter(is_seen).map(shown))).shared())
+            let rendered = |rule: &Value| if request.has("extended") { model.extended(rule) } else { released(rule) };
+            Ok(ok(Value::from_iter(rows(&folders.rules).filter(is_seen).map(rendered))).shared())
         }
         (_, "content") => read_content(model, request, permissions, past),
         (_, "rollout") => super::rollouts::read(model, request, permissions, past),
@@ -145,20 +145,20 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: P
             Ok(ok(Value::from_iter(log.into_values().rev().take(request.number("limit").unwrap_or(100) as usize))))
         }
         (_, "drafts") => {
-            let shown = |(_, draft): (_, &Value)| {
-                let mut shown = draft["Stamp"].clone();
-                ["Prefix", "Canary", "Revision"].iter().for_each(|field| shown[field] = draft[field].clone());
-                (shown["Name"], shown["Keys"]) =
+            let rendered = |(_, draft): (_, &Value)| {
+                let mut rendered = draft["Stamp"].clone();
+                ["Prefix", "Canary", "Revision"].iter().for_each(|field| rendered[field] = draft[field].clone());
+                (rendered["Name"], rendered["Keys"]) =
                     (draft["Draft"].clone(), edits(draft).filter(|(key, _)| sees(key)).count().into());
-                (shown["Keys"] != 0 || sees(text(&draft["Prefix"]))).then_some(shown)
+                (rendered["Keys"] != 0 || sees(text(&draft["Prefix"]))).then_some(rendered)
             };
-            Ok(ok(Value::from_iter(under(&folders.drafts, prefix).filter_map(shown))))
+            Ok(ok(Value::from_iter(under(&folders.drafts, prefix).filter_map(rendered))))
         }
         _ => {
             permissions.demand("key", prefix, Level::Read)?;
             let (own, last) = (format!("{prefix}\0"), model.last_change(prefix));
             // A host that has missed no change is shown at the revision of the folder.
-            let shown = |(_, report): (_, &Value)| {
+            let rendered = |(_, report): (_, &Value)| {
                 let (mut report, revision) = (report.clone(), number(&report["Revision"]));
                 if report["Draft"] == "" && revision >= last {
                     report["Revision"] = at_least(revision);
@@ -166,7 +166,7 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions, past: P
                 report
             };
             Ok(ok(
-                json!({"Revision": at_least(last), "Hosts": Value::from_iter(under(&folders.reports, &own).map(shown))}),
+                json!({"Revision": at_least(last), "Hosts": Value::from_iter(under(&folders.reports, &own).map(rendered))}),
             ))
         }
     }
@@ -204,13 +204,13 @@ fn read_content(model: &Model, request: &Request, permissions: &Permissions, pas
         };
     }
     let wanted = request.get("contains").unwrap_or_default().to_ascii_lowercase();
-    let shown = |(key, row): (&String, &Value)| {
+    let rendered = |(key, row): (&String, &Value)| {
         let value = String::from_utf8(BASE64_STANDARD.decode(text(&row["Value"])).ok()?).ok()?;
-        let mut shown = json!({"Key": key, "Value": row["Value"], "Flags": row["Flags"], "Secret": model.has_setting(key, "Secret")});
-        row.get("ModifyIndex").into_iter().for_each(|index| shown["ModifyIndex"] = index.clone());
-        (sees(key) && (key.contains(&wanted) || value.contains(&wanted))).then_some(shown)
+        let mut rendered = json!({"Key": key, "Value": row["Value"], "Flags": row["Flags"], "Secret": model.has_setting(key, "Secret")});
+        row.get("ModifyIndex").into_iter().for_each(|index| rendered["ModifyIndex"] = index.clone());
+        (sees(key) && (key.contains(&wanted) || value.contains(&wanted))).then_some(rendered)
     };
-    let all = Vec::from_iter(under(&keys, prefix).filter_map(shown));
+    let all = Vec::from_iter(under(&keys, prefix).filter_map(rendered));
     let locks = Value::from_iter(locks.iter().filter(|key| sees(key)).map(|key| json!({"Key": key})));
     let answer = |keys: Vec<&Value>, deleted: Vec<&String>, is_complete: bool| {
         ok(json!({

@@ -43,11 +43,11 @@ pub static ROUTES: &[Route] = &[
 
 async fn all(call: Call) -> Outcome {
     is_on(&call)?;
-    answer(&call, &BTreeMap::from_iter(TEMPLATES.iter().map(|template| (template.name, shown(template)))))
+    answer(&call, &BTreeMap::from_iter(TEMPLATES.iter().map(|template| (template.name, to_api(template)))))
 }
 
 async fn one(call: Call) -> Outcome {
-    answer(&call, &shown(named(&call, "/v1/acl/templated-policy/name/")?))
+    answer(&call, &to_api(named(&call, "/v1/acl/templated-policy/name/")?))
 }
 
 async fn preview(call: Call, body: Body) -> Outcome {
@@ -65,7 +65,7 @@ fn named(call: &Call, route: &str) -> Result<&'static Template, Failure> {
     Template::find(&extract::rest(&call.head.uri, route)?).map_err(Failure::bad_request)
 }
 
-fn shown(template: &Template) -> api::Template {
+fn to_api(template: &Template) -> api::Template {
     let schema =
         json!({"type": "object", "properties": {"name": {"type": "string", "minLength": 1}}, "required": ["name"]});
     api::Template {

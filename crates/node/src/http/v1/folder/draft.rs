@@ -147,19 +147,19 @@ fn preview_key(
         secret,
     };
     let result = merged.and_then(|merged| merged.as_ref().ok());
-    let mut shown = api::PreviewKey::default();
-    shown.key = key.to_string();
-    shown.before = state.kv().get(key.as_bytes()).map(|row| entry(&row.value, row.flags, row.modify_index));
-    shown.after = result.or(value.as_ref()).map(|value| entry(&value.bytes, value.flags, draft.revision));
-    shown.merged = result.is_some();
-    shown.skipped = state.skips(edit) && state.would_change(edit);
+    let mut body = api::PreviewKey::default();
+    body.key = key.to_string();
+    body.before = state.kv().get(key.as_bytes()).map(|row| entry(&row.value, row.flags, row.modify_index));
+    body.after = result.or(value.as_ref()).map(|value| entry(&value.bytes, value.flags, draft.revision));
+    body.merged = result.is_some();
+    body.skipped = state.skips(edit) && state.would_change(edit);
     if let Some(Err(conflict)) = merged {
-        shown.conflict = conflict.to_string();
+        body.conflict = conflict.to_string();
         if let Conflict::Lines(marked) = conflict {
-            shown.marked = marked.clone();
+            body.marked = marked.clone();
         }
     }
-    shown
+    body
 }
 
 /// `PUT /v1/folder/draft/:prefix?merge=`

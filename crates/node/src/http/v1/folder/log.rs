@@ -61,14 +61,14 @@ impl Page {
         let entry = move |(revision, rule, keys): &(u64, Option<(Key, RuleChange)>, Vec<Key>)| {
             let (versions, revision) = (versions.clone(), *revision);
             let stamp = rule.as_ref().map(|(_, change)| &change.stamp).or(versions.stamp(revision));
-            let mut shown = api::ExtendedLogEntry::default();
-            shown.entry = head(revision, stamp.cloned().unwrap_or_default());
-            shown.rule = rule.as_ref().map(shown_change);
+            let mut body = api::ExtendedLogEntry::default();
+            body.entry = head(revision, stamp.cloned().unwrap_or_default());
+            body.rule = rule.as_ref().map(change_to_api);
             let keys = Document::list(keys.iter().rev().cloned(), move |key| {
                 let is = |content| versions.get(key.as_bytes(), revision).is_some_and(|it| it.content == content);
                 api::LogKey { key: key.to_string(), deleted: is(Content::Deleted), erased: is(Content::Erased) }
             });
-            Some(Document::envelope(&shown, [("Keys", keys)]))
+            Some(Document::envelope(&body, [("Keys", keys)]))
         };
         Document::nested(log, entry).holding(memory)
     }
@@ -88,10 +88,10 @@ fn head(revision: u64, stamp: Stamp) -> api::LogEntry {
     api::LogEntry { revision, time: date(time), author, accessor, message, keys: Vec::new() }
 }
 
-fn shown_change((prefix, change): &(Key, RuleChange)) -> api::RuleChange {
-    let mut shown = api::RuleChange::default();
-    shown.prefix = prefix.to_string();
-    shown.before = change.before.clone();
-    shown.after = change.after.clone();
-    shown
+fn change_to_api((prefix, change): &(Key, RuleChange)) -> api::RuleChange {
+    let mut body = api::RuleChange::default();
+    body.prefix = prefix.to_string();
+    body.before = change.before.clone();
+    body.after = change.after.clone();
+    body
 }

@@ -69,7 +69,7 @@ fn with_headers(answer: Answer<Seen>) -> (Answer<Seen>, HeaderMap) {
     (answer, headers)
 }
 
-fn shown_rule((prefix, rule): (&Key, &Rule)) -> api::Rule {
+fn rule_to_api((prefix, rule): (&Key, &Rule)) -> api::Rule {
     let Rule { versions, format, schema, secret, review } = rule.clone();
     let format = format.map_or("", |format| format.name()).into();
     api::Rule { prefix: prefix.to_string(), versions, format, schema, secret, review }
@@ -81,20 +81,20 @@ fn effective_rule(rules: &Rules, prefix: &[u8]) -> Option<api::Rule> {
         versions: rules.versions_of(prefix),
         secret: rules.is_secret(prefix),
         review: rules.review_of(prefix).is_some(),
-        ..shown_rule(rules.of(prefix)?)
+        ..rule_to_api(rules.of(prefix)?)
     })
 }
 
-fn extend_rule(shown: &mut api::ExtendedRule, extension: RuleExtension) {
-    shown.inherit = extension.inherit;
-    shown.publisher = extension.publisher;
+fn extend_rule(body: &mut api::ExtendedRule, extension: RuleExtension) {
+    body.inherit = extension.inherit;
+    body.publisher = extension.publisher;
     for stored in extension.files {
         let mut file = api::FileRule::default();
         file.pattern = stored.pattern;
         file.format = stored.format;
         file.encoding = stored.encoding;
         file.schema = stored.schema;
-        shown.files.push(file);
+        body.files.push(file);
     }
 }
 
@@ -119,14 +119,14 @@ pub async fn rules(call: ServerCall) -> Outcome {
         let readable = wanted.filter(|(prefix, _)| may_read_rule(authorizer, prefix));
         let rules = state.rules().clone();
         Ok(Document::filter_list(readable.map(|(prefix, _)| prefix.clone()), move |prefix| {
-            let mut shown = api::ExtendedRule::from(shown_rule(rules.of(prefix.as_bytes())?));
+            let mut body = api::ExtendedRule::from(rule_to_api(rules.of(prefix.as_bytes())?));
             if let Some(stored) = rules.at(prefix).filter(|_| is_extended) {
-                extend_rule(&mut shown, stored.extension.clone());
+                extend_rule(&mut body, stored.extension.clone());
                 let outer = rules.protecting(prefix.as_bytes()).skip(1);
                 let outer = outer.filter(|outer| outer.rule.protects() && !outer.extension.inherit);
-                shown.protected_by = outer.map(|outer| outer.prefix.to_string()).collect();
+                body.protected_by = outer.map(|outer| outer.prefix.to_string()).collect();
             }
-            Some(shown)
+            Some(body)
         }))
     };
     call.show((answer, headers), true, Reuse::Watchers, rules).await
@@ -362,7 +362,7 @@ pub async fn drafts(call: ServerCall) -> Outcome {
     let prefix = prefix(&call)?;
     let (folder, account) = (prefix.clone(), call.account.clone());
     let drafts = move |state: &State, authorizer: &Authorizer| {
-        let shown = |draft: &Draft| {
+        let to_api = |draft: &Draft| {
             let keys = state.edits_of(draft).filter(|edit| authorizer.key(edit.key.as_bytes())).count() as u64;
             (keys > 0 || authorizer.key(draft.prefix.as_bytes())).then(|| api::Draft {
                 prefix: draft.prefix.to_string(),
@@ -377,7 +377,7 @@ pub async fn drafts(call: ServerCall) -> Outcome {
                 keys,
             })
         };
-        Document::built(&account, state.drafts(folder.as_bytes()).filter_map(shown))
+        Document::built(&account, state.drafts(folder.as_bytes()).filter_map(to_api))
     };
     answer(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, drafts).await
 }

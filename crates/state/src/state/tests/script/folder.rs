@@ -94,7 +94,7 @@ pub fn annotation(args: Args<'_, '_>) -> Parsed<Option<(Stamp, Option<Duration>)
 
 pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
     let prefix = args.next_pos().unwrap_or("").as_bytes();
-    let mut shown = String::new();
+    let mut out = String::new();
     match name {
         "versions" => {
             for (key, version) in state.versions().under(prefix) {
@@ -104,28 +104,26 @@ pub fn read(state: &State, name: &str, args: Args<'_, '_>) -> Output {
                 };
                 let stamp = state.versions().stamp(version.revision);
                 let stamp = stamp.map_or(String::new(), |it| format!(" by {} {:?}", it.author, it.message));
-                writeln!(shown, "{key} at {}: {content}{stamp}", version.revision)?;
+                writeln!(out, "{key} at {}: {content}{stamp}", version.revision)?;
             }
         }
         "drafts" => {
             for draft in state.drafts(prefix) {
                 let keys = Vec::from_iter(state.edits_of(draft).map(|edit| &edit.key));
-                writeln!(shown, "{} {} at {} on {}: {keys:?}", draft.prefix, draft.name, draft.revision, draft.base)?;
+                writeln!(out, "{} {} at {} on {}: {keys:?}", draft.prefix, draft.name, draft.revision, draft.base)?;
             }
         }
         "reports" => {
-            state.reports(prefix).try_for_each(|(host, row)| writeln!(shown, "{host} {}", row.report.revision))?
+            state.reports(prefix).try_for_each(|(host, row)| writeln!(out, "{host} {}", row.report.revision))?
         }
         _ => match (args.parse_key("at")?, args.parse_key("since")?) {
             (Some(at), _) => match state.keys_at(prefix, true, at) {
-                Ok(then) => {
-                    then.prefix(prefix).try_for_each(|(key, row)| writeln!(shown, "{key} = {:?}", row.value))?
-                }
-                Err(reason) => writeln!(shown, "{reason:?}")?,
+                Ok(then) => then.prefix(prefix).try_for_each(|(key, row)| writeln!(out, "{key} = {:?}", row.value))?,
+                Err(reason) => writeln!(out, "{reason:?}")?,
             },
-            (None, Some(since)) => writeln!(shown, "deleted {:?}", state.deleted_since(prefix, since))?,
-            (None, None) => writeln!(shown, "revision {}", state.folder_revision(prefix))?,
+            (None, Some(since)) => writeln!(out, "deleted {:?}", state.deleted_since(prefix, since))?,
+            (None, None) => writeln!(out, "revision {}", state.folder_revision(prefix))?,
         },
     }
-    Ok(shown)
+    Ok(out)
 }

@@ -47,11 +47,11 @@ pub(super) fn token_of(acl: &Acl, id: Uuid, row: &TokenRow, secret: bool) -> Ext
 
 /// A token for its bearer, who also learns the name that logs have for its login.
 pub(super) fn with_subject(acl: &Acl, id: Uuid, token: &Extended<api::Token>) -> Value {
-    let mut shown = json_of(token);
+    let mut body = json_of(token);
     if let Some(subject) = subject_of(acl, id) {
-        shown["Subject"] = subject.into();
+        body["Subject"] = subject.into();
     }
-    shown
+    body
 }
 
 fn extended<T>(acl: &Acl, owner: Owner, base: T) -> Extended<T> {
