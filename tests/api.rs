@@ -58,8 +58,8 @@ fn the_operations_respond_as_the_openapi_document_says() {
 }
 
 pub static DOCUMENT: LazyLock<Document> = LazyLock::new(|| {
-    let answer = Runner::start().get("/v1/openapi.json");
-    Document::new(&serde_json::from_slice(&answer.body).unwrap())
+    let response = Runner::start().get("/v1/openapi.json");
+    Document::new(&serde_json::from_slice(&response.body).unwrap())
 });
 
 /// Starts a node in `-dev` mode: one server in memory, with indented JSON.
@@ -150,8 +150,8 @@ impl goldenscript::Runner for Runner {
 fn the_node_describes_itself_by_consuls_names() {
     let runner = Runner::start();
     let get = |path: &str| -> serde_json::Value {
-        let answer = runner.get(path);
-        serde_json::from_slice(&answer.body).unwrap()
+        let response = runner.get(path);
+        serde_json::from_slice(&response.body).unwrap()
     };
     let names = |value: &serde_json::Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>().join(" ");
     let own = get("/v1/agent/self");
@@ -179,8 +179,8 @@ fn the_node_describes_itself_by_consuls_names() {
 #[test]
 fn the_root_certificate_is_there_when_the_server_has_registered_itself() {
     let runner = Runner::start();
-    let answer = runner.get("/v1/agent/connect/ca/roots?index=1&wait=60s");
-    let shown: serde_json::Value = serde_json::from_slice(&answer.body).unwrap();
+    let response = runner.get("/v1/agent/connect/ca/roots?index=1&wait=60s");
+    let shown: serde_json::Value = serde_json::from_slice(&response.body).unwrap();
     let root = &shown["Roots"][0];
     assert_eq!((&shown["ActiveRootID"], &root["Active"]), (&root["ID"], &serde_json::Value::from(true)));
     assert!(shown["TrustDomain"].as_str().unwrap().ends_with(".consul"));

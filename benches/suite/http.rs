@@ -28,13 +28,13 @@ impl Server {
     fn request(&mut self, method: &str, path: &str, body: &[u8]) -> String {
         let head = format!("{method} {path} HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", body.len());
         self.stream.write_all(&[head.as_bytes(), body].concat()).unwrap();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let mut buffer = [0; 4096];
         loop {
             let n = self.stream.read(&mut buffer).unwrap();
             assert!(n > 0, "the server hung up");
-            answer.extend_from_slice(&buffer[..n]);
-            let text = String::from_utf8_lossy(&answer);
+            response.extend_from_slice(&buffer[..n]);
+            let text = String::from_utf8_lossy(&response);
             let Some((head, body)) = text.split_once("\r\n\r\n") else { continue };
             let length = head
                 .to_lowercase()

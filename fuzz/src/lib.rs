@@ -27,7 +27,7 @@ pub use quorate_testkit::memory::Bound;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// How long to wait for an answer. Blocking queries would wait longer, so their connections are closed.
+/// How long to wait for a response. Blocking queries would wait longer, so their connections are closed.
 const TIMEOUT: Duration = Duration::from_millis(30);
 /// The HTTP port of the node.
 pub const HTTP: u16 = 8500;
@@ -85,12 +85,12 @@ impl Node {
         }));
         let node = Node { runtime, world, node };
         let service = r#"{"Name": "web", "Port": 80, "Tags": ["a"], "Check": {"TTL": "24h", "Status": "passing"}}"#;
-        let answer = node.ask(&request("PUT /v1/agent/service/register", service.as_bytes()));
-        assert!(answer.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&answer));
+        let response = node.ask(&request("PUT /v1/agent/service/register", service.as_bytes()));
+        assert!(response.starts_with(b"HTTP/1.1 200"), "{}", String::from_utf8_lossy(&response));
         node
     }
 
-    /// Sends bytes to the HTTP port. Returns the answer until the node closes the connection or the time is over.
+    /// Sends bytes to the HTTP port. Returns the response until the node closes the connection or the time is over.
     pub fn ask(&self, bytes: &[u8]) -> Vec<u8> {
         self.ask_at(HTTP, bytes)
     }
@@ -98,15 +98,15 @@ impl Node {
     /// The same for another port.
     pub fn ask_at(&self, port: u16, bytes: &[u8]) -> Vec<u8> {
         self.run(async |world| {
-            let mut answer = Vec::new();
+            let mut response = Vec::new();
             let asking = async {
                 let mut stream = world.net.connect(at(port)).await?;
                 stream.write_all(bytes).await?;
-                stream.read_to_end(&mut answer).await
+                stream.read_to_end(&mut response).await
             };
             // The node closes the connection after half a request. This is not an error of the node.
             let _ = world.timeout(TIMEOUT, asking).await;
-            answer
+            response
         })
     }
 

@@ -27,7 +27,7 @@ use quorate_sim::world::primitives::Time;
 const THREADS: usize = 16;
 /// Files have inode numbers from here on, and directories have smaller ones.
 const FILES: u64 = 1 << 32;
-/// How long the kernel may cache an answer. The content of the disk can change between two processes.
+/// How long the kernel may cache a response. The content of the disk can change between two processes.
 const FORGET: Duration = Duration::ZERO;
 /// The size that the disk reports, in blocks of [`BLOCK`] bytes.
 const BLOCKS: u64 = 1 << 20;
@@ -168,16 +168,16 @@ fn kind(inode: INodeNo) -> FileType {
     if inode.0 >= FILES { FileType::RegularFile } else { FileType::Directory }
 }
 
-/// Answers a request that has no result.
-fn answer(reply: ReplyEmpty, outcome: io::Result<()>) {
+/// Handles a request that has no result.
+fn send_reply(reply: ReplyEmpty, outcome: io::Result<()>) {
     match outcome {
         Ok(()) => reply.ok(),
         Err(error) => reply.error(number(&error)),
     }
 }
 
-/// Answers a request whose result is a file or a directory.
-fn answer_entry(reply: ReplyEntry, attributes: io::Result<FileAttr>) {
+/// Handles a request whose result is a file or a directory.
+fn reply_entry(reply: ReplyEntry, attributes: io::Result<FileAttr>) {
     match attributes {
         Ok(attributes) => reply.entry(&FORGET, &attributes, Generation(0)),
         Err(error) => reply.error(number(&error)),
@@ -186,7 +186,7 @@ fn answer_entry(reply: ReplyEntry, attributes: io::Result<FileAttr>) {
 
 impl Filesystem for Files {
     fn lookup(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        answer_entry(reply, self.path(parent, name).and_then(|path| self.entry(&path)));
+        reply_entry(reply, self.path(parent, name).and_then(|path| self.entry(&path)));
     }
 
     fn getattr(&self, _: &Request, inode: INodeNo, _: Option<FileHandle>, reply: ReplyAttr) {
@@ -228,15 +228,15 @@ impl Filesystem for Files {
             self.mounted().create_dir(&path)?;
             self.entry(&path)
         });
-        answer_entry(reply, made);
+        reply_entry(reply, made);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(reply, self.path(parent, name).and_then(|path| done(self.mounted().remove(&path))));
+        send_reply(reply, self.path(parent, name).and_then(|path| done(self.mounted().remove(&path))));
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        answer(reply, self.path(parent, name).and_then(|path| self.mounted().remove_dir(&path)));
+        send_reply(reply, self.path(parent, name).and_then(|path| self.mounted().remove_dir(&path)));
     }
 
     fn rename(
@@ -261,7 +261,7 @@ impl Filesystem for Files {
             hold(&self.directories).iter_mut().for_each(|dir| *dir = moved(std::mem::take(dir), &from, &to));
             Ok(())
         };
-        answer(reply, rename());
+        send_reply(reply, rename());
     }
 
     fn create(
@@ -329,7 +329,7 @@ impl Filesystem for Files {
     }
 
     fn fsync(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.file(inode).and_then(|file| done(file.sync())));
+        send_reply(reply, self.file(inode).and_then(|file| done(file.sync())));
     }
 
     fn opendir(&self, _: &Request, inode: INodeNo, _: OpenFlags, reply: ReplyOpen) {
@@ -370,7 +370,7 @@ impl Filesystem for Files {
     }
 
     fn fsyncdir(&self, _: &Request, inode: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        answer(reply, self.directory(inode).and_then(|dir| done(self.mounted().sync_dir(&dir))));
+        send_reply(reply, self.directory(inode).and_then(|dir| done(self.mounted().sync_dir(&dir))));
     }
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {

@@ -400,10 +400,10 @@ async fn life(own: Arc<Node>, world: World, time: Arc<dyn Time>) -> Result<Exit>
             }
             event = node.next() => match event {
                 Event::Failed(error) => return Err(error),
-                Event::Asked(Ask::Leave(answer)) => {
+                Event::Asked(Ask::Leave(responder)) => {
                     let left = node.leave().await;
                     let done = left.is_ok();
-                    let _ = answer.send(left);
+                    let _ = responder.send(left);
                     if done {
                         node.shutdown().await;
                         return Ok(Exit::Left);

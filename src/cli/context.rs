@@ -125,16 +125,16 @@ impl Context {
         self.warn(warning);
     }
 
-    /// Asks a person, and returns whether the answer is yes. Without a terminal it is no.
+    /// Asks a person, and returns whether the response is yes. Without a terminal it is no.
     pub(super) fn confirm(&mut self, question: &str) -> io::Result<bool> {
         if !self.is_interactive || self.is_json() {
             return Ok(false);
         }
         write!(self.out, "{question} [y/N] ")?;
         self.out.flush()?;
-        let mut answer = String::new();
-        io::BufReader::new(self.input.by_ref().take(limits::KIB as u64)).read_line(&mut answer)?;
-        Ok(["y", "yes"].iter().any(|yes| answer.trim().eq_ignore_ascii_case(yes)))
+        let mut response = String::new();
+        io::BufReader::new(self.input.by_ref().take(limits::KIB as u64)).read_line(&mut response)?;
+        Ok(["y", "yes"].iter().any(|yes| response.trim().eq_ignore_ascii_case(yes)))
     }
 
     pub(super) fn warn(&self, warning: &str) {

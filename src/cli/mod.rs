@@ -1,4 +1,4 @@
-//! The command line: parses arguments, calls the agent, and prints the answer.
+//! The command line: parses arguments, calls the agent, and prints the response.
 //!
 //! Each command has its own file. Flags take one dash or two and end at the first argument, as in Consul (`argv`).
 //! Errors go to standard error, with exit code 1. All commands but `agent` are clients of an agent's HTTP API. `output`
@@ -261,7 +261,7 @@ fn report(cx: &Context, error: &anyhow::Error) {
     real::process::report_failure(&format!("{error:#}"));
 }
 
-/// What the agent cannot say, because programs compare the whole text of its answer.
+/// What the agent cannot say, because programs compare the whole text of its response.
 fn cure(error: &anyhow::Error) -> &'static str {
     let is_off = format!("{error:#}").ends_with(crate::api::phrase::ACL_DISABLED);
     if is_off { ". To turn access control on, set acl.enabled = true and restart the agents" } else { "" }

@@ -33,13 +33,13 @@ pub async fn run(cx: &mut Context, txn: Txn) -> anyhow::Result<ExitCode> {
     if operations.trim_ascii().is_empty() {
         bail!("OPERATIONS is empty: give a JSON list, as in quorate txn -help");
     }
-    let answer = txn.http.client(cx).await?.txn(operations).await?;
-    if let Some(hidden) = cx.hidden.as_ref().filter(|_| answer.filtered == Some(true)) {
+    let response = txn.http.client(cx).await?.txn(operations).await?;
+    if let Some(hidden) = cx.hidden.as_ref().filter(|_| response.filtered == Some(true)) {
         hidden.note();
     }
-    let failed = answer.errors.unwrap_or_default();
+    let failed = response.errors.unwrap_or_default();
     if failed.is_empty() {
-        cx.write_json(API_INDENT, &answer.results.unwrap_or_default())?;
+        cx.write_json(API_INDENT, &response.results.unwrap_or_default())?;
         return Ok(ExitCode::SUCCESS);
     }
     writeln!(cx.err, "Error! Nothing was done:")?;

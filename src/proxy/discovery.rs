@@ -38,7 +38,7 @@ pub(super) enum Discovery {
     Query {
         client: Box<Http>,
         path: Path,
-        /// The last answer, for a time without one.
+        /// The last response, for a time without one.
         last: Mutex<Option<Endpoints>>,
     },
 }
@@ -87,16 +87,16 @@ impl Discovery {
                 Ok((all, turn.fetch_add(1, Ordering::Relaxed)))
             }
             Discovery::Query { client, path, last } => {
-                let answer = proxy.world.timeout(timeout, watch::get::<Executed>(client, path.clone())).await;
-                let answer = answer.unwrap_or_else(|| Err(Error::Retry("the query has timed out".into())));
-                let answer = answer.map(|executed| endpoints(executed.nodes.into_iter().flatten()).collect());
+                let response = proxy.world.timeout(timeout, watch::get::<Executed>(client, path.clone())).await;
+                let response = response.unwrap_or_else(|| Err(Error::Retry("the query has timed out".into())));
+                let response = response.map(|executed| endpoints(executed.nodes.into_iter().flatten()).collect());
                 let mut last = lock(last);
-                // A refusal is an answer, too.
-                if matches!(answer, Ok(_) | Err(Error::Request(_))) {
-                    *last = answer.as_ref().ok().cloned();
+                // A refusal is a response, too.
+                if matches!(response, Ok(_) | Err(Error::Request(_))) {
+                    *last = response.as_ref().ok().cloned();
                 }
                 // A query has its own order.
-                Ok((answer.or_else(|error| last.clone().ok_or_else(|| io::Error::other(error)))?, 0))
+                Ok((response.or_else(|error| last.clone().ok_or_else(|| io::Error::other(error)))?, 0))
             }
         }
     }

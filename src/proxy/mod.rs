@@ -123,7 +123,7 @@ impl Proxy {
         Ok(ips.into_iter().map(|ip| SocketAddr::new(ip, port)).collect())
     }
 
-    /// Connects to the first address of a host that answers.
+    /// Connects to the first address of a host that responds.
     async fn dial(&self, host: &str, port: u16) -> io::Result<Connection> {
         let mut outcome = Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
         for address in self.resolve(host, port).await? {

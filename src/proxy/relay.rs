@@ -160,7 +160,7 @@ async fn relay_with(world: &World, linger: Duration, one: Connection, other: Con
             Box::pin(source.linger(sink.sent(), drain)).await;
             error
         }
-        // The sink may have answered before it closed.
+        // The sink may have responded before it closed.
         Err(Failure::Write(error, from)) => {
             let deliver = async {
                 if opposite.await.is_err() {
@@ -231,8 +231,8 @@ mod tests {
             let ask = async {
                 client.write_all(&sent).await?;
                 client.shutdown().await?;
-                let mut answer = Vec::new();
-                client.read_to_end(&mut answer).await.map(|_| answer)
+                let mut response = Vec::new();
+                client.read_to_end(&mut response).await.map(|_| response)
             };
             let echo = async {
                 let mut request = Vec::new();
@@ -241,8 +241,8 @@ mod tests {
                 server.shutdown().await
             };
             let relayed = relay(&world, buffered(Box::new(one)).into(), (Box::new(other) as BoxStream).into());
-            let (answer, (), ()) = tokio::try_join!(ask, echo, relayed).unwrap();
-            assert!(answer == sent);
+            let (response, (), ()) = tokio::try_join!(ask, echo, relayed).unwrap();
+            assert!(response == sent);
         })
         .unwrap();
     }
@@ -259,7 +259,7 @@ mod tests {
     fn a_slow_client_gets_all_that_came_before_a_reset_and_then_the_reset() {
         crate::world::real::block_on(async |world| {
             let ((mut client, one), (other, mut server)) = (pair(&world).await, pair(&world).await);
-            let answer = async move {
+            let response = async move {
                 server.stream.write_all(&vec![7; 1 << 20]).await.unwrap();
                 poll_fn(|cx| server.control.poll_sent(cx)).await;
                 server.control.set_reset_on_close(true);
@@ -274,7 +274,7 @@ mod tests {
                     }
                 }
             };
-            let (_, (), read) = tokio::join!(relay(&world, one, other), answer, read);
+            let (_, (), read) = tokio::join!(relay(&world, one, other), response, read);
             assert_eq!(read, (1 << 20, Err(io::ErrorKind::ConnectionReset)));
         })
         .unwrap();

@@ -1,4 +1,4 @@
-//! Follows an answer of the agent with blocking queries.
+//! Follows a response of the agent with blocking queries.
 
 use http::{Method, StatusCode};
 use tokio::sync::watch::{Receiver, Sender};
@@ -8,10 +8,10 @@ use crate::client::path::Path;
 use crate::error::{Error, Result};
 use crate::limits;
 
-/// `None` until the first answer.
+/// `None` until the first response.
 pub(super) type Followed<T> = Receiver<Option<T>>;
 
-/// Reads an answer with the status 200.
+/// Reads a response with the status 200.
 pub(super) fn json<T: serde::de::DeserializeOwned>(client: &Http, reply: &Reply) -> Result<T> {
     if reply.status != StatusCode::OK {
         return Err(reply.error(client.address()));
@@ -58,9 +58,9 @@ async fn poll<T: PartialEq>(
         }
         let mut request = Request::new(Method::GET, asked.into());
         request.patience += limits::PROXY_WAIT;
-        let answer = client.send(request).await.and_then(|reply| Ok((read(client, &reply)?, version(&reply))));
+        let response = client.send(request).await.and_then(|reply| Ok((read(client, &reply)?, version(&reply))));
         let before = seen.take();
-        match answer {
+        match response {
             Ok((value, version)) => {
                 if sender.borrow().as_ref() != Some(&value) {
                     sender.send_replace(Some(value));
@@ -82,7 +82,7 @@ async fn poll<T: PartialEq>(
     }
 }
 
-/// The parameter that waits for the answer after this one.
+/// The parameter that waits for the response after this one.
 fn version(reply: &Reply) -> Option<(&'static str, String)> {
     let header = |name| Some(reply.headers.get(name)?.to_str().ok()?.to_owned());
     let index = || header("x-consul-index").map(|index| ("index", index));

@@ -27,9 +27,9 @@ fn seen(cluster: &Cluster) -> (Vec<String>, usize, Vec<String>) {
     let members = stdout(&cluster[0].run(&["members"]));
     let lists = ["kv/?recurse", "catalog/nodes", "catalog/services", "health/state/any", "session/list", "query"];
     let lists = lists.map(|list| {
-        let answer = cluster[0].get(&format!("/v1/{list}"));
-        assert_eq!(answer.status, 200, "{list}");
-        format!("{list}: {}", answer.text())
+        let response = cluster[0].get(&format!("/v1/{list}"));
+        assert_eq!(response.status, 200, "{list}");
+        format!("{list}: {}", response.text())
     });
     (cluster.peers(), members.lines().count(), lists.into())
 }

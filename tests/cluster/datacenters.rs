@@ -141,8 +141,8 @@ fn a_backup_of_several_parts_passes_a_client_agent_and_another_datacenter_both_w
     let two = &other[0];
     wait_until("the link", || client.put("/v1/kv/k?dc=dc2", "v").status == 200);
     (0..6).for_each(|key| assert_eq!(two.put(&format!("/v1/kv/{key}"), noise(key, 500_000)).status, 200));
-    let answer = client.get("/v1/snapshot?dc=dc2");
-    assert_eq!(answer.header("Content-Length"), Some(&*answer.body.len().to_string()));
+    let response = client.get("/v1/snapshot?dc=dc2");
+    assert_eq!(response.header("Content-Length"), Some(&*response.body.len().to_string()));
 
     let file = dir.path().join("backup.snap");
     let run = |verb| client.run(&["snapshot", verb, "-datacenter=dc2", file.to_str().unwrap()]);

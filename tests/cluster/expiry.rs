@@ -44,7 +44,7 @@ fn an_expired_token_stays_refused_in_an_outage_after_it_and_after_a_restore() {
     let (server, host) = (dc.client(), agent.client(ROOT));
     host.put("/v1/kv/probe", "");
     let (backup, ends) = with_tokens(&server.backup());
-    // The client agent answers this from the permissions that it has cached.
+    // The client agent serves this from the permissions that it has cached.
     let own_endpoint = |secret| host.with(secret).send("GET", "/v1/agent/self", "").status;
     let statuses = |secret| [server.write_status(secret), host.write_status(secret), own_endpoint(secret)];
 

@@ -33,9 +33,9 @@ fn with_copy() -> (Cluster, usize, std::path::PathBuf) {
     cluster.wait_for_one_truth();
     // A follower can apply an entry before it has acknowledged it.
     wait_until("the leader to have the acknowledgement", || {
-        let answer = cluster[cluster.leader()].get("/v1/operator/raft/configuration");
+        let response = cluster[cluster.leader()].get("/v1/operator/raft/configuration");
         let equal = |all: &Vec<serde_json::Value>| all.iter().all(|one| one["LastIndex"] == all[0]["LastIndex"]);
-        answer.status == 200 && answer.json()["Servers"].as_array().is_some_and(equal)
+        response.status == 200 && response.json()["Servers"].as_array().is_some_and(equal)
     });
     (cluster, follower, copied)
 }

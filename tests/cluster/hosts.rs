@@ -31,7 +31,7 @@ fn a_host_without_a_server_answers_as_a_server_does() {
     assert!(put(cluster.http(1), "k", "2"));
     assert_eq!(get(host.http, "k").as_deref(), Some("2"));
 
-    // The catalog has a registration before the answer arrives.
+    // The catalog has a registration before the response arrives.
     register(&host, "web");
     assert_eq!(instances(&cluster[0], "web"), 1);
     assert_eq!(instances(&host, "web"), 1);
@@ -54,7 +54,7 @@ fn a_host_without_a_server_answers_as_a_server_does() {
     assert!(put(cluster.http(2), "k", "3"));
     assert_eq!(waiting.join().unwrap(), "3");
 
-    // The agent also answers DNS.
+    // The agent also serves DNS.
     let dig = Command::new("dig")
         .args(["+short", "@127.0.0.1", "-p", &host.port("dns").to_string(), "web.service.consul"])
         .output();
@@ -157,8 +157,8 @@ fn a_host_changes_to_another_server_when_its_own_dies() {
     let client = thread::spawn(move || {
         let mut reads = 0;
         while !stopped.load(Ordering::Relaxed) {
-            let answer = request(http, "GET", "/v1/kv/k?raw", &[], b"").unwrap();
-            assert_eq!((answer.status, answer.text().as_str()), (200, "1"), "a read is repeated elsewhere");
+            let response = request(http, "GET", "/v1/kv/k?raw", &[], b"").unwrap();
+            assert_eq!((response.status, response.text().as_str()), (200, "1"), "a read is repeated elsewhere");
             reads += 1;
         }
         reads
@@ -182,8 +182,8 @@ fn writes_on_a_host_get_their_answer_while_servers_restart() {
     let write = |over: Arc<AtomicBool>| {
         thread::spawn(move || {
             while !over.load(Ordering::Relaxed) {
-                let answer = request(http, "PUT", "/v1/kv/k", &[], b"1").unwrap();
-                assert_eq!(answer.status, 200, "{}", answer.text());
+                let response = request(http, "PUT", "/v1/kv/k", &[], b"1").unwrap();
+                assert_eq!(response.status, 200, "{}", response.text());
             }
         })
     };
@@ -251,7 +251,7 @@ fn a_query_is_never_answered_with_what_was_read_before_it_came() {
             let path = path.clone();
             thread::spawn(move || request(http, "GET", &path, &[], b"").unwrap())
         };
-        // The late query arrives while the answer to the early one is on its way.
+        // The late query arrives while the response to the early one is on its way.
         assert!(put(cluster.http(round % 3), "k", &format!("{round} early")));
         let late = format!("{round} late");
         assert!(put(cluster.http((round + 1) % 3), "k", &late));

@@ -78,7 +78,7 @@ fn a_single_server_that_comes_back_elsewhere_can_be_joined_there() {
     let mut cluster = Cluster::alone();
     cluster.kill(0);
     cluster.ports[0].server = free_port();
-    // No other server can answer, so it must not wait for one.
+    // No other server can respond, so it must not wait for one.
     cluster.start_with(0, &["-bootstrap", "-retry-interval=1h"]);
     cluster.wait_for_leader();
     let address = cluster.address(0);

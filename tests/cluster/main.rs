@@ -1,4 +1,4 @@
-//! Three real servers on this machine. Every server answers all requests, the loss of one server loses no data, and new
+//! Three real servers on this machine. Every server serves all requests, the loss of one server loses no data, and new
 //! servers get all of it.
 
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, reason = "tests drive real processes from outside")]
@@ -104,7 +104,7 @@ fn a_majority_lost_is_said_and_a_majority_back_serves_again() {
     cluster.wait_for_one_truth();
 }
 
-/// Without a leader, a server reports this with its answers, and how old they can be.
+/// Without a leader, a server reports this with its responses, and how old they can be.
 fn says_that_it_is_alone(http: SocketAddr) {
     let contact = |read: &support::Response| read.header("X-Consul-LastContact").unwrap().parse::<u64>().unwrap();
     let stale = || request(http, "GET", "/v1/kv/k?stale", &[], b"").unwrap();
@@ -210,7 +210,7 @@ fn an_operator_sees_moves_the_lead_and_removes_a_server_from_any_server() {
     };
     let moved = agent.run(&["operator", "raft", "transfer-leader", &format!("-id={}", id(follower))]);
     assert!(moved.status.success(), "{}", support::stderr(&moved));
-    // The new leader has answered, and the old one may not have heard of it yet.
+    // The new leader has responded, and the old one may not have heard of it yet.
     wait_until("the old leader to follow", || cluster.leader() == follower);
     assert_eq!(
         agent.request("POST", "/v1/operator/raft/transfer-leader?id=00000000-0000-0000-0000-000000000001", b"").status,

@@ -1,4 +1,4 @@
-//! Sessions and locks on three real servers. Every server answers all requests, and no client loses its lock if the
+//! Sessions and locks on three real servers. Every server serves all requests, and no client loses its lock if the
 //! leader dies.
 
 use std::net::SocketAddr;
@@ -23,9 +23,9 @@ fn create(http: SocketAddr, body: &str) -> (String, Option<u64>) {
 }
 
 fn acquire(http: SocketAddr, key: &str, session: &str) -> (bool, Option<u64>) {
-    let answer = put(http, &format!("/v1/kv/{key}?acquire={session}"), session);
-    assert_eq!(answer.status, 200, "{}", answer.text());
-    (answer.text() == "true", answer.header("X-Quorate-Fence").map(|fence| fence.parse().unwrap()))
+    let response = put(http, &format!("/v1/kv/{key}?acquire={session}"), session);
+    assert_eq!(response.status, 200, "{}", response.text());
+    (response.text() == "true", response.header("X-Quorate-Fence").map(|fence| fence.parse().unwrap()))
 }
 
 fn holder(http: SocketAddr, key: &str) -> (Option<String>, u64) {
@@ -33,13 +33,13 @@ fn holder(http: SocketAddr, key: &str) -> (Option<String>, u64) {
     (entry["Session"].as_str().map(String::from), entry["LockIndex"].as_u64().unwrap())
 }
 
-/// Renews a session at the first server that answers. Returns false if the session has ended.
+/// Renews a session at the first server that responds. Returns false if the session has ended.
 fn renew(servers: &[SocketAddr], session: &str) -> bool {
     let mut renewed = None;
     wait_until("a renewal to be answered", || {
         renewed = servers.iter().find_map(|http| {
-            let answer = request(*http, "PUT", &format!("/v1/session/renew/{session}"), &[], b"").ok()?;
-            match answer.status {
+            let response = request(*http, "PUT", &format!("/v1/session/renew/{session}"), &[], b"").ok()?;
+            match response.status {
                 200 => Some(true),
                 404 => Some(false),
                 _ => None,
@@ -128,8 +128,8 @@ fn a_leader_without_a_majority_renews_nothing() {
             agent.signal("STOP");
         }
     }
-    let answer = put(cluster.http(leader), &format!("/v1/session/renew/{session}"), "");
-    assert_eq!(answer.status, 500, "it cannot know whether it still leads: {}", answer.text());
+    let response = put(cluster.http(leader), &format!("/v1/session/renew/{session}"), "");
+    assert_eq!(response.status, 500, "it cannot know whether it still leads: {}", response.text());
     for (number, agent) in &cluster.agents {
         if *number != leader {
             agent.signal("CONT");
@@ -187,7 +187,7 @@ fn renewals_of_etcd_whose_answers_nobody_reads_leave_a_follower_its_link_to_the_
     wait_until("a lease", || Grpc::open(etcd, "").call("Lease/LeaseGrant", &[8, 120, 16, 7]).is_some());
     let mut greedy = Grpc::open(etcd, "");
     let renewals = framed(&[8, 7]).repeat(64);
-    // The first answers use up the window of the connection.
+    // The first responses use up the window of the connection.
     for _ in 0..500 {
         let stream = greedy.begin("Lease/LeaseKeepAlive");
         greedy.send(stream, &renewals);
@@ -207,8 +207,8 @@ fn a_follower_does_not_call_a_transaction_refused_whose_answer_is_too_large() {
     let body = format!(r#"[{{"KV": {{"Verb": "set", "Key": "k", "Value": ""}}}}, {}]"#, [get; 80].join(", "));
     // A client agent adds such an id.
     for id in [&[][..], &[("X-Quorate-Request-Id", "6ba7b810-9dad-11d1-80b4-00c04fd430c8/1")]] {
-        let answer = request(follower.http, "PUT", "/v1/txn", id, body.as_bytes()).unwrap();
-        assert_eq!(answer.status, 504, "{:.200}", answer.text());
+        let response = request(follower.http, "PUT", "/v1/txn", id, body.as_bytes()).unwrap();
+        assert_eq!(response.status, 504, "{:.200}", response.text());
     }
     wait_until("the key", || follower.get("/v1/kv/k").status == 200);
 }

@@ -32,20 +32,20 @@ fn b5_a_query_that_waits_at_any_server_is_answered_by_a_change_at_any_other() {
         put(writes, "web/other", "does not wake it");
         let value = format!("after {}", before.index());
         put(writes, "web/key1", &value);
-        let answer = query.join().unwrap();
-        assert!(answer.index() > before.index());
+        let response = query.join().unwrap();
+        assert!(response.index() > before.index());
         assert_eq!(ask(waits, "/v1/kv/web/key1?raw").text(), value);
     }
 
-    // A wait at a follower continues after the leader has died, and the next leader never answers a lower index.
+    // A wait at a follower continues after the leader has died, and the next leader never responds with a lower index.
     let before = ask(at_follower, "/v1/kv/web/key1");
     let query = waiting(at_follower, format!("/v1/kv/web/key1?index={}&wait=60s", before.index()));
     cluster.kill(leader);
     wait_until("a write under a new leader", || put(at_follower, "web/key1", "after the election"));
-    let answer = query.join().unwrap();
-    assert!(answer.status == 200 && answer.index() > before.index());
-    let unchanged = ask(at_follower, &format!("/v1/kv/web/key1?index={}&wait=10ms", answer.index()));
-    assert_eq!((unchanged.status, unchanged.index()), (200, answer.index()), "time is up: the same again");
+    let response = query.join().unwrap();
+    assert!(response.status == 200 && response.index() > before.index());
+    let unchanged = ask(at_follower, &format!("/v1/kv/web/key1?index={}&wait=10ms", response.index()));
+    assert_eq!((unchanged.status, unchanged.index()), (200, response.index()), "time is up: the same again");
 }
 
 #[test]

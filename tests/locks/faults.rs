@@ -125,7 +125,7 @@ fn a_child_that_does_not_listen_is_killed_before_its_lease_ends() {
     signal("CONT", first.pid());
 }
 
-/// Like a partition: the agent does not answer, and its connections stay open.
+/// Like a partition: the agent does not respond, and its connections stay open.
 #[test]
 fn a_holder_that_hears_nothing_stops_its_child_before_the_lock_passes_on() {
     let (agent, log) = (Agent::start(&["-dev"]), Log::new());

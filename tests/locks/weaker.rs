@@ -1,5 +1,5 @@
 //! `quorate lock` with an agent that has only Consul's API: no queues, leases or fences. A proxy removes them from the
-//! answers of a real agent.
+//! responses of a real agent.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -13,8 +13,8 @@ fn consul(agent: &Agent) -> SocketAddr {
     proxy(agent, [b"/v1/lock/", b"/v1/none/"], [b"x-quorate-", b"x-unknown-"])
 }
 
-/// A proxy that replaces a word in requests, and one in answers.
-fn proxy(agent: &Agent, request: [&'static [u8]; 2], answer: [&'static [u8]; 2]) -> SocketAddr {
+/// A proxy that replaces a word in requests, and one in responses.
+fn proxy(agent: &Agent, request: [&'static [u8]; 2], response: [&'static [u8]; 2]) -> SocketAddr {
     let (listener, to) = (TcpListener::bind("127.0.0.1:0").unwrap(), agent.http);
     let address = listener.local_addr().unwrap();
     thread::spawn(move || {
@@ -22,13 +22,13 @@ fn proxy(agent: &Agent, request: [&'static [u8]; 2], answer: [&'static [u8]; 2])
             let Ok(server) = TcpStream::connect(to) else { continue };
             let (from, into) = (client.try_clone().unwrap(), server.try_clone().unwrap());
             thread::spawn(move || copy(from, into, request[0], request[1]));
-            thread::spawn(move || copy(server, client, answer[0], answer[1]));
+            thread::spawn(move || copy(server, client, response[0], response[1]));
         }
     });
     address
 }
 
-/// Copies bytes, and replaces a word by another one of the same length. Each request and each answer here arrives in
+/// Copies bytes, and replaces a word by another one of the same length. Each request and each response here arrives in
 /// one piece.
 fn copy(mut from: TcpStream, mut into: TcpStream, word: &[u8], other: &[u8]) {
     let mut buffer = vec![0; 64 * 1024];

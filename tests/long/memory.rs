@@ -143,14 +143,14 @@ impl Server {
         let nested = field(2, &field(4, &all.repeat(60))).repeat(60);
         self.flood_grpc("KV/Txn", &nested);
         self.flood_grpc("KV/Txn", &[field(2, &field(2, &field(1, b"w"))), nested].concat());
-        // These are small enough to be answered.
+        // These are small enough to be served.
         self.flood_grpc("KV/Txn", &all.repeat(40));
         self.flood_grpc("KV/Txn", &field(2, &field(1, &field(1, b"large"))).repeat(20));
 
         // The first message of a stream that is malformed ends it.
         let bodies = worst_json((r#"{"create_request":1,"ID":[],"compare":"#, "}"), 3 << 20);
         for (name, path) in CALLS {
-            // A stream of watches ignores an unknown field, and answers a request for progress.
+            // A stream of watches ignores an unknown field, and responds to a request for progress.
             let progress = if name == "Watch/Watch" { field(3, b"") } else { Vec::new() };
             self.flood_grpc(name, &[progress, field(15, &large)].concat());
             // All calls parse a document alike before they look at it.
@@ -163,9 +163,9 @@ impl Server {
     /// Writes, reads and renews over both protocols until it is told to stop.
     fn behave(&self, token: &str, is_over: &AtomicBool) -> usize {
         let send = |to, method, path: &str, body: &[u8]| {
-            let answer = request(to, method, path, &[("Authorization", &format!("Bearer {token}"))], body).unwrap();
-            assert_eq!(answer.status, 200, "{path}: {}", answer.text());
-            answer
+            let response = request(to, method, path, &[("Authorization", &format!("Bearer {token}"))], body).unwrap();
+            assert_eq!(response.status, 200, "{path}: {}", response.text());
+            response
         };
         let (http, mut rounds) = (self.agent.http, 0);
         let session = send(http, "PUT", "/v1/session/create", br#"{"TTL": "60s"}"#).json()["ID"].take();

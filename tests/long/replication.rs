@@ -90,7 +90,7 @@ fn a_follower_that_was_away_catches_up_by_snapshot_while_writes_go_on() {
     let began = Instant::now();
     cluster.start(away);
     wait_until("a snapshot to be sent", || cluster[away].log().contains("receiving a snapshot"));
-    // Waits first, because the follower cannot answer before it has the data.
+    // Waits first, because the follower cannot respond before it has the data.
     wait_until_long("the follower to have caught up", || get(cluster.http(away), "witness/0/0").is_some());
     let during = paces(began);
     let took = began.elapsed();

@@ -38,7 +38,7 @@ const FLAPS: usize = 500;
 struct Line {
     stream: TcpStream,
     read: Vec<u8>,
-    /// The X-Consul-Index of the last answer.
+    /// The X-Consul-Index of the last response.
     index: u64,
 }
 
@@ -54,8 +54,8 @@ impl Line {
         self.stream.write_all(request.as_bytes()).await
     }
 
-    /// Reads the next answer: its status and its body.
-    async fn answer(&mut self) -> io::Result<(u16, String)> {
+    /// Reads the next response: its status and its body.
+    async fn read_response(&mut self) -> io::Result<(u16, String)> {
         loop {
             let text = String::from_utf8_lossy(&self.read);
             if let Some((head, body)) = text.split_once("\r\n\r\n") {
@@ -67,9 +67,9 @@ impl Line {
                 if body.len() >= length {
                     self.index = field("x-consul-index: ");
                     let status = head.split(' ').nth(1).and_then(|status| status.parse().ok()).unwrap_or(0);
-                    let (answer, whole) = (body[..length].to_string(), head.len() + 4 + length);
+                    let (response, whole) = (body[..length].to_string(), head.len() + 4 + length);
                     self.read.drain(..whole);
-                    return Ok((status, answer));
+                    return Ok((status, response));
                 }
             }
             let mut part = [0; 4096];
@@ -82,7 +82,7 @@ impl Line {
 
     async fn ask(&mut self, method: &str, path: &str, body: &str) -> io::Result<(u16, String)> {
         self.send(method, path, body).await?;
-        self.answer().await
+        self.read_response().await
     }
 }
 
@@ -114,7 +114,7 @@ fn ten_thousand_queries_wait_cheaply_wake_together_and_are_free_when_hung_up_on(
             .into_iter()
             .map(|mut line| {
                 tokio::task::spawn(async move {
-                    let (status, body) = line.answer().await.unwrap();
+                    let (status, body) = line.read_response().await.unwrap();
                     assert!(status == 200 && body.contains("MQ=="), "{status} {body}");
                     (line, Instant::now())
                 })
@@ -178,16 +178,16 @@ fn of_a_thousand_watchers_only_those_of_the_service_that_flaps_wake() {
             stat(agent.http, "state", "blocked_queries").parse::<usize>().is_ok_and(|waiting| waiting >= WATCHERS)
         });
 
-        // The watcher of the first service asks again after each answer, as real programs do.
+        // The watcher of the first service asks again after each response, as real programs do.
         let mut watcher = lines.remove(0);
         let watching = tokio::task::spawn(async move {
-            let (mut answers, mut last) = (0, String::new());
+            let (mut responses, mut last) = (0, String::new());
             while !last.contains("s0-done") {
-                last = watcher.answer().await.unwrap().1;
-                answers += 1;
+                last = watcher.read_response().await.unwrap().1;
+                responses += 1;
                 watcher.send("GET", &watch(0, watcher.index), "").await.unwrap();
             }
-            answers
+            responses
         });
         let before = cpu(agent.pid());
         for flap in 0..FLAPS {
@@ -197,16 +197,16 @@ fn of_a_thousand_watchers_only_those_of_the_service_that_flaps_wake() {
         let took = cpu(agent.pid()) - before;
         let last = instance(0, "passing").replace(r#""Port": 80"#, r#""Port": 80, "Tags": ["s0-done"]"#);
         writer.ask("PUT", "/v1/catalog/register", &last).await.unwrap();
-        let answers = watching.await.unwrap();
+        let responses = watching.await.unwrap();
         println!(
-            "{FLAPS} changes of one of {SERVICES} services with {WATCHERS} watchers: {answers} answers to its own, {:?} each",
+            "{FLAPS} changes of one of {SERVICES} services with {WATCHERS} watchers: {responses} answers to its own, {:?} each",
             took / FLAPS as u32
         );
-        assert!(answers > 0);
+        assert!(responses > 0);
         for (number, line) in lines.iter().enumerate() {
-            let answered = line.stream.try_read(&mut [0; 1]);
+            let response = line.stream.try_read(&mut [0; 1]);
             assert!(
-                answered.is_err_and(|e| e.kind() == io::ErrorKind::WouldBlock),
+                response.is_err_and(|e| e.kind() == io::ErrorKind::WouldBlock),
                 "the watcher of s{} woke",
                 number + 1
             );
@@ -214,7 +214,7 @@ fn of_a_thousand_watchers_only_those_of_the_service_that_flaps_wake() {
         // The others are still waiting: each wakes up when its own service changes.
         for (number, line) in (1..).zip(&mut lines).step_by(100) {
             writer.ask("PUT", "/v1/catalog/register", &instance(number, "critical")).await.unwrap();
-            assert_eq!(line.answer().await.unwrap(), (200, "[]".into()));
+            assert_eq!(line.read_response().await.unwrap(), (200, "[]".into()));
         }
     });
 }
@@ -345,11 +345,11 @@ impl Renewer {
             let first = sessions.front().map(due).unwrap_or_else(Instant::now);
             if created < count && (sessions.is_empty() || first > Instant::now()) {
                 let body = format!(r#"{{"TTL": "{}s"}}"#, TTL.as_secs());
-                let (asked, status, answer) = self.ask(&mut line, &mut server, "/v1/session/create", &body).await;
-                let id = serde_json::from_str::<serde_json::Value>(&answer)
+                let (asked, status, response) = self.ask(&mut line, &mut server, "/v1/session/create", &body).await;
+                let id = serde_json::from_str::<serde_json::Value>(&response)
                     .ok()
-                    .and_then(|answer| Some(answer["ID"].as_str()?.to_owned()));
-                // A session can exist without an answer. It ends by itself.
+                    .and_then(|response| Some(response["ID"].as_str()?.to_owned()));
+                // A session can exist without a response. It ends by itself.
                 if let Some(id) = id.filter(|_| status == 200) {
                     sessions.push_back((id, asked));
                     created += 1;
@@ -367,8 +367,8 @@ impl Renewer {
                     self.renewals.fetch_add(1, Ordering::Relaxed);
                     sessions.push_back((id, asked));
                 }
-                (_, status, answer) if renewed.elapsed() < TTL => {
-                    share.early.push(format!("{path}: {status} {answer} {:?} after a renewal", renewed.elapsed()));
+                (_, status, response) if renewed.elapsed() < TTL => {
+                    share.early.push(format!("{path}: {status} {response} {:?} after a renewal", renewed.elapsed()));
                 }
                 _ => share.late += 1,
             }
@@ -377,7 +377,7 @@ impl Renewer {
         share
     }
 
-    /// Repeats a request until there is a useful answer. Returns when this request was sent. Repeating a renewal is
+    /// Repeats a request until there is a useful response. Returns when this request was sent. Repeating a renewal is
     /// safe.
     async fn ask(&self, line: &mut Option<Line>, server: &mut usize, path: &str, body: &str) -> (Instant, u16, String) {
         loop {
@@ -389,7 +389,7 @@ impl Renewer {
                 line.as_mut().unwrap().ask("PUT", path, body).await
             };
             match tokio::time::timeout(Duration::from_secs(3), ask).await {
-                Ok(Ok((status, answer))) if status == 200 || status == 404 => return (asked, status, answer),
+                Ok(Ok((status, response))) if status == 200 || status == 404 => return (asked, status, response),
                 _ => {
                     (*line, *server) = (None, *server + 1);
                     self.repeats.fetch_add(1, Ordering::Relaxed);

@@ -34,9 +34,9 @@ fn ask(agent: &Agent, token: &str, method: &str, path: &str, body: &str) -> Resp
 /// Creates data of every kind.
 fn fill(agent: &Agent) -> Value {
     let put = |path: &str, body: Value| {
-        let answer = ask(agent, ROOT, "PUT", path, &body.to_string());
-        assert_eq!(answer.status, 200, "{path}: {}", answer.text());
-        serde_json::from_str::<Value>(&answer.text()).unwrap_or_default()
+        let response = ask(agent, ROOT, "PUT", path, &body.to_string());
+        assert_eq!(response.status, 200, "{path}: {}", response.text());
+        serde_json::from_str::<Value>(&response.text()).unwrap_or_default()
     };
     put(&format!("/v1/kv/{MARK}"), json!(MARK));
     put("/v1/agent/service/register", json!({"Name": MARK, "Port": 80, "Check": {"CheckID": MARK, "TTL": "1h"}}));
@@ -128,14 +128,14 @@ fn example(method: &str, path: &str, ids: &Value, column: usize) -> (String, Str
 
 /// `yes`, `-` for a missing permission, or `~` if something was left out. Every other error comes after the check of
 /// the permissions.
-fn cell(answer: &Response) -> String {
-    let left_out = answer.header("X-Consul-Results-Filtered-By-ACLs").is_some();
-    match answer.status {
+fn cell(response: &Response) -> String {
+    let left_out = response.header("X-Consul-Results-Filtered-By-ACLs").is_some();
+    match response.status {
         200 if left_out => "~".into(),
         200 => "yes".into(),
         403 => "-".into(),
         // A transaction reports the missing permission for each of its operations.
-        409 if answer.text().contains("Permission denied") => "-".into(),
+        409 if response.text().contains("Permission denied") => "-".into(),
         _ => "yes".into(),
     }
 }

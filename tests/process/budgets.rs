@@ -119,7 +119,7 @@ fn the_watches_of_one_connection_leave_waits_for_others() {
     let (mut greedy, long) = (Grpc::open(etcd.port, ""), watch(&[b'k'; 16_000]));
     let stream = greedy.begin("Watch/Watch");
     greedy.allow(stream);
-    let is_refused = |answer: Vec<u8>| answer.ends_with(b"too many requests");
+    let is_refused = |response: Vec<u8>| response.ends_with(b"too many requests");
     (0..2_400).for_each(|_| greedy.send(stream, &long));
     let created = (0..2_400).position(|_| is_refused(greedy.message(stream).unwrap()));
     assert_eq!(created, Some(37_500 / 16));
@@ -142,8 +142,13 @@ fn a_client_without_rights_is_refused_before_its_body_has_come() {
         ("PUT /v1/catalog/register", "wrong", "ACL not found"),
         ("PUT /v1/agent/service/register", "", "Permission denied"),
     ] {
-        let answer = raw_request(etcd.agent.http, head(line, token).as_bytes()).unwrap();
-        assert!(answer.status == 403 && answer.text().contains(text), "{line}: {} {}", answer.status, answer.text());
+        let response = raw_request(etcd.agent.http, head(line, token).as_bytes()).unwrap();
+        assert!(
+            response.status == 403 && response.text().contains(text),
+            "{line}: {} {}",
+            response.status,
+            response.text()
+        );
     }
     let refused = request(etcd.port, "POST", "/v3/kv/txn", &[], &vec![b'x'; MIB]).unwrap();
     assert_eq!(refused.json()["error"], "etcdserver: user name is empty");
@@ -178,7 +183,7 @@ fn what_would_grow_too_much_is_refused_before_it_is_built() {
     let refused = etcd.call("kv/txn", json!({"success": operations}));
     assert!(refused["error"].as_str().unwrap().contains("read no key twice"), "{refused}");
     assert_eq!(etcd.call("kv/txn", json!({"success": operations[..3]}))["responses"].as_array().unwrap().len(), 3);
-    // Every server applies a write, whatever becomes of its answer.
+    // Every server applies a write, whatever becomes of its response.
     operations.push(json!({"request_put": {"key": "Yg=="}}));
     assert_eq!(etcd.call("kv/txn", json!({"success": operations}))["error"], "etcdserver: request timed out");
     assert_eq!(etcd.call("kv/range", json!({"key": "Yg=="}))["count"], "1");

@@ -120,7 +120,7 @@ fn what_is_registered_in_the_catalog_is_found_until_it_is_deregistered() {
         assert_eq!(warning.iter().map(|check| &*check.node).collect::<Vec<_>>(), ["two"]);
         assert_eq!(client.checks_in_state(None, &ours, &now).await?.data.len(), 2);
 
-        // The query is sent before the change, and answered after it.
+        // The query is sent before the change, and served after it.
         let waits = ReadOptions { index: client.passing_instances(name, &all, &now).await?.index, ..now.clone() };
         let other = client.another();
         let change = async {

@@ -90,11 +90,11 @@ fn b5_a_blocking_query_answers_when_its_key_changes() {
     agent.put("/v1/kv/other", "does not wake it");
     assert_eq!(stat(&agent, "blocked_queries"), "1");
     agent.put("/v1/kv/web/key1", "new");
-    let answer = waiting.join().unwrap();
-    assert_eq!(value_of(&answer.json()[0]), b"new");
-    assert!(answer.index() > index);
-    let unchanged = agent.get(&format!("/v1/kv/web/key1?index={}&wait=10ms", answer.index()));
-    assert_eq!((unchanged.status, unchanged.index()), (200, answer.index()), "time is up: the same again");
+    let response = waiting.join().unwrap();
+    assert_eq!(value_of(&response.json()[0]), b"new");
+    assert!(response.index() > index);
+    let unchanged = agent.get(&format!("/v1/kv/web/key1?index={}&wait=10ms", response.index()));
+    assert_eq!((unchanged.status, unchanged.index()), (200, response.index()), "time is up: the same again");
 }
 
 #[test]

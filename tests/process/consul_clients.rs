@@ -89,8 +89,8 @@ fn a_transaction_takes_base64_in_lines_and_may_not_read_too_much_while_it_writes
 #[test]
 fn a_missing_page_names_its_setting() {
     for (setting, named) in [("enabled = false", "-ui"), (r#"dir = "/nonexistent""#, "ui_config.dir")] {
-        let answer = Agent::start(&["-dev", &format!("-hcl=ui_config {{ {setting} }}")]).get("/ui/");
-        assert!(answer.status == 404 && answer.text().contains(named), "{setting}: {}", answer.text());
+        let response = Agent::start(&["-dev", &format!("-hcl=ui_config {{ {setting} }}")]).get("/ui/");
+        assert!(response.status == 404 && response.text().contains(named), "{setting}: {}", response.text());
     }
 }
 

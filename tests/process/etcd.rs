@@ -51,16 +51,16 @@ impl Etcd {
     }
 
     pub fn call(&self, path: &str, body: Value) -> Value {
-        let mut answer = self.send(&format!("/v3/{path}"), "application/json", body.to_string().as_bytes()).json();
-        answer.get_mut("header").into_iter().for_each(|header| *header = header["revision"].take());
-        answer
+        let mut response = self.send(&format!("/v3/{path}"), "application/json", body.to_string().as_bytes()).json();
+        response.get_mut("header").into_iter().for_each(|header| *header = header["revision"].take());
+        response
     }
 
     pub fn put(&self, key: &str, value: &str) -> Value {
         self.call("kv/put", json!({"key": STANDARD.encode(key), "value": STANDARD.encode(value)}))
     }
 
-    /// Begins a call, and returns the documents of its answer. Dropping them closes the connection.
+    /// Begins a call, and returns the documents of its response. Dropping them closes the connection.
     fn begin(&self, path: &str, requests: &[Value]) -> impl Iterator<Item = Value> + use<> {
         let (body, mut stream) =
             (String::from_iter(requests.iter().map(Value::to_string)), TcpStream::connect(self.port).unwrap());
@@ -264,8 +264,8 @@ fn open_streams_without_a_token_follow_the_default_token() {
     let http = etcd.agent.http;
     let set_default = |token: &Value| {
         let body = json!({"Token": token}).to_string();
-        let answer = request(http, "PUT", "/v1/agent/token/default?token=root", &[], body.as_bytes());
-        assert_eq!(answer.unwrap().status, 200);
+        let response = request(http, "PUT", "/v1/agent/token/default?token=root", &[], body.as_bytes());
+        assert_eq!(response.unwrap().status, 200);
     };
     set_default(&old["SecretID"]);
     etcd.call("lease/grant", json!({"TTL": 600, "ID": 7}));

@@ -211,11 +211,11 @@ fn a_job_writes_nothing_to_a_consul() {
 
 #[test]
 fn at_a_server_of_the_previous_release_a_transaction_checks_its_fence_and_a_folder_is_refused() {
-    let old = |status, answer: Value| {
+    let old = |status, response: Value| {
         web_server(move |head| match head {
             _ if head.starts_with("OPTIONS ") => respond(200, ""),
             _ if head.contains("x-consul-partition: ") => respond(400, "Invalid header: \"X-Consul-Partition\" - no"),
-            _ => respond(status, &answer.to_string()),
+            _ => respond(status, &response.to_string()),
         })
     };
     let failed = |at: u64| old(409, json!({"Errors": [{"OpIndex": at, "What": "no"}]}));

@@ -1,4 +1,4 @@
-//! Greedy clients open many connections, or never read their answers. The server must still work for the others.
+//! Greedy clients open many connections, or never read their responses. The server must still work for the others.
 
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -60,8 +60,8 @@ fn whoever_takes_all_connections_leaves_the_log_its_files() {
     let writes = move || {
         let value = noise(500 * 1024);
         for number in 0..100 {
-            let answer = writer.request("PUT", &format!("/v1/kv/{number}"), &value).unwrap();
-            assert_eq!(answer.text().trim(), "true", "write {number}");
+            let response = writer.request("PUT", &format!("/v1/kv/{number}"), &value).unwrap();
+            assert_eq!(response.text().trim(), "true", "write {number}");
         }
     };
     real::block_on(|world| async move {
@@ -71,7 +71,7 @@ fn whoever_takes_all_connections_leaves_the_log_its_files() {
             rpc::Client::new(&world, &identity, SocketAddr::from(([127, 0, 0, 1], port)), None)
         });
         let nodes: Vec<rpc::Client> = nodes.collect();
-        // Nodes answer this unknown call with an error, and the connections stay open.
+        // Nodes respond to this unknown call with an error, and the connections stay open.
         join_all(nodes.iter().map(|node| node.call(200, Bytes::new(), Duration::from_secs(30)))).await;
         let writing = thread::spawn(writes);
         while !writing.is_finished() {
@@ -138,8 +138,8 @@ fn odd_checks_neither_grow_nor_stop_nor_keep_their_service_from_the_catalog() {
         json!({"Name": "ring", "Checks": [alias("a1"), alias("a2")]}),
         json!({"Name": "headers", "Check": {"HTTP": url, "Interval": "1s", "Status": "passing", "Header": headers}}),
     ] {
-        let answer = agent.put("/v1/agent/service/register", service.to_string());
-        assert_eq!(answer.status, 200, "{}: {}", service["Name"], answer.text());
+        let response = agent.put("/v1/agent/service/register", service.to_string());
+        assert_eq!(response.status, 200, "{}: {}", service["Name"], response.text());
     }
     (0..100).for_each(|_| assert_eq!(agent.put("/v1/agent/check/pass/t1", "").status, 200));
     let check = |id: &str| agent.get("/v1/agent/checks").json()[id].take();

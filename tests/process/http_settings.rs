@@ -17,9 +17,9 @@ fn what_is_closed_stays_closed_and_every_answer_has_the_operators_headers() {
         ("GET", "/v1/kv/open", 200),
         ("GET", "/v1/nothing", 404),
     ] {
-        let answer = agent.request(method, path, b"");
-        assert_eq!(answer.status, status, "{method} {path}: {}", answer.text());
-        assert_eq!(answer.header("X-Frame-Options"), Some("DENY"), "{method} {path}");
+        let response = agent.request(method, path, b"");
+        assert_eq!(response.status, status, "{method} {path}: {}", response.text());
+        assert_eq!(response.header("X-Frame-Options"), Some("DENY"), "{method} {path}");
     }
     assert_eq!(agent.get("/v1/kv/open").header("Content-Type"), Some("application/json"), "what it says itself counts");
     assert_eq!(agent.get("/v1/kv/open").header("X-Site"), Some("Zürich"));

@@ -157,8 +157,13 @@ fn only_who_shows_a_certificate_is_served_and_certificates_are_renewed_without_d
             [CA, "dc1-cli-consul-0.pem", "dc1-cli-consul-0-key.pem"].map(|name| dir.path().join(name)).into();
         let mut curl = Command::new("curl");
         curl.args(["-sS", "--cacert"]).arg(&files[0]).arg("--cert").arg(&files[1]).arg("--key").arg(&files[2]).arg(url);
-        if let Ok(answer) = curl.output() {
-            assert!(stdout(&answer).to_lowercase().starts_with(expected), "{}{}", stdout(&answer), stderr(&answer));
+        if let Ok(response) = curl.output() {
+            assert!(
+                stdout(&response).to_lowercase().starts_with(expected),
+                "{}{}",
+                stdout(&response),
+                stderr(&response)
+            );
         }
     }
 

@@ -150,12 +150,12 @@ fn an_early_answer_arrives_and_a_reset_stays_a_reset() {
     });
     wait_until("a connection", || connect(local).is_some());
     let ask = |request: &[u8]| {
-        let (stream, mut answer) = (TcpStream::connect(("127.0.0.1", local)).unwrap(), Vec::new());
+        let (stream, mut response) = (TcpStream::connect(("127.0.0.1", local)).unwrap(), Vec::new());
         stream.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
         std::thread::scope(|scope| {
             scope.spawn(|| (&stream).write_all(request));
-            let end = (&stream).read_to_end(&mut answer).map(drop).map_err(|error| error.kind());
-            (String::from_utf8(answer).unwrap(), end)
+            let end = (&stream).read_to_end(&mut response).map(drop).map_err(|error| error.kind());
+            (String::from_utf8(response).unwrap(), end)
         })
     };
     assert_eq!(ask(b"x"), ("answer".into(), Ok(())));

@@ -5,13 +5,13 @@ use crate::support::{Agent, request, stderr, wait_until};
 const ROOT: &str = "abcdef00-0000-4000-8000-000000000001";
 const NOBODY: &str = "abcdef00-0000-4000-8000-000000000002";
 
-/// Each row has a request, its body, and the status and text of the answer. `…` stands for any further text.
+/// Each row has a request, its body, and the status and text of the response. `…` stands for any further text.
 fn expect(agent: &Agent, token: &str, rows: &[(&str, &str, &str)]) {
     for (line, body, expected) in rows {
         let (method, path) = line.split_once(' ').unwrap();
         let path = format!("/v1/{}", path.replace("NOBODY", NOBODY));
-        let answer = request(agent.http, method, &path, &[("X-Consul-Token", token)], body.as_bytes()).unwrap();
-        let text = format!("{} {}", answer.status, answer.text());
+        let response = request(agent.http, method, &path, &[("X-Consul-Token", token)], body.as_bytes()).unwrap();
+        let text = format!("{} {}", response.status, response.text());
         let pattern = format!("(?s)^{}$", regex::escape(expected).replace('…', ".*"));
         assert!(regex::Regex::new(&pattern).unwrap().is_match(&text), "{line}: {text}");
     }

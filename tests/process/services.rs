@@ -115,8 +115,8 @@ fn what_many_programs_register_at_the_same_time_outlives_a_kill() {
         let mut connection = Connection::open(http).unwrap();
         for number in 0..each {
             let body = format!(r#"{{"ID": "{program}-{number}", "Name": "web", "Check": {{"TTL": "10m"}}}}"#);
-            let answer = connection.request("PUT", "/v1/agent/service/register", body.as_bytes()).unwrap();
-            assert_eq!(answer.status, 200, "{}", answer.text());
+            let response = connection.request("PUT", "/v1/agent/service/register", body.as_bytes()).unwrap();
+            assert_eq!(response.status, 200, "{}", response.text());
             if number % 4 == 3 {
                 let path = format!("/v1/agent/service/deregister/{program}-{}", number - 1);
                 assert_eq!(connection.request("PUT", &path, b"").unwrap().status, 200);

@@ -185,18 +185,18 @@ fn a_backup_that_is_not_whole_changes_nothing() {
         let inspect = quorate(&["snapshot", "inspect", text(&file)]);
         assert_eq!((inspect.status.code(), says(stderr(&inspect))), (Some(1), true));
         // The server checks the file itself.
-        let answer = agent.put("/v1/snapshot", content);
-        assert_eq!((answer.status, says(answer.text())), (400, true), "{}", answer.text());
+        let response = agent.put("/v1/snapshot", content);
+        assert_eq!((response.status, says(response.text())), (400, true), "{}", response.text());
     }
 
     let mut upload = TcpStream::connect(agent.http).unwrap();
     let head = format!("PUT /v1/snapshot HTTP/1.1\r\nHost: x\r\nContent-Length: {}\r\n\r\n", whole.len());
     upload.write_all(&[head.as_bytes(), &whole[..whole.len() - 1]].concat()).unwrap();
     upload.shutdown(std::net::Shutdown::Write).unwrap();
-    // The server may answer, or close the connection.
-    let mut answer = String::new();
-    let _ = upload.read_to_string(&mut answer);
-    assert!(!answer.starts_with("HTTP/1.1 200"), "{answer}");
+    // The server may respond, or close the connection.
+    let mut response = String::new();
+    let _ = upload.read_to_string(&mut response);
+    assert!(!response.starts_with("HTTP/1.1 200"), "{response}");
 
     assert_eq!(agent.get("/v1/kv/a?raw").text(), "2");
     assert_eq!(agent.get("/v1/kv/?keys").index(), index);
@@ -342,18 +342,18 @@ fn inspect_shows_what_is_in_it_and_save_names_its_file() {
 fn the_file_comes_with_the_headers_that_clients_read() {
     let agent = Agent::start(&["-dev"]);
     agent.put("/v1/kv/a", "1");
-    let answer = agent.get("/v1/snapshot");
-    assert_eq!(answer.header("Content-Type"), Some("application/x-gzip"));
-    assert_eq!(answer.header("X-Consul-KnownLeader"), Some("true"));
-    assert_eq!(answer.header("Content-Length").unwrap().parse::<usize>().unwrap(), answer.body.len());
-    assert!(answer.header("Content-Encoding").is_none(), "it is a file that is compressed, not an answer");
-    assert!(answer.index() >= agent.get("/v1/kv/a").index());
-    let restored = agent.put("/v1/snapshot", &answer.body);
+    let response = agent.get("/v1/snapshot");
+    assert_eq!(response.header("Content-Type"), Some("application/x-gzip"));
+    assert_eq!(response.header("X-Consul-KnownLeader"), Some("true"));
+    assert_eq!(response.header("Content-Length").unwrap().parse::<usize>().unwrap(), response.body.len());
+    assert!(response.header("Content-Encoding").is_none(), "it is a file that is compressed, not an answer");
+    assert!(response.index() >= agent.get("/v1/kv/a").index());
+    let restored = agent.put("/v1/snapshot", &response.body);
     assert_eq!((restored.status, restored.body.len()), (200, 0));
     assert_eq!(restored.index(), agent.get("/v1/kv/a").index());
 }
 
-/// Found by the simulator: the agent answered a report while the restored catalog did not have its service yet.
+/// Found by the simulator: the agent responded to a report while the restored catalog did not have its service yet.
 #[test]
 fn a_report_after_a_restore_is_answered_when_the_catalog_has_the_service_again() {
     let agent = Agent::start(&["-dev"]);

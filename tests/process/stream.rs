@@ -9,7 +9,7 @@ use crate::support::{Agent, HANG};
 const VALUE: usize = 100_000;
 const WRITES: usize = 400;
 
-/// Reads a chunked answer to its end, and returns its records.
+/// Reads a chunked response to its end, and returns its records.
 fn records(stream: TcpStream) -> Vec<serde_json::Value> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();

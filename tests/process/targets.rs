@@ -243,7 +243,7 @@ fn every_command_reaches_only_what_was_named() {
                 child.kill().unwrap();
             }
             let error = stderr(&child.wait_with_output().unwrap());
-            // A witness answers in order, so after this request it has seen all of the command's.
+            // A witness responds in order, so after this request it has seen all of the command's.
             for address in [&local, &current, &named, &other] {
                 raw_request(address.parse().unwrap(), b"GET / HTTP/1.1\r\n\r\n").unwrap();
             }
@@ -284,7 +284,7 @@ fn commands_refuse_other_targets_that_they_cannot_honour() {
         let error = stderr(&agent.run(command));
         assert!(error.starts_with(&format!("Error! {}", command[1])), "{command:?}: {error}");
     }
-    // The agent itself answers these, so a datacenter that it could reach is refused too.
+    // The agent itself serves these, so a datacenter that it could reach is refused too.
     for command in [
         "watch -type=event -datacenter=dc2",
         "acl templated-policy preview -name=builtin/dns -datacenter=dc2",

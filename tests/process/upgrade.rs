@@ -44,8 +44,8 @@ fn versions_from(first_format: u8) -> impl Iterator<Item = &'static (&'static st
 }
 
 /// The certificates of the retired roots have expired since the data was made, so the leader removes these roots.
-fn keep_active_root(answer: &mut Value) {
-    answer["Roots"].as_array_mut().unwrap().retain(|root| root["Active"] == true);
+fn keep_active_root(response: &mut Value) {
+    response["Roots"].as_array_mut().unwrap().retain(|root| root["Active"] == true);
 }
 
 /// The cluster version, and whether agents need tokens.
@@ -135,12 +135,12 @@ fn repeat_writes(agent: &Agent, writes: &Path) {
     }
 }
 
-/// The answers of the old version about its data, by path.
-fn answers(version: &str) -> serde_json::Map<String, Value> {
+/// The responses of the old version about its data, by path.
+fn responses(version: &str) -> serde_json::Map<String, Value> {
     serde_json::from_str(&fs::read_to_string(kept(version, "json")).unwrap()).unwrap()
 }
 
-/// Whether an answer still contains everything that the old one had. New fields are allowed, and null equals an empty
+/// Whether a response still contains everything that the old one had. New fields are allowed, and null equals an empty
 /// value.
 fn still_says(now: &Value, then: &Value) -> bool {
     let nothing = |value: &Value| match value {
@@ -170,7 +170,7 @@ fn check_data_directory(dir: &Path, version: &str, format: u8) {
         fs::remove_file(dir.join("gossip-wan")).unwrap();
     }
     let (agent, etcd) = start(&["-server", "-bootstrap", "-node=old", "-data-dir", dir.to_str().unwrap()]);
-    for (path, mut then) in answers(version) {
+    for (path, mut then) in responses(version) {
         let mut now = call(&agent, etcd, &path);
         if format < 8 && path == ROOTS {
             // The stored root has no key. The first leader replaces it with one that can sign, in the same trust domain.
@@ -263,7 +263,7 @@ fn a_backup_of_an_earlier_version_is_restored() {
         assert_eq!(agent.get("/v1/kv/checkpoint/lock").status, 404, "its session ended, and its key with it");
         let node = agent.get("/v1/catalog/node/checkpoint").json();
         assert_eq!(node["Services"]["checkpoint-1"]["Weights"]["Passing"], 3);
-        let has_tokens = answers(version).contains_key("acl/tokens");
+        let has_tokens = responses(version).contains_key("acl/tokens");
         assert_eq!(agent.get("/v1/acl/role/name/checkpoint").status == 200, has_tokens);
         assert_eq!(settings(&agent), (STATE_FORMAT.into(), (format != 7).into()), "its agents may have no tokens");
         if format >= 8 {
@@ -271,7 +271,7 @@ fn a_backup_of_an_earlier_version_is_restored() {
             assert_eq!(agent.get("/v1/connect/intentions").json()[0]["Action"], "deny");
             assert_eq!(agent.get("/v1/acl/tokens?authmethod=checkpoint").json()[0]["AuthMethod"], "checkpoint");
             // The backup is from before the second rotation.
-            let then = &answers(version)[ROOTS]["Roots"];
+            let then = &responses(version)[ROOTS]["Roots"];
             assert_eq!(&call(&agent, etcd, ROOTS)["ActiveRootID"], &then[1]["ID"]);
             let backup = quorate_state::archive::read(&mut File::open(kept(version, "snap")).unwrap()).unwrap();
             assert_eq!(backup.state.authority().row().retired.len(), 1, "only the leader removes it");
@@ -294,11 +294,11 @@ fn a_backup_of_an_earlier_version_is_restored() {
             let draft = call(&agent, etcd, "folder/draft/checkpoint-merged/?name=open");
             assert_eq!(value_of(&draft["Keys"][0]["After"]), b"A\nb\nC\nd\nE\n", "the merge needs the draft's base");
             let rule = &call(&agent, etcd, "folder/rules?extended")[1];
-            assert!(still_says(rule, &answers(version)["folder/rules?extended"][1]), "{rule:#}");
+            assert!(still_says(rule, &responses(version)["folder/rules?extended"][1]), "{rule:#}");
             assert_eq!(call(&agent, etcd, "folder/secrecy")["replica/checkpoint-secret/"], true);
             for imports in ["etcd/imports", "zookeeper/imports"] {
                 let scope = &call(&agent, etcd, imports)["Imports"][0]["Scope"];
-                assert!(still_says(scope, &answers(version)[imports]["Imports"][0]["Scope"]), "{scope:#}");
+                assert!(still_says(scope, &responses(version)[imports]["Imports"][0]["Scope"]), "{scope:#}");
             }
         }
         if format >= 11 {

@@ -236,7 +236,7 @@ fn a_result_is_posted_to_a_url() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("-http-handler=http://{}/hook", listener.local_addr().unwrap());
     let mut watch = Watch::start(&agent, &["-type=key", "-key=k", &url]);
-    let answer = |status: &str| {
+    let response = |status: &str| {
         let mut stream = BufReader::new(listener.accept().unwrap().0);
         let (mut head, mut line) = (String::new(), String::new());
         while line != "\r\n" {
@@ -254,9 +254,9 @@ fn a_result_is_posted_to_a_url() {
     };
     let json = "application/json".to_string();
     let index = agent.get("/v1/kv/k").index();
-    assert_eq!(answer("204"), ("post /hook http/1.1".into(), json, index, b"one".to_vec()));
+    assert_eq!(response("204"), ("post /hook http/1.1".into(), json, index, b"one".to_vec()));
     agent.put("/v1/kv/k", "two");
-    assert_eq!(answer("500").3, b"two");
+    assert_eq!(response("500").3, b"two");
     assert_eq!(watch.process.wait(), Some(1));
     assert!(watch.said("err").contains("answered 500"), "{}", watch.said("err"));
 }

@@ -58,10 +58,10 @@ impl Server {
     }
 
     fn word(&self, word: &str) -> String {
-        let (mut stream, mut answer) = (self.dial(), String::new());
+        let (mut stream, mut response) = (self.dial(), String::new());
         stream.write_all(word.as_bytes()).unwrap();
-        stream.read_to_string(&mut answer).unwrap();
-        answer
+        stream.read_to_string(&mut response).unwrap();
+        response
     }
 
     fn manage(&self, method: &str, path: &str, body: serde_json::Value) -> serde_json::Value {

@@ -85,7 +85,7 @@ impl Agent {
         Client::new(self.http, token)
     }
 
-    /// Sends a request, as soon as an agent that is starting listens. The test fails if there is no answer.
+    /// Sends a request, as soon as an agent that is starting listens. The test fails if there is no response.
     pub fn request(&self, method: &str, path: &str, body: &[u8]) -> Response {
         let start = Instant::now();
         loop {

@@ -34,7 +34,7 @@ impl Client {
         agent.client(&self.token)
     }
 
-    /// Sends a request once. Without an answer, the status is 0.
+    /// Sends a request once. Without a response, the status is 0.
     pub fn send(&self, method: &str, path: &str, body: impl AsRef<[u8]>) -> Response {
         request(self.http, method, path, &[("X-Consul-Token", &self.token)], body.as_ref()).unwrap_or_default()
     }
@@ -53,13 +53,13 @@ impl Client {
         self.must("GET", path, "").json()
     }
 
-    /// Returns null for an empty answer.
+    /// Returns null for an empty response.
     #[track_caller]
     pub fn put(&self, path: &str, body: impl ToString) -> Value {
         serde_json::from_slice(&self.must("PUT", path, body.to_string()).body).unwrap_or_default()
     }
 
-    /// The value of a key, or else the status of the answer.
+    /// The value of a key, or else the status of the response.
     pub fn value(&self, key: &str) -> String {
         let response = self.send("GET", &format!("/v1/kv/{key}?raw"), "");
         if response.status == 200 { response.text() } else { format!("status {}", response.status) }

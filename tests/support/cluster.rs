@@ -396,7 +396,7 @@ impl Cluster {
         *self.agents.keys().find(|number| **number != leader).unwrap()
     }
 
-    /// The addresses of the voting servers, from the first server that answers.
+    /// The addresses of the voting servers, from the first server that responds.
     pub fn peers(&self) -> Vec<String> {
         let ask = |agent: &Agent| request(agent.http, "GET", "/v1/status/peers", &[], b"").ok();
         serde_json::from_value(self.agents.values().find_map(ask).unwrap().json()).unwrap()
@@ -408,7 +408,7 @@ pub fn local(port: u16) -> SocketAddr {
     ([127, 0, 0, 1], port).into()
 }
 
-/// A value of `/v1/agent/self`. Empty without an answer.
+/// A value of `/v1/agent/self`. Empty without a response.
 pub fn stat(http: SocketAddr, section: &str, name: &str) -> String {
     let own = request(http, "GET", "/v1/agent/self", &[], b"");
     own.ok().and_then(|own| own.json()["Stats"][section][name].as_str().map(String::from)).unwrap_or_default()
@@ -417,11 +417,11 @@ pub fn stat(http: SocketAddr, section: &str, name: &str) -> String {
 /// Writes a key. Returns whether the write was acknowledged.
 pub fn put(http: SocketAddr, key: &str, value: &str) -> bool {
     request(http, "PUT", &format!("/v1/kv/{key}"), &[], value.as_bytes())
-        .is_ok_and(|answer| answer.text().trim() == "true")
+        .is_ok_and(|response| response.text().trim() == "true")
 }
 
 /// Reads a key.
 pub fn get(http: SocketAddr, key: &str) -> Option<String> {
-    let answer = request(http, "GET", &format!("/v1/kv/{key}?raw"), &[], b"").ok()?;
-    (answer.status == 200).then(|| answer.text())
+    let response = request(http, "GET", &format!("/v1/kv/{key}?raw"), &[], b"").ok()?;
+    (response.status == 200).then(|| response.text())
 }

@@ -117,7 +117,7 @@ impl Grpc {
         }
     }
 
-    /// The first answer to one message.
+    /// The first response to one message.
     pub fn call(&mut self, name: &str, message: &[u8]) -> Option<Vec<u8>> {
         let stream = self.begin(name);
         self.allow(stream);

@@ -6,7 +6,7 @@ use std::thread;
 
 use super::HANG;
 
-/// The answer to a request.
+/// The response to a request.
 #[derive(Debug, Clone, Default)]
 pub struct Response {
     pub status: u16,
@@ -50,11 +50,11 @@ pub fn request(
     raw_request(to, &[head.as_bytes(), body].concat())
 }
 
-/// Sends these bytes and reads one answer.
+/// Sends these bytes and reads one response.
 pub fn raw_request(to: SocketAddr, bytes: &[u8]) -> std::io::Result<Response> {
     let mut stream = TcpStream::connect_timeout(&to, HANG)?;
     stream.set_read_timeout(Some(HANG))?;
-    // A server can refuse a request and close the connection before it has read everything. The answer still counts.
+    // A server can refuse a request and close the connection before it has read everything. The response still counts.
     let sent = stream.write_all(bytes);
     let response = read_response(&mut BufReader::new(stream));
     if response.is_err() {
@@ -113,7 +113,7 @@ impl Connection {
         Ok(Connection { to, stream: BufReader::new(stream) })
     }
 
-    /// Sends a request and reads the answer.
+    /// Sends a request and reads the response.
     pub fn request(&mut self, method: &str, path: &str, body: &[u8]) -> std::io::Result<Response> {
         let head = format!("{method} {path} HTTP/1.1\r\nHost: {}\r\nContent-Length: {}\r\n\r\n", self.to, body.len());
         self.stream.get_mut().write_all(&[head.as_bytes(), body].concat())?;
@@ -121,19 +121,19 @@ impl Connection {
     }
 }
 
-/// Starts a web server. `answer` gets the head of each request, and returns all bytes of the response.
-pub fn web_server(answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
-    serve_web(TcpListener::bind("127.0.0.1:0").unwrap(), answer)
+/// Starts a web server. `respond` gets the head of each request, and returns all bytes of the response.
+pub fn web_server(handler: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
+    serve_web(TcpListener::bind("127.0.0.1:0").unwrap(), handler)
 }
 
 /// [`web_server`] on a port of the caller's choice.
-pub fn serve_web(server: TcpListener, answer: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
+pub fn serve_web(server: TcpListener, handler: impl Fn(&str) -> Vec<u8> + Send + 'static) -> SocketAddr {
     let address = server.local_addr().unwrap();
     thread::spawn(move || {
         for mut stream in server.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
             let head = Vec::from_iter(lines).join("\n");
-            let _ = stream.write_all(&answer(&head));
+            let _ = stream.write_all(&handler(&head));
             // Closing with an unread body would reset the connection.
             let _ = stream.shutdown(std::net::Shutdown::Write);
             let _ = std::io::copy(&mut stream, &mut std::io::sink());

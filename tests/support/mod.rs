@@ -141,7 +141,7 @@ pub fn wait_for<T: PartialEq<U> + std::fmt::Debug, U>(what: &str, expected: U, m
     });
 }
 
-/// Asks DNS for the addresses of a name. Returns the code of the response, and the number of its answers.
+/// Asks DNS for the addresses of a name. Returns the code of the response, and the number of its responses.
 pub fn resolve(port: u16, name: &str) -> (Rcode, u16) {
     let mut question = MessageBuilder::new_bytes().question();
     question.push((name.parse::<Name<Bytes>>().unwrap(), Rtype::A)).unwrap();

@@ -9,7 +9,7 @@ use serde_json::Value;
 pub struct Records(BufReader<TcpStream>);
 
 impl Records {
-    /// Returns when the answer has begun. With HTTP/1.0 it has no chunks.
+    /// Returns when the response has begun. With HTTP/1.0 it has no chunks.
     pub fn open(http: SocketAddr, query: &str) -> Records {
         let mut stream = TcpStream::connect(http).unwrap();
         stream.write_all(format!("GET /v1/watch?{query} HTTP/1.0\r\nHost: {http}\r\n\r\n").as_bytes()).unwrap();

@@ -1,12 +1,13 @@
-//! Clients that write and read through all servers in turn, and check the answers.
+//! Clients that write and read through all servers in turn, and check the responses.
 //!
 //! Each key has one writer. It writes rising numbers, and sends the next one when the last was acknowledged. So two
 //! comparisons show whether a read was linearizable: the number must not be lower than any that was acknowledged or
 //! read before the read began, and not higher than the last one that was sent before the read ended. A write without an
-//! answer can be applied much later. So its writer continues with a new key, and the old key may contain either number.
+//! response can be applied much later. So its writer continues with a new key, and the old key may contain either
+//! number.
 //!
-//! The same holds for X-Consul-Index: no server may answer a lower index for a key or a prefix than any client has seen
-//! before (R4).
+//! The same holds for X-Consul-Index: no server may respond with a lower index for a key or a prefix than any client
+//! has seen before (R4).
 
 #![allow(dead_code, reason = "each test binary uses its own part")]
 
@@ -115,7 +116,7 @@ impl Witness {
         Pace { writes: within.len(), p50: at(50), p99: at(99), gap: gap.unwrap_or_default() }
     }
 
-    /// Stops the clients and reads every key from every server. Fails if any answer was wrong.
+    /// Stops the clients and reads every key from every server. Fails if any response was wrong.
     pub fn finish(self) -> String {
         self.shared.stop.store(true, SeqCst);
         self.threads.into_iter().for_each(|thread| thread.join().unwrap());
@@ -167,12 +168,12 @@ impl Shared {
         servers[at.map_or(0, |at| at + 1) % servers.len()]
     }
 
-    /// Reads a key and checks the answer. Returns `false` without an answer.
+    /// Reads a key and checks the response. Returns `false` without a response.
     fn look(&self, turn: &mut Turn, server: SocketAddr, key: &Register) -> bool {
         let (least, index) = (key.known.load(SeqCst), key.index.load(SeqCst));
-        let Some(answer) = turn.request(server, "GET", &format!("{}?raw", key.path), b"") else { return false };
-        let number = match answer.status {
-            200 => answer.text().parse().unwrap_or(u64::MAX),
+        let Some(response) = turn.request(server, "GET", &format!("{}?raw", key.path), b"") else { return false };
+        let number = match response.status {
+            200 => response.text().parse().unwrap_or(u64::MAX),
             404 => 0,
             _ => return false,
         };
@@ -180,11 +181,11 @@ impl Shared {
         if !(least..=most).contains(&number) {
             self.wrong(format!("{server} {}: {number} read, between {least} and {most} is right", key.path));
         }
-        if answer.index() < index {
-            self.wrong(format!("{server} {}: index {} after {index}", key.path, answer.index()));
+        if response.index() < index {
+            self.wrong(format!("{server} {}: index {} after {index}", key.path, response.index()));
         }
         key.known.fetch_max(number.min(most), SeqCst);
-        key.index.fetch_max(answer.index(), SeqCst);
+        key.index.fetch_max(response.index(), SeqCst);
         self.reads.fetch_add(1, SeqCst);
         true
     }
@@ -192,12 +193,12 @@ impl Shared {
     /// Lists all keys, and checks the index.
     fn list(&self, turn: &mut Turn, server: SocketAddr) {
         let least = self.folder.load(SeqCst);
-        let answer = turn.request(server, "GET", &format!("{FOLDER}?keys"), b"");
-        let Some(answer) = answer.filter(|answer| matches!(answer.status, 200 | 404)) else { return };
-        if answer.index() < least {
-            self.wrong(format!("{server} {FOLDER}: index {} after {least}", answer.index()));
+        let response = turn.request(server, "GET", &format!("{FOLDER}?keys"), b"");
+        let Some(response) = response.filter(|response| matches!(response.status, 200 | 404)) else { return };
+        if response.index() < least {
+            self.wrong(format!("{server} {FOLDER}: index {} after {least}", response.index()));
         }
-        self.folder.fetch_max(answer.index(), SeqCst);
+        self.folder.fetch_max(response.index(), SeqCst);
     }
 }
 
@@ -214,8 +215,8 @@ fn write(shared: &Shared, number: usize) {
         let key = shared.current[number].lock().unwrap().clone();
         let next = key.begun.fetch_add(1, SeqCst) + 1;
         let began = Instant::now();
-        let answer = turn.request(to, "PUT", &key.path, next.to_string().as_bytes());
-        if answer.is_some_and(|answer| answer.status == 200 && answer.text().trim() == "true") {
+        let response = turn.request(to, "PUT", &key.path, next.to_string().as_bytes());
+        if response.is_some_and(|response| response.status == 200 && response.text().trim() == "true") {
             key.known.fetch_max(next, SeqCst);
             let mut acknowledged = shared.acknowledged.lock().unwrap();
             let now = Instant::now();
@@ -278,10 +279,10 @@ impl Turn {
         if !self.connect(to) {
             return None;
         }
-        let answer = self.0.get_mut(&to)?.request(method, path, body);
-        if answer.is_err() {
+        let response = self.0.get_mut(&to)?.request(method, path, body);
+        if response.is_err() {
             self.0.remove(&to);
         }
-        answer.ok()
+        response.ok()
     }
 }

@@ -163,7 +163,7 @@ pub const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// User-facing: Redirects that one HTTP check follows. As in Consul.
 pub const PROBE_REDIRECTS: usize = 10;
 /// A check stops reading a response at this size. The output is for people, who do not read more.
-pub const PROBE_ANSWER: u64 = MIB as u64;
+pub const PROBE_RESPONSE_BYTES: u64 = MIB as u64;
 /// User-facing: A check fails if its command prints more than this, because such a command probably never ends.
 pub const COMMAND_PRINTS: u64 = 64 * MIB as u64;
 /// How long a check waits for the end of its killed command. A process that waits for a dead disk does not end.
@@ -253,7 +253,7 @@ pub const TOLD_WAIT: Duration = Duration::from_secs(2);
 pub const REGISTRATIONS_ROOM: usize = 256 * KIB;
 /// Largest response that an agent accepts when it reads its own node from the catalog. Enough for ten thousand checks
 /// with their output.
-pub const MAX_NODE_ANSWER: usize = 64 * MIB;
+pub const MAX_NODE_RESPONSE: usize = 64 * MIB;
 /// Page size when an agent reads its node from the catalog. A page ends with the row that reaches this size. Small,
 /// because other calls queue behind a page.
 pub(crate) const NODE_PAGE: usize = 256 * KIB;
@@ -297,7 +297,7 @@ pub const CARRIED_WINDOW: u32 = 1024 * 1024;
 pub(crate) const CARRIED_CONNECTION_WINDOW: u32 = 1024 * CARRIED_WINDOW;
 /// A blocking query that returns this long before its deadline is not treated as timed out. Clock and rounding errors
 /// are smaller.
-pub(crate) const EARLY_ANSWER: Duration = Duration::from_millis(100);
+pub(crate) const EARLY_RESPONSE: Duration = Duration::from_millis(100);
 /// How often a client agent probes a server that it uses. With [`SERVER_SLOW`], the agent switches away from an
 /// unresponsive server within 1.5 s.
 pub(crate) const SERVER_PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -336,11 +336,11 @@ pub(crate) const ENTRIES_MAX_AGE: Duration = Duration::from_secs(3);
 // --- Caches and views ------------------------------------------------------------------------------------------------
 
 /// Responses that a client agent caches for `?cached`. The least recently used response is evicted.
-pub const KEPT_ANSWERS: usize = 1_000;
+pub const CACHED_RESPONSES: usize = 1_000;
 /// KiB of all cached responses together, on an agent with 4 GiB. It is proportional to the memory.
-pub const KEPT_ANSWERS_KIB: usize = 64 * 1024;
+pub const CACHED_RESPONSES_KIB: usize = 64 * 1024;
 /// A larger response is not cached.
-pub const KEPT_ANSWER: usize = 4 * MIB;
+pub const CACHED_RESPONSE_BYTES: usize = 4 * MIB;
 /// A cached response is evicted after this time without a request, unless no server can be reached.
 pub const KEPT_UNASKED: Duration = Duration::from_secs(10 * 60);
 /// Timeout of the blocking query that keeps a cached response up to date.

@@ -369,7 +369,7 @@ mod tests {
     }
 
     proptest::proptest! {
-        /// Any text is an answer or an error, never a panic.
+        /// Any text is a response or an error, never a panic.
         #[test]
         fn no_text_panics(text in "([a-z]|=|\\{|\\}|\\[|\\]|,|\"|\\\\|u|\\$|<<|-|\n| |é|[0-9]|#|/\\*|\\*/){0,40}") {
             let _ = (parse(&text), lenient(&text));

@@ -43,7 +43,7 @@ impl Error {
     }
 
     /// The HTTP status with which an agent refused a request of the client, such as 400, 403 or 404. `None` if there
-    /// was no such answer, for example because the agent could not be reached.
+    /// was no such response, for example because the agent could not be reached.
     pub fn http_status(&self) -> Option<u16> {
         // A variant holds only a text. The client begins it with `HOST:PORT answered STATUS`, or with a socket.
         let (Error::Request(text) | Error::TooLarge(text) | Error::Retry(text) | Error::Unknown(text)) = self else {
@@ -57,7 +57,7 @@ impl Error {
         status.parse().ok().filter(|status| (100..1000).contains(status))
     }
 
-    /// Whether an agent answered the client with 403: the token is unknown or lacks a permission. The variant is
+    /// Whether an agent responded to the client with 403: the token is unknown or lacks a permission. The variant is
     /// [`Error::Request`], as for a malformed request.
     pub fn is_permission_denied(&self) -> bool {
         self.http_status() == Some(403)

@@ -50,7 +50,7 @@ impl Http {
         if filter.is_some() {
             path = path.with("filter", filter);
         }
-        // A client agent answers null for the WAN pool.
+        // A client agent responds with null for the WAN pool.
         self.get_json::<Option<_>>(&String::from(path)).await.map(Option::unwrap_or_default)
     }
 

@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 const PATH: &str = "/v1/operator/cluster";
 
 impl Http {
-    /// The cluster version, and what each server supports. With `stale`, a server without a leader answers, too.
+    /// The cluster version, and what each server supports. With `stale`, a server without a leader responds, too.
     pub async fn cluster_status(&self, stale: bool) -> Result<ClusterStatus> {
         Ok(self.cluster_agreement(stale).await?.base)
     }

@@ -22,7 +22,7 @@ impl Contest<'_> {
     /// caller has cancelled the contest. `key` names the key that `take` locks for a session.
     ///
     /// # Errors
-    /// Those of the first session, and those of `take`. [`Error::Unknown`] if the agent does not answer in time.
+    /// Those of the first session, and those of `take`. [`Error::Unknown`] if the agent does not respond in time.
     pub async fn win<T, F>(
         &self,
         called_off: impl Future<Output = ()>,

@@ -115,9 +115,9 @@ impl Observer {
     /// As [`Http::kv_get`]. It can be called again after an error.
     pub async fn next(&mut self) -> Result<Option<Leader>> {
         loop {
-            let answer = self.http.kv_get(&self.name, &beyond(self.index, limits::LOCK_TURN)).await?;
-            self.index = next_index(self.index, &answer);
-            let leader = answer.data.and_then(leads);
+            let response = self.http.kv_get(&self.name, &beyond(self.index, limits::LOCK_TURN)).await?;
+            self.index = next_index(self.index, &response);
+            let leader = response.data.and_then(leads);
             if self.last.as_ref() != Some(&leader) {
                 self.last = Some(leader.clone());
                 return Ok(leader);

@@ -106,7 +106,7 @@ impl Http {
         Ok(())
     }
 
-    /// Fences a transaction by a first operation, which every cluster version has, and takes that out of the answer.
+    /// Fences a transaction by a first operation, which every cluster version has, and takes that out of the response.
     async fn send_with_check(&self, under: &Under, request: Request) -> Result<Reply> {
         let check = json!({"KV": {"Verb": "check-fence", "Key": under.lock, "Index": under.fence}});
         let Some(operations) = request.body.trim_ascii_start().strip_prefix(b"[") else {
@@ -114,14 +114,15 @@ impl Http {
         };
         let body = Bytes::from([format!("[{check},").as_bytes(), operations].concat());
         let mut reply = self.send_as_is(Request { body, ..request }).await?;
-        let Ok(mut answer) = serde_json::from_slice::<TxnAnswer>(&reply.body) else { return Ok(reply) };
-        if let Some(failed) = answer.errors.iter().flatten().find(|error| error.op_index == 0) {
+        let Ok(mut response) = serde_json::from_slice::<TxnAnswer>(&reply.body) else { return Ok(reply) };
+        if let Some(failed) = response.errors.iter().flatten().find(|error| error.op_index == 0) {
             reply.body = format!("{FENCED_OFF}: {}. Nothing was written", failed.what).into();
             return Ok(reply);
         }
-        answer.errors.iter_mut().flatten().for_each(|error| error.op_index -= 1);
-        answer.results = answer.results.map(|results| results.into_iter().skip(1).collect());
-        reply.body = serde_json::to_vec(&answer).map_err(|e| Error::Bug(format!("an answer is not JSON: {e}")))?.into();
+        response.errors.iter_mut().flatten().for_each(|error| error.op_index -= 1);
+        response.results = response.results.map(|results| results.into_iter().skip(1).collect());
+        reply.body =
+            serde_json::to_vec(&response).map_err(|e| Error::Bug(format!("an answer is not JSON: {e}")))?.into();
         Ok(reply)
     }
 }

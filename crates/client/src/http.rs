@@ -1,4 +1,5 @@
-//! A connection to an agent. It sends one request after the other, and limits every wait and the size of every answer.
+//! A connection to an agent. It sends one request after the other, and limits every wait and the size of every
+//! response.
 //!
 //! An agent can close an idle connection. If a request cannot be sent for this reason, it is sent again on a new
 //! connection. This is safe, because the agent has not seen it. A request that gets 403 is sent again if the token file
@@ -81,7 +82,7 @@ pub struct Request {
     pub headers: HeaderMap,
     /// Can be empty.
     pub body: Bytes,
-    /// How long the agent can take to answer. For a blocking query, add its wait.
+    /// How long the agent can take to respond. For a blocking query, add its wait.
     pub patience: Duration,
 }
 
@@ -92,7 +93,7 @@ impl Request {
     }
 }
 
-/// The agent's answer, with any status.
+/// The agent's response, with any status.
 #[derive(Debug)]
 pub struct Reply {
     /// The status.
@@ -109,7 +110,7 @@ impl Reply {
         self.headers.get(name)?.to_str().ok()?.parse().ok()
     }
 
-    /// The error for an unexpected answer.
+    /// The error for an unexpected response.
     pub fn error(&self, address: &Address) -> Error {
         let text = String::from_utf8_lossy(&self.body);
         let text = text.trim();
@@ -125,23 +126,23 @@ impl Reply {
             _ if matches!(Cause::of_body(text), Some(Cause::NoPathToDatacenter | Cause::InvalidSession)) => {
                 Error::Request(message)
             }
-            // Consul answers 500 for a wrong number as well as for a lost leader. So the client cannot know whether
-            // something was done.
+            // Consul responds with 500 for a wrong number as well as for a lost leader. So the client cannot know
+            // whether something was done.
             status if status.is_server_error() => Error::Unknown(message),
             _ => Error::Request(message),
         }
     }
 }
 
-/// The beginning of an answer on a new connection.
+/// The beginning of a response on a new connection.
 pub(super) enum Opened {
     /// The headers, and a body that arrives in pieces.
     Stream(HeaderMap, Incoming),
-    /// An answer with another status than 200.
+    /// A response with another status than 200.
     Reply(Reply),
 }
 
-/// Longer error texts are cut, because a proxy can answer with a whole page.
+/// Longer error texts are cut, because a proxy can respond with a whole page.
 const MAX_ERROR_TEXT: usize = 1000;
 
 const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
@@ -220,11 +221,11 @@ impl Http {
         self.world.clock.now()
     }
 
-    /// Sends a request and waits for the answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// `Retry` if nothing was sent, or if the answer to a read was lost. `Unknown` if the answer to a write was lost.
-    /// `TooLarge` if the answer exceeds [`limits::CLIENT_REPLY`].
+    /// `Retry` if nothing was sent, or if the response to a read was lost. `Unknown` if the response to a write was
+    /// lost. `TooLarge` if the response exceeds [`limits::CLIENT_REPLY`].
     pub async fn send(&self, request: Request) -> Result<Reply> {
         match &self.fencing {
             Some(fencing) if let Some(write) = Write::of(&request) => {
@@ -307,8 +308,8 @@ impl Http {
         opened.map_err(|failure| self.explain(failure, &request.method))
     }
 
-    /// Begins a request with a body in pieces, on a new connection. The result sends it and waits for the answer, without
-    /// a timeout.
+    /// Begins a request with a body in pieces, on a new connection. The result sends it and waits for the response,
+    /// without a timeout.
     ///
     /// # Errors
     /// As [`Http::send`].
@@ -338,7 +339,7 @@ impl Http {
         Ok(Reply { status: head.status, headers: head.headers, body })
     }
 
-    /// Sends a request and waits for the headers of the answer.
+    /// Sends a request and waits for the headers of the response.
     async fn begin(
         &self,
         connection: &mut Connection,
@@ -434,7 +435,7 @@ impl Http {
 enum Failure {
     /// Nothing was sent.
     Unsent(String),
-    /// The request was sent, but there is no complete answer.
+    /// The request was sent, but there is no complete response.
     Lost(String),
     /// Another error.
     Known(Error),
@@ -452,7 +453,7 @@ fn cause(error: &hyper::Error) -> String {
     error.to_string()
 }
 
-/// Connects to an address. If a name has several IP addresses, it takes the first that answers.
+/// Connects to an address. If a name has several IP addresses, it takes the first that responds.
 ///
 /// # Errors
 /// `Retry` with the address and the cure. Nothing was sent.

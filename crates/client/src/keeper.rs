@@ -1,6 +1,6 @@
 //! Keeps a session alive, and knows how long its client may rely on it (G1).
 //!
-//! A task renews it on the keeper's own connection. If the agent does not answer or has no leader, the session still
+//! A task renews it on the keeper's own connection. If the agent does not respond or has no leader, the session still
 //! exists. So the keeper tries again until the lease ends. Then the session counts as lost for good. The lease counts
 //! from the moment before the request was sent, so the client never relies on it for too long.
 //!
@@ -213,9 +213,9 @@ impl Renewer {
                 return Loss::RanOut(self.trouble().unwrap_or_else(|| WAS_PAUSED.into()));
             }
             let timeout = part.min(until.since(sent));
-            let answer = world.timeout(timeout, self.http.session_renew(&self.session)).await;
+            let response = world.timeout(timeout, self.http.session_renew(&self.session)).await;
             let now = world.clock.now();
-            match answer {
+            match response {
                 Some(Ok(None)) => return Loss::Ended,
                 // A lost session stays lost, even if the agent extends it. The user already knows of the loss.
                 Some(Ok(Some((_, lease)))) if now < until => {

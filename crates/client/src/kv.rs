@@ -47,7 +47,7 @@ fn base64_or_null<'de, D: serde::Deserializer<'de>>(input: D) -> std::result::Re
     STANDARD.decode(text).map(Bytes::from).map_err(serde::de::Error::custom)
 }
 
-/// The answer to a read.
+/// The response to a read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer<T> {
     /// The data.
@@ -75,7 +75,7 @@ pub enum Consistency {
 /// The options of a read.
 #[derive(Debug, Clone, Default)]
 pub struct ReadOptions {
-    /// How fresh the answer must be.
+    /// How fresh the response must be.
     pub consistency: Consistency,
     /// Waits until the index is above this one. 0 does not wait.
     pub index: u64,

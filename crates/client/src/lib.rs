@@ -71,8 +71,8 @@
 //! # Errors
 //!
 //! The variant of an [`error::Error`] says who must act, and [`http_status`](error::Error::http_status) what the agent
-//! has answered. The client never repeats a request that may have been applied. If the answer to a write is lost, the
-//! error is [`Unknown`](error::Error::Unknown): read to find out, or repeat the write if that does no harm.
+//! has responded. The client never repeats a request that may have been applied. If the response to a write is lost,
+//! the error is [`Unknown`](error::Error::Unknown): read to find out, or repeat the write if that does no harm.
 //!
 //! ```ignore
 //! let nameless = ServiceDefinition::default();

@@ -160,15 +160,15 @@ impl Lock {
         let mut index = 0;
         loop {
             let wait = contest.left().clamp(SHORTEST_WAIT, limits::LOCK_TURN);
-            let answer = match http.kv_get(&self.key, &beyond(index, wait)).await {
-                Ok(answer) => answer,
+            let response = match http.kv_get(&self.key, &beyond(index, wait)).await {
+                Ok(response) => response,
                 Err(error) => {
                     contest.wait_out(error).await?;
                     continue;
                 }
             };
-            index = next_index(index, &answer);
-            let pair = self.check(answer.data)?;
+            index = next_index(index, &response);
+            let pair = self.check(response.data)?;
             let own = |holder: &str| holder == session.to_string();
             if pair.as_ref().and_then(|pair| pair.session.as_deref()).is_none_or(own) {
                 let value = self.value.clone().or_else(|| pair.map(|pair| pair.value)).unwrap_or_default();
@@ -227,8 +227,8 @@ pub(super) async fn outlasts_refusal(world: &World, since: &mut Option<Instant>)
 }
 
 /// The index for the next wait. Starts again if the index went back, as it does when a backup is restored in Consul.
-pub(super) fn next_index<T>(index: u64, answer: &Answer<T>) -> u64 {
-    if answer.index < index { 0 } else { answer.index }
+pub(super) fn next_index<T>(index: u64, response: &Answer<T>) -> u64 {
+    if response.index < index { 0 } else { response.index }
 }
 
 impl Guard {
@@ -273,11 +273,11 @@ impl Guard {
         let (mut index, mut refused) = (0, None);
         loop {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
-            // The keeper deals with an agent that does not answer.
+            // The keeper deals with an agent that does not respond.
             match world.timeout(left, self.http.kv_get(&self.key, &beyond(index, left / 2))).await {
-                Some(Ok(answer)) => {
-                    (index, refused) = (next_index(index, &answer), None);
-                    let Some(pair) = answer.data else {
+                Some(Ok(response)) => {
+                    (index, refused) = (next_index(index, &response), None);
+                    let Some(pair) = response.data else {
                         return Loss::Taken(format!("{} was deleted", self.key));
                     };
                     match pair.session {
@@ -306,7 +306,7 @@ impl Guard {
         let get = || async {
             match self.http.kv_get(&self.key, &options).await {
                 Err(Error::Retry(_)) => self.keeper.http().kv_get(&self.key, &options).await,
-                answer => answer,
+                response => response,
             }
         };
         let read = persist(world, world.clock.now() + limits::LOCK_FAREWELL, get);

@@ -13,7 +13,7 @@ impl Http {
     /// Makes the agent join another agent.
     ///
     /// # Errors
-    /// As [`Http::leader`]. Also if no agent answers at this address.
+    /// As [`Http::leader`]. Also if no agent responds at this address.
     pub async fn join(&self, address: &str, wan: bool) -> Result<()> {
         let path = Path::named("/v1/agent/join/", address);
         self.change(if wan { path.with("wan", Some("1")) } else { path }).await

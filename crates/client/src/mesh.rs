@@ -33,7 +33,7 @@ fn pair(endpoint: &str, source: &str, destination: &str) -> Path {
     Path::new(format!("{INTENTIONS}/{endpoint}")).with("source", Some(source)).with("destination", Some(destination))
 }
 
-/// The errors of all these calls are those of [`Http::send`], and of an answer with another status than 200.
+/// The errors of all these calls are those of [`Http::send`], and of a response with another status than 200.
 impl Http {
     /// The config entries of a kind, by name.
     pub async fn config_entries(&self, kind: &str) -> Result<Vec<Value>> {
@@ -57,8 +57,8 @@ impl Http {
 
     /// Deletes a config entry. With `cas`, only if that is its ModifyIndex.
     pub async fn delete_config_entry(&self, kind: &str, name: &str, cas: Option<u64>) -> Result<bool> {
-        let answer: Value = self.exchange_json(Method::DELETE, with_cas(entry(kind, name), cas), None).await?;
-        Ok(answer != false)
+        let response: Value = self.exchange_json(Method::DELETE, with_cas(entry(kind, name), cas), None).await?;
+        Ok(response != false)
     }
 
     /// All intentions, by precedence.
@@ -102,8 +102,8 @@ impl Http {
 
     /// Whether the intentions allow a connection.
     pub async fn is_allowed(&self, source: &str, destination: &str) -> Result<bool> {
-        let answer: Value = self.exchange_json(Method::GET, pair("check", source, destination), None).await?;
-        Ok(answer["Allowed"] == true)
+        let response: Value = self.exchange_json(Method::GET, pair("check", source, destination), None).await?;
+        Ok(response["Allowed"] == true)
     }
 
     /// The configuration of the certificate authority, without its private key.
@@ -121,8 +121,8 @@ impl Http {
     /// Replaces the root, and returns the id of the new one. With `revoke`, no earlier certificate is accepted any more.
     pub async fn rotate_root(&self, revoke: bool) -> Result<String> {
         let path = Path::new("/v1/connect/ca/rotate".into()).with("revoke", Some(&revoke.to_string()));
-        let answer: Value = self.exchange_json(Method::POST, path, None).await?;
-        Ok(answer["ActiveRootID"].as_str().unwrap_or_default().into())
+        let response: Value = self.exchange_json(Method::POST, path, None).await?;
+        Ok(response["ActiveRootID"].as_str().unwrap_or_default().into())
     }
 
     /// Registers a service together with its sidecar, which ends when the service is removed.
@@ -133,7 +133,7 @@ impl Http {
         self.put(Path::new("/v1/agent/service/register".into()), body.to_string()).await
     }
 
-    /// An empty answer counts as null.
+    /// An empty response counts as null.
     async fn exchange_json<T: DeserializeOwned>(&self, method: Method, path: Path, body: Option<Value>) -> Result<T> {
         let body = body.map(|body| body.to_string()).unwrap_or_default();
         let reply = self.send(Request { body: body.into(), ..Request::new(method, path.into()) }).await?;

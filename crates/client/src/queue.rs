@@ -61,7 +61,7 @@ impl Http {
     /// # Errors
     /// As [`Http::lock_release`].
     pub async fn lock_force(&self, key: &str, session: Uuid) -> Result<bool> {
-        // The release of a revoked hold answers `false`.
+        // The release of a revoked hold responds with `false`.
         let is_revoked = || async { Ok::<_, Error>(self.revoked_session(key).await? == Some(session)) };
         let was_revoked = is_revoked().await?;
         Ok(self.release_hold(key, session, None).await? || (was_revoked && !is_revoked().await?))
@@ -100,7 +100,7 @@ struct Outcome {
     http: Http,
 }
 
-/// Waits in the queue until the contest ends. Also returns the client whose connection has brought the answer.
+/// Waits in the queue until the contest ends. Also returns the client whose connection has brought the response.
 ///
 /// A place ends with the wait or the connection of its last request. So each request waits for two turns, and the next
 /// one starts after the first turn, on a second connection. If the agent has no room for it, the waiter keeps the first.

@@ -211,9 +211,9 @@ impl Places {
 
     /// Waits for a change after `index`. Returns the semaphore, and the index for the next wait.
     async fn find(&self, index: u64, wait: Duration) -> Result<(SemaphoreState, u64)> {
-        let answer = self.http.kv_list(&self.key(""), &beyond(index, wait)).await?;
-        let index = next_index(index, &answer);
-        self.read(&answer.data).map(|state| (state, index))
+        let response = self.http.kv_list(&self.key(""), &beyond(index, wait)).await?;
+        let index = next_index(index, &response);
+        self.read(&response.data).map(|state| (state, index))
     }
 
     fn read(&self, pairs: &[Pair]) -> Result<SemaphoreState> {
@@ -318,7 +318,7 @@ impl Place {
         let (mut index, mut refused) = (0, None);
         loop {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
-            // The keeper deals with an agent that does not answer.
+            // The keeper deals with an agent that does not respond.
             match world.timeout(left, self.places.find(index, left / 2)).await {
                 Some(Ok((state, _))) if !state.contenders.contains(&own) => {
                     return Loss::Taken(format!(

@@ -51,7 +51,7 @@ impl Http {
     ///
     /// # Errors
     /// `Request` with the status 404 if the agent does not know the check: register it again. Old versions of Consul
-    /// answer 500. Otherwise as [`Http::leader`].
+    /// respond with 500. Otherwise as [`Http::leader`].
     pub async fn update_ttl(&self, id: &str, status: Status, output: &str) -> Result<()> {
         let body = serde_json::json!({"Status": status_name(status), "Output": output});
         self.put(Path::named("/v1/agent/check/update/", id), body.to_string()).await

@@ -10,7 +10,7 @@ impl Http {
     /// The address of the leader's server port. `None` if there is no leader.
     ///
     /// # Errors
-    /// As [`Http::send`]. `Retry` for an invalid answer.
+    /// As [`Http::send`]. `Retry` for an invalid response.
     pub async fn leader(&self) -> Result<Option<String>> {
         let leader: String = self.get_json("/v1/status/leader").await?;
         Ok(Some(leader).filter(|leader| !leader.is_empty()))

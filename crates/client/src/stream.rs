@@ -186,9 +186,9 @@ impl Http {
 const INDEX: &str = "x-consul-index";
 const OLDEST: &str = "x-quorate-oldest";
 
-fn no_stream(address: &Address, answer: &str) -> Error {
+fn no_stream(address: &Address, response: &str) -> Error {
     Error::Request(format!(
-        "{address} has no event stream: it answered GET /v1/watch with {answer}, so it is another program; \
+        "{address} has no event stream: it answered GET /v1/watch with {response}, so it is another program; \
          follow a prefix there with blocking queries"
     ))
 }

@@ -8,7 +8,7 @@ use crate::api::txn::TxnAnswer;
 use crate::error::{Error, Result};
 
 impl Http {
-    /// Sends a transaction: a JSON list of operations, as in the HTTP API. The answer contains the results, or the
+    /// Sends a transaction: a JSON list of operations, as in the HTTP API. The response contains the results, or the
     /// reasons for a rollback.
     ///
     /// # Errors
@@ -17,7 +17,7 @@ impl Http {
         let request = Request { body: operations, ..Request::new(Method::PUT, "/v1/txn".into()) };
         let reply = self.send(request).await?;
         match (reply.status, serde_json::from_slice(&reply.body)) {
-            (StatusCode::OK | StatusCode::CONFLICT, Ok(answer)) => Ok(answer),
+            (StatusCode::OK | StatusCode::CONFLICT, Ok(response)) => Ok(response),
             (StatusCode::OK, Err(e)) => {
                 Err(Error::Unknown(format!("{} sent an unexpected answer: {e}", self.address())))
             }

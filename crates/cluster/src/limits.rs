@@ -628,7 +628,7 @@ pub(crate) const REQUEST_BYTES: usize = 128 * MIB;
 /// The `decoded_bytes` budget: decoded requests, and events that are not encoded yet.
 pub(crate) const DECODED_BYTES: usize = 192 * MIB;
 /// The `answer_bytes` budget: responses that clients have not read yet.
-pub const ANSWER_BYTES: usize = 256 * MIB;
+pub const RESPONSE_BYTES: usize = 256 * MIB;
 /// A larger request body is read only after the request's ACL token has been checked.
 pub const SMALL_REQUEST: usize = 16 * KIB;
 /// An allocation up to this size is not charged to a budget.

@@ -430,7 +430,7 @@ pub(crate) const ETCD_ROW_BYTES: usize = 320;
 /// User-facing: Largest response. etcd's client accepts no more.
 pub(crate) const ETCD_ANSWER: usize = i32::MAX as usize;
 /// A response above this size is encoded on another thread.
-pub(crate) const ETCD_LONG_ANSWER: usize = 2 * MIB;
+pub(crate) const ETCD_LONG_RESPONSE: usize = 2 * MIB;
 /// A larger list of keys is sent in chunks.
 pub(crate) const ETCD_WHOLE_LIST: usize = 256 * KIB;
 /// Most memory charged for the values of one result, because only a few chunks exist at a time. Two of the largest

@@ -296,7 +296,7 @@ fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
 }
 
 /// Starts the rest on the workers, so that its sockets belong to them. Clients are served once the caller has the node, so
-/// a client that gets an answer can also stop it in order.
+/// a client that gets a response can also stop it in order.
 async fn serve_on(world: &World, workers: World, config: Config, joined: Joined) -> Result<Node> {
     let (open, opened) = watch::channel(());
     let started = workers.run(Box::pin(edges::start(workers.clone(), config, joined, opened))).await;

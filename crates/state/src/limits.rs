@@ -213,16 +213,16 @@ pub const OPEN_REQUESTS: usize = 4_096;
 pub const MAX_INCARNATIONS: usize = 16_384;
 /// Responses that are stored for the retries of all incarnations, about 40 MiB. The token that has the most loses
 /// its idlest incarnation first. This is many times [`OPEN_REQUESTS`], so an incarnation in use is not forgotten.
-pub const MAX_ANSWERS: usize = 262_144;
-/// A stored response of up to this many bytes, including its key, is never evicted to meet [`MAX_ANSWER_BYTES`].
-pub(crate) const SMALL_ANSWER: u64 = 128;
+pub const MAX_RESPONSES: usize = 262_144;
+/// A stored response of up to this many bytes, including its key, is never evicted to meet [`MAX_RESPONSE_BYTES`].
+pub(crate) const SMALL_RESPONSE: u64 = 128;
 /// Total size of the responses stored for retries. The token that has the most loses its largest one first.
 /// Small responses fill at most half.
-pub(crate) const MAX_ANSWER_BYTES: u64 = 2 * SMALL_ANSWER * MAX_ANSWERS as u64;
+pub(crate) const MAX_RESPONSE_BYTES: u64 = 2 * SMALL_RESPONSE * MAX_RESPONSES as u64;
 /// A state that is short of memory still keeps this many incarnations and responses, which take about 4 MiB. With fewer, it
 /// would evict ids that are in use.
 pub(crate) const UNSHED_INCARNATIONS: usize = 1_024;
-pub(crate) const UNSHED_ANSWERS: usize = 4 * OPEN_REQUESTS;
+pub(crate) const UNSHED_RESPONSES: usize = 4 * OPEN_REQUESTS;
 /// Total size of the hashes of evicted request ids. Each takes four bytes for up to twice [`REQUEST_MEMORY`], so this is enough
 /// for 1,700 evictions a second.
 pub(crate) const EVICTED_ID_BYTES: u64 = 8 * MIB as u64;

@@ -12,7 +12,7 @@ use crate::generator::Generator;
 use crate::history::History;
 use crate::request::{MAX_QUERY_TIME, Request};
 
-/// How long it waits for an answer, beside the `wait` of the request.
+/// How long it waits for a response, beside the `wait` of the request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// Longer than a server takes to give up on any request, so that the model also judges the responses to timeouts.
 const LONG_TIMEOUT: Duration = MAX_QUERY_TIME.saturating_mul(2);
@@ -52,7 +52,7 @@ impl Client {
     }
 
     /// Sends one request to one of these addresses, that of Consul's API or that of etcd's. Returns it if it was
-    /// answered. `undisturbed_since` says whether there was no fault since a moment.
+    /// served. `undisturbed_since` says whether there was no fault since a moment.
     pub async fn step(
         &mut self,
         addresses: [SocketAddr; 2],
@@ -75,23 +75,23 @@ impl Client {
         let number = self.history.sent(request.clone());
         let has_view = request.is_lookup() && request.has("index");
         self.cached = (request.has("cached") || has_view).then(|| without_wait(&request).to_string());
-        let answered = self.connection.send(addresses, &request, timeout).await;
-        let is_open = answered.as_ref().is_none_or(|(answer, _)| answer.is_unknown(&request));
+        let result = self.connection.send(addresses, &request, timeout).await;
+        let is_open = result.as_ref().is_none_or(|(reply, _)| reply.is_unknown(&request));
         if request.request_id.is_some() && entropy.below(100) < if is_open { 70 } else { 4 } {
             self.next = Some(request.clone());
         }
         self.history.track_faults(undisturbed_since);
-        let Some((answer, bytes)) = answered else {
+        let Some((reply, bytes)) = result else {
             self.history.received(number?, None, undisturbed_since(sent));
             return None;
         };
-        self.generator.learn(&request, &answer, bytes);
-        if let Some(index) = answer.index.filter(|_| self.watches && request.blocks && entropy.below(4) > 0) {
+        self.generator.learn(&request, &reply, bytes);
+        if let Some(index) = reply.index.filter(|_| self.watches && request.blocks && entropy.below(4) > 0) {
             let mut again = without_wait(&request);
             again.query.extend([("index", index.to_string()), ("wait", format!("{}s", 1 + entropy.below(4)))]);
             self.next = Some(again);
         }
-        self.history.received(number?, Some(answer), undisturbed_since(sent));
+        self.history.received(number?, Some(reply), undisturbed_since(sent));
         Some(request)
     }
 
@@ -124,7 +124,7 @@ impl Client {
         self.world.sleep(end.saturating_sub(self.history.now())).await;
     }
 
-    /// The last request, if a client agent keeps its answer in its cache, or in a view.
+    /// The last request, if a client agent keeps its response in its cache, or in a view.
     pub fn cached_question(&mut self) -> Option<String> {
         self.cached.take()
     }

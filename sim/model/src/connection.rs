@@ -10,9 +10,9 @@ use hyper_util::rt::TokioIo;
 use quorate_node::world::World;
 use serde_json::Value;
 
-use crate::request::{Answer, Request};
+use crate::request::{HttpResponse, Request};
 
-/// The answer to a stream is the list of its messages until it has been silent for this time, or has lasted for
+/// The response to a stream is the list of its messages until it has been silent for this time, or has lasted for
 /// [`LONGEST_STREAM`].
 const SILENCE: Duration = Duration::from_millis(100);
 const LONGEST_STREAM: Duration = Duration::from_secs(1);
@@ -29,15 +29,20 @@ impl Connection {
         Connection { world, open: [None, None] }
     }
 
-    /// The addresses are those of Consul's API and of etcd's. Returns the answer, and the bytes of its body.
-    pub async fn send(&mut self, to: [SocketAddr; 2], request: &Request, timeout: Duration) -> Option<(Answer, Bytes)> {
+    /// The addresses are those of Consul's API and of etcd's. Returns the response, and the bytes of its body.
+    pub async fn send(
+        &mut self,
+        to: [SocketAddr; 2],
+        request: &Request,
+        timeout: Duration,
+    ) -> Option<(HttpResponse, Bytes)> {
         let (port, world) = (usize::from(request.is_etcd()), self.world.clone());
-        let answered = world.timeout(timeout, self.exchange(port, to[port], request)).await.flatten();
-        self.open[port].take_if(|_| answered.is_none());
-        answered
+        let response = world.timeout(timeout, self.exchange(port, to[port], request)).await.flatten();
+        self.open[port].take_if(|_| response.is_none());
+        response
     }
 
-    async fn exchange(&mut self, port: usize, address: SocketAddr, request: &Request) -> Option<(Answer, Bytes)> {
+    async fn exchange(&mut self, port: usize, address: SocketAddr, request: &Request) -> Option<(HttpResponse, Bytes)> {
         if self.open[port].as_ref().is_none_or(|(to, open)| *to != address || open.is_closed()) {
             let stream = self.world.net.connect(address).await.ok()?;
             let (open, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
@@ -74,7 +79,10 @@ impl Connection {
             self.world.timeout(LONGEST_STREAM, reading).await;
             let body = serde_json::Deserializer::from_slice(&lines).into_iter::<Value>().flatten().collect();
             self.open[port] = None;
-            return Some((Answer { status: head.status.as_u16(), body, ..Answer::default() }, lines.into()));
+            return Some((
+                HttpResponse { status: head.status.as_u16(), body, ..HttpResponse::default() },
+                lines.into(),
+            ));
         }
         let bytes = body.collect().await.ok()?.to_bytes();
 
@@ -82,7 +90,7 @@ impl Connection {
         let number = |name| header(name)?.parse::<u64>().ok();
         let document = serde_json::from_slice(&bytes).ok().filter(|_| !request.is_raw());
         let next = header("X-Quorate-Next").map(|next| percent_encoding::percent_decode_str(next).decode_utf8_lossy());
-        let answer = Answer {
+        let response = HttpResponse {
             status: head.status.as_u16(),
             body: document.unwrap_or_else(|| std::str::from_utf8(&bytes).unwrap_or_default().into()),
             index: number("X-Consul-Index"),
@@ -95,6 +103,6 @@ impl Connection {
             etag: header("X-Quorate-ETag").map(String::from),
             age: number("Age"),
         };
-        Some((answer, bytes))
+        Some((response, bytes))
     }
 }

@@ -1,4 +1,4 @@
-//! The answer that the model expects, and its comparison with a real one.
+//! The response that the model expects, and its comparison with a real one.
 //!
 //! A body is a pattern. Fields that it does not name may be anything, unless the object is [`exact`] or [`closed`].
 //! A field with an empty value may be missing.
@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde_json::{Value, json};
 
-use crate::request::{Answer, MARK, number, write_body, write_header};
+use crate::request::{HttpResponse, MARK, number, write_body, write_header};
 
 /// The field that marks an exact object.
 const NO_OTHERS: &str = "<exact>";
@@ -29,7 +29,7 @@ pub struct Expected {
     pub shared: bool,
     /// Whether the arrays of the body can have any order.
     pub unordered: bool,
-    /// Another answer that a server may give.
+    /// Another response that a server may give.
     pub alternative: Option<Box<Expected>>,
 }
 
@@ -93,23 +93,23 @@ impl Expected {
         Expected { fence, ..self }
     }
 
-    pub fn explains(&self, answer: &Answer) -> bool {
+    pub fn explains(&self, response: &HttpResponse) -> bool {
         let body = |pattern: &Value| match self.shared {
-            true => self.matches(pattern, &own_rows(&answer.body)),
-            false => self.matches(pattern, &answer.body),
+            true => self.matches(pattern, &own_rows(&response.body)),
+            false => self.matches(pattern, &response.body),
         };
-        self.status == answer.status
-            && self.fence.is_none_or(|fence| answer.fence == Some(fence))
-            && self.next.as_deref() == answer.next.as_deref()
-            && (answer.filtered || !self.filtered)
+        self.status == response.status
+            && self.fence.is_none_or(|fence| response.fence == Some(fence))
+            && self.next.as_deref() == response.next.as_deref()
+            && (response.filtered || !self.filtered)
             && self.body.as_ref().is_none_or(body)
-            || self.alternative.as_ref().is_some_and(|other| other.explains(answer))
+            || self.alternative.as_ref().is_some_and(|other| other.explains(response))
     }
 
     /// Where a body first differs from the pattern, if that is below its top.
-    pub(crate) fn first_difference(&self, answer: &Answer) -> Option<String> {
-        let body = if self.shared { own_rows(&answer.body) } else { answer.body.clone() };
-        let mut pattern = self.body.as_ref().filter(|_| self.status == answer.status)?;
+    pub(crate) fn first_difference(&self, response: &HttpResponse) -> Option<String> {
+        let body = if self.shared { own_rows(&response.body) } else { response.body.clone() };
+        let mut pattern = self.body.as_ref().filter(|_| self.status == response.status)?;
         let mut actual = &body;
         let mut path = String::new();
         while let Some((step, inner, other)) = self.differing_part(pattern, actual) {
@@ -204,7 +204,7 @@ mod tests {
     #[test]
     fn a_pattern_refuses_other_values_other_lengths_and_additions_to_an_exact_object() {
         let pattern = ok(json!([{"Key": "a", "Flags": 0, "Meta": exact(&json!({"x": "1"}))}]));
-        let explains = |body| pattern.explains(&Answer { status: 200, body, ..Answer::default() });
+        let explains = |body| pattern.explains(&HttpResponse { status: 200, body, ..HttpResponse::default() });
         assert!(explains(json!([{"Key": "a", "Meta": {"x": "1"}, "More": 1}])));
         assert!(!explains(json!([{"Key": "a", "Flags": 1, "Meta": {"x": "1"}}])));
         assert!(!explains(json!([{"Key": "a", "Meta": {"x": "1", "y": "2"}}])));
@@ -215,7 +215,7 @@ mod tests {
     #[test]
     fn a_closed_pattern_accepts_only_blank_additions_at_any_depth() {
         let pattern = ok(closed(&json!({"Port": 0, "Proxy": {"Mode": "a"}})));
-        let explains = |body| pattern.explains(&Answer { status: 200, body, ..Answer::default() });
+        let explains = |body| pattern.explains(&HttpResponse { status: 200, body, ..HttpResponse::default() });
         assert!(explains(json!({"Proxy": {"Mode": "a", "Expose": {}}, "Tags": []})));
         assert!(!explains(json!({"Proxy": {"Mode": "a", "Expose": {"Checks": true}}})));
         assert!(!explains(json!({"Proxy": {"Mode": "a"}, "Port": 1})));

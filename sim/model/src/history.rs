@@ -1,4 +1,4 @@
-//! What a run has shown: the committed log, and each request with its answer.
+//! What a run has shown: the committed log, and each request with its response.
 
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
@@ -13,7 +13,7 @@ use crate::check::{self, Verdict};
 use crate::hold;
 use crate::log::{self, Entry, Event, Lease, Reader};
 use crate::obligations::{self, Origin};
-use crate::request::{Answer, Request, Setup};
+use crate::request::{HttpResponse, Request, Setup};
 use crate::violation::Violation;
 use crate::zookeeper::{self, Visit};
 
@@ -80,9 +80,9 @@ pub struct Instant {
 pub struct Exchange {
     pub request: Request,
     pub sent: Instant,
-    /// `None` if no answer came.
-    pub received: Option<(Instant, Answer)>,
-    /// When the answer came, or the client gave up.
+    /// `None` if no response came.
+    pub received: Option<(Instant, HttpResponse)>,
+    /// When the response came, or the client gave up.
     pub ended: Option<Duration>,
     /// Whether no fault can have delayed it.
     pub undisturbed: bool,
@@ -114,12 +114,12 @@ impl History {
         Some(record.exchanges.len() - 1)
     }
 
-    /// Without an answer, the client has given up.
-    pub(crate) fn received(&self, number: usize, answer: Option<Answer>, undisturbed: bool) {
+    /// Without a response, the client has given up.
+    pub(crate) fn received(&self, number: usize, response: Option<HttpResponse>, undisturbed: bool) {
         let Some(mut record) = self.open() else { return };
         let received = Instant { at: self.now(), entries: record.log.len() };
         let exchange = &mut record.exchanges[number];
-        exchange.received = answer.map(|answer| (received, answer));
+        exchange.received = response.map(|response| (received, response));
         exchange.ended = Some(received.at);
         exchange.undisturbed = undisturbed;
     }
@@ -188,18 +188,18 @@ impl History {
         hold(&self.record).is_serial = is_serial;
     }
 
-    /// The number of answers, and of those that are no failure.
-    pub fn answers(&self) -> (usize, usize) {
+    /// The number of responses, and of those that are no failure.
+    pub fn responses(&self) -> (usize, usize) {
         let record = hold(&self.record);
-        let answers = || record.exchanges.iter().filter_map(|exchange| exchange.received.as_ref());
+        let responses = || record.exchanges.iter().filter_map(|exchange| exchange.received.as_ref());
         let frames: usize = record.visits.iter().map(|visit| visit.frames.len()).sum();
-        (answers().count() + frames, answers().filter(|(_, answer)| !answer.is_failure()).count() + frames)
+        (responses().count() + frames, responses().filter(|(_, response)| !response.is_failure()).count() + frames)
     }
 
-    /// The requests that were answered, each with its status.
+    /// The requests that were served, each with its status.
     pub fn requests(&self) -> Vec<(Request, u16)> {
-        let answered = |own: &Exchange| Some((own.request.clone(), own.received.as_ref()?.1.status));
-        hold(&self.record).exchanges.iter().filter_map(answered).collect()
+        let with_status = |own: &Exchange| Some((own.request.clone(), own.received.as_ref()?.1.status));
+        hold(&self.record).exchanges.iter().filter_map(with_status).collect()
     }
 
     /// What the model cannot explain, the earliest first. Later violations can follow from earlier ones.

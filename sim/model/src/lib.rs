@@ -1,8 +1,8 @@
-//! Checks every answer of a cluster against a reference model of its API.
+//! Checks every response of a cluster against a reference model of its API.
 //!
-//! A [`Generator`] draws requests, and a [`Client`] or a [`ZooKeeperClient`] sends them. A [`History`] has their answers, and the log that the
-//! servers have committed. [`History::check`] replays the requests on the model in the order of the log, and looks for a
-//! state of the model that explains each answer.
+//! A [`Generator`] draws requests, and a [`Client`] or a [`ZooKeeperClient`] sends them. A [`History`] has their
+//! responses, and the log that the servers have committed. [`History::check`] replays the requests on the model in the
+//! order of the log, and looks for a state of the model that explains each response.
 //!
 //! [`Serial`] has the models of the features that one client can have for itself. They need no log. [`script`] plays
 //! golden scripts, and [`obligations`] lists what all of these together must reach.
@@ -38,7 +38,7 @@ pub use fields::Field;
 pub use generator::{AGENT_SERVICES, Focus, Generator, JWT, PUBLIC_KEY};
 pub use history::History;
 pub use readable::readable;
-pub use request::{Answer, Request, Setup, list, number, text};
+pub use request::{HttpResponse, Request, Setup, list, number, text};
 pub use serial::Serial;
 pub use violation::Violation;
 pub use zookeeper::{REAP_INTERVAL, ZooKeeperClient};

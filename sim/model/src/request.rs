@@ -1,4 +1,4 @@
-//! Requests and answers, as the generator makes them and the model reads them.
+//! Requests and responses, as the generator makes them and the model reads them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -68,7 +68,7 @@ pub struct Request {
     /// What identifies a write in the log: see [`crate::log`]. `None` for a read.
     pub(crate) tag: Option<String>,
     pub request_id: Option<String>,
-    /// Whether its answer has an index that a blocking query can wait for.
+    /// Whether its response has an index that a blocking query can wait for.
     pub(crate) blocks: bool,
     /// Whether the generator has made it invalid in any state.
     pub(crate) is_invalid: bool,
@@ -176,7 +176,7 @@ impl fmt::Display for Request {
 }
 
 #[derive(Debug, Clone, Default)]
-pub struct Answer {
+pub struct HttpResponse {
     pub status: u16,
     /// A string if it is not JSON.
     pub body: Value,
@@ -200,7 +200,7 @@ pub struct Answer {
     pub age: Option<u64>,
 }
 
-impl fmt::Display for Answer {
+impl fmt::Display for HttpResponse {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.status == 0 {
             return f.write_str("no response");
@@ -228,7 +228,7 @@ pub fn write_body(f: &mut fmt::Formatter<'_>, body: &Value) -> fmt::Result {
     }
 }
 
-impl Answer {
+impl HttpResponse {
     /// Whether a fault can be the reason for it, or a server that is not upgraded yet.
     pub fn is_failure(&self) -> bool {
         let message = self.body.get("message").unwrap_or(&self.body);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::expected::Expected;
 use crate::readable::readable;
-use crate::request::{Answer, Request};
+use crate::request::{HttpResponse, Request};
 
 /// A longer request or response is cut after so many characters.
 const MAX_DETAIL: usize = 2_000;
@@ -42,7 +42,7 @@ impl Violation {
     }
 
     /// A response that differs from the model's.
-    pub(crate) fn mismatch(sentence: &str, request: &Request, expected: &Expected, actual: &Answer) -> Violation {
+    pub(crate) fn mismatch(sentence: &str, request: &Request, expected: &Expected, actual: &HttpResponse) -> Violation {
         let violation = Violation::new(guarantee(request, expected, actual), sentence);
         let violation = violation.exchange(request, expected, actual);
         match expected.first_difference(actual) {
@@ -59,7 +59,7 @@ impl Display for Violation {
 }
 
 /// The most specific guarantee that promises the expected response.
-fn guarantee(request: &Request, expected: &Expected, actual: &Answer) -> &'static str {
+fn guarantee(request: &Request, expected: &Expected, actual: &HttpResponse) -> &'static str {
     let path = request.path();
     let is_under = |prefix| path.starts_with(prefix);
     let is_denied = |status| [401, 403].contains(&status);
@@ -98,7 +98,7 @@ mod tests {
         let request = Request { method: "GET", route: "/v1/lock/{*key}", name: "a".into(), ..Request::default() };
         let expected = ok(json!({"Fence": at_least(3), "Queue": [exact(&json!({"Session": "s1"}))]}));
         let body = json!({"Fence": 4, "Queue": [{"Session": "s2"}]});
-        let actual = Answer { status: 200, body, index: Some(9), ..Answer::default() };
+        let actual = HttpResponse { status: 200, body, index: Some(9), ..HttpResponse::default() };
         assert_eq!(
             Violation::mismatch("no state explains this read", &request, &expected, &actual).to_string(),
             r#"G6: no state explains this read

@@ -1,9 +1,9 @@
 //! R4: the index of non-stale reads never goes back.
 //!
-//! In real time, over all clients and servers: a read that starts after another has ended answers no smaller index. That
-//! must hold for two reads of one register, found or missing. And because a missing key is answered with the index of the whole
-//! table, it must hold for a read that misses any key after a read of any other; for machines as well. No index is 0, which to a
-//! client means "do not wait".
+//! In real time, over all clients and servers: a read that starts after another has ended responds with no smaller
+//! index. That must hold for two reads of one register, found or missing. And because a missing key is answered with
+//! the index of the whole table, it must hold for a read that misses any key after a read of any other; for machines as
+//! well. No index is 0, which to a client means "do not wait".
 //!
 //! It says nothing about values: [`revision_order`](super::revision_order) does.
 

@@ -1,5 +1,5 @@
 //! Linearizability by search (R1): is there any order of one key's operations, true to real time, that the sequential
-//! [`register`](super::register) could have answered in this way? The second opinion beside
+//! [`register`](super::register) could have responded in this way? The second opinion beside
 //! [`revision_order`](super::revision_order): exponential at worst, so it has a budget, and it trusts no order of revisions.
 //!
 //! The search is Wing and Gong's (1993) with Lowe's memory of configurations (2017): take the operations that may come
@@ -316,9 +316,9 @@ fn fingerprint(start: u64) -> u128 {
     u128::from(half(1)) << 64 | u128::from(half(2))
 }
 
-/// Finds few operations that already contradict each other: those after the first dead end are left out, then the answers
-/// of as many others as possible are forgotten, halving what is tried (Zeller's delta debugging, 1999). An answer is only
-/// ever taken for unknown, never a request for not made, so what remains is a proof.
+/// Finds few operations that already contradict each other: those after the first dead end are left out, then the
+/// responses of as many others as possible are forgotten, halving what is tried (Zeller's delta debugging, 1999). A
+/// response is only ever taken for unknown, never a request for not made, so what remains is a proof.
 fn explain(operations: &[&Operation], until: u64, budget: u64) -> Verdict {
     let mut steps_left = budget;
     let mut is_proof = |kept: &BTreeSet<u64>| {
@@ -349,7 +349,7 @@ fn explain(operations: &[&Operation], until: u64, budget: u64) -> Verdict {
     violation(operations, &kept)
 }
 
-/// A search over operations that knows only some of the answers.
+/// A search over operations that knows only some of the responses.
 fn weakened(operations: &[&Operation], kept: &BTreeSet<u64>) -> Search {
     let weaken = |operation: &&Operation| {
         let outcome = match operation.outcome {
@@ -365,9 +365,9 @@ fn weakened(operations: &[&Operation], kept: &BTreeSet<u64>) -> Search {
 }
 
 fn violation(operations: &[&Operation], kept: &BTreeSet<u64>) -> Verdict {
-    let answers = || operations.iter().filter(|operation| kept.contains(&operation.start));
-    let read: BTreeSet<u64> = answers().filter_map(|read| read.found()).map(|found| found.value).collect();
-    let end = answers().map(|operation| operation.settled()).max().unwrap_or_default();
+    let responses = || operations.iter().filter(|operation| kept.contains(&operation.start));
+    let read: BTreeSet<u64> = responses().filter_map(|read| read.found()).map(|found| found.value).collect();
+    let end = responses().map(|operation| operation.settled()).max().unwrap_or_default();
     // The puts that were read belong to the proof. Of the other writes only those are shown that the search had to try.
     let (proof, others): (Vec<&Operation>, Vec<&Operation>) = operations.iter().copied().partition(|operation| {
         kept.contains(&operation.start) || operation.written_value().is_some_and(|value| read.contains(&value))

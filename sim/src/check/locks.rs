@@ -60,8 +60,8 @@ fn stale_write(book: &Book, restores: &Restores) -> Option<(Write, Write)> {
     writes.windows(2).find(falls).map(|two| (two[0].clone(), two[1].clone()))
 }
 
-/// A request in the queue is in it from when it was seen there to its answer. It counts only if it was asked before it was
-/// seen, so that it, and no earlier one, is what was seen; and what is granted again is no new grant.
+/// A request in the queue is in it from when it was seen there to its response. It counts only if it was asked before
+/// it was seen, so that it, and no earlier one, is what was seen; and what is granted again is no new grant.
 fn overtaking(book: &Book) -> Option<String> {
     book.grants
         .iter()
@@ -75,7 +75,7 @@ fn overtaker<'a>(book: &'a Book, late: &Grant) -> Option<&'a Grant> {
         .glimpses
         .iter()
         .filter(sees)
-        .filter(|glimpse| late.sent < glimpse.seen.0 && glimpse.seen.1 < late.answered);
+        .filter(|glimpse| late.sent < glimpse.seen.0 && glimpse.seen.1 < late.completed);
     let seen = seen.map(|glimpse| glimpse.seen.1).min()?;
     book.grants.iter().find(|early| {
         let first = || !book.grants.iter().any(|other| other.fence == early.fence && other.sent < early.sent);
@@ -128,11 +128,11 @@ mod tests {
     #[test]
     fn who_is_seen_in_the_queue_must_not_be_overtaken() {
         let at = Duration::from_millis;
-        let grant = |session: &str, sent, answered, fence| Grant {
+        let grant = |session: &str, sent, completed, fence| Grant {
             lock: "l".into(),
             session: session.into(),
             sent: at(sent),
-            answered: at(answered),
+            completed: at(completed),
             fence,
         };
         let seen = |from, until| Glimpse { lock: "l".into(), seen: (at(from), at(until)), queue: vec!["a".into()] };

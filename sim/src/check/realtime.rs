@@ -11,7 +11,7 @@ pub(super) struct ObservedNumber<'a> {
     pub by: &'a Operation,
 }
 
-/// Answers: what was the greatest number shown before a moment?
+/// Responses: what was the greatest number shown before a moment?
 pub(super) struct Past<'a>(Vec<ObservedNumber<'a>>);
 
 impl<'a> Past<'a> {
@@ -34,7 +34,7 @@ impl<'a> Past<'a> {
     }
 }
 
-/// Answers: what is the least number shown after a moment?
+/// Responses: what is the least number shown after a moment?
 pub(super) struct Future<'a>(Vec<ObservedNumber<'a>>);
 
 impl<'a> Future<'a> {

@@ -23,7 +23,7 @@ pub(super) enum Step {
     Read(Content),
     /// A write that took effect if its condition held, and whether it did.
     Write { condition: Condition, held: bool, becomes: Content },
-    /// An answer that no store can give.
+    /// A response that no store can give.
     Impossible,
 }
 
@@ -36,7 +36,7 @@ pub(super) struct Condition {
 }
 
 impl Step {
-    /// The step of an operation that took effect or was answered.
+    /// The step of an operation that took effect or was completed.
     pub fn new(operation: &Operation, versions: &Versions) -> Step {
         let held = operation.outcome != Outcome::Written { applied: false };
         match (operation.call, operation.read()) {

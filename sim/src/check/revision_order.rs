@@ -2,7 +2,7 @@
 //! most writes is known and need not be searched for. O(n log n) per key.
 //!
 //! It trusts the revisions only as far as the clients' own order confirms them. It never reports what a linearizable
-//! store could have answered, but it may miss what [`linear`](super::linear) finds: it does not try orders.
+//! store could have responded, but it may miss what [`linear`](super::linear) finds: it does not try orders.
 //!
 //! A read stands in the order at the revision that it shows: the row's ModifyIndex, or for a missing key the index of
 //! the whole table. A put stands at the revision at which it was read. The rest follows from the
@@ -19,7 +19,7 @@ use crate::record::history::{Call, ObservedRow, Operation, Outcome};
 /// Checks the operations of one key, given in the order of their starts.
 pub fn check(operations: &[&Operation]) -> Verdict {
     let key = Key::new(operations);
-    let checks = [Key::answers, Key::versions, Key::lives, Key::order, Key::writes, Key::presence, Key::refusals];
+    let checks = [Key::responses, Key::versions, Key::lives, Key::order, Key::writes, Key::presence, Key::refusals];
     checks.into_iter().find_map(|check| check(&key)).unwrap_or(Verdict::Ok)
 }
 
@@ -43,8 +43,8 @@ impl<'a> Key<'a> {
         Key { operations, versions, past, future }
     }
 
-    /// Every single answer is possible: what was read was written, and by somebody who could have.
-    fn answers(&self) -> Option<Verdict> {
+    /// Every single response is possible: what was read was written, and by somebody who could have.
+    fn responses(&self) -> Option<Verdict> {
         self.operations.iter().find_map(|&operation| {
             if operation.cas().is_none() && operation.outcome == (Outcome::Written { applied: false }) {
                 return broken("R3", "a write without a condition was answered with false", [operation]);
@@ -235,7 +235,7 @@ impl<'a> Key<'a> {
         })
     }
 
-    /// A condition that held from before a request until after its answer was not refused.
+    /// A condition that held from before a request until after its response was not refused.
     fn refusals(&self) -> Option<Verdict> {
         self.operations.iter().find_map(|&write| {
             let cas = write.cas().filter(|_| write.outcome == Outcome::Written { applied: false })?;

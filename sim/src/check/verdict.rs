@@ -79,8 +79,8 @@ impl fmt::Display for Violation {
         let rows: Vec<[String; 7]> = [head].into_iter().chain(rows).collect();
         let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
         let [_, start, end, client, key, call, _] = std::array::from_fn(width);
-        for [mark, a, b, c, d, e, answer] in &rows {
-            write!(f, "\n{mark:1} {a:>start$}  {b:>end$}  {c:<client$}  {d:<key$}  {e:<call$}  {answer}")?;
+        for [mark, a, b, c, d, e, response] in &rows {
+            write!(f, "\n{mark:1} {a:>start$}  {b:>end$}  {c:<client$}  {d:<key$}  {e:<call$}  {response}")?;
         }
         match self.context.len().saturating_sub(room) {
             0 => Ok(()),

@@ -30,7 +30,7 @@ pub struct Totals {
     operations: usize,
     in_storm: usize,
     storm: Duration,
-    answered: usize,
+    completed: usize,
     /// Of the workloads, in their order.
     counts: Vec<(&'static str, u64)>,
     boots: u64,
@@ -48,7 +48,7 @@ impl Totals {
         report.scene.features.iter().for_each(|name| *self.features.entry(name).or_default() += 1);
         self.time += report.time;
         self.operations += report.operations.all;
-        self.answered += report.operations.answered;
+        self.completed += report.operations.completed;
         self.in_storm += report.operations.in_storm;
         self.storm += report.scene.span;
         for (what, count) in report.counts() {
@@ -138,7 +138,7 @@ impl Totals {
         section("faults", rows(self.faults.clone()));
         let registers = [
             ("reads and writes of registers", self.operations as u64),
-            ("of these, answered", self.answered as u64),
+            ("of these, answered", self.completed as u64),
             ("of these, per virtual second under faults", (self.in_storm as f64 / storm) as u64),
         ];
         section("clients", rows(registers.into_iter().chain(self.counts.iter().copied())));

@@ -70,7 +70,7 @@ pub fn hash_line(report: &Report) -> String {
 
 /// What came of it, and how long it took.
 pub fn summary(report: &Report, took: Took) -> String {
-    let Operations { all, answered, .. } = report.operations;
+    let Operations { all, completed, .. } = report.operations;
     let (hash, events) = report.trace;
     let seconds = report.time.as_secs_f64();
     let mut text = String::new();
@@ -88,7 +88,7 @@ pub fn summary(report: &Report, took: Took) -> String {
             format!("{:.1} s after the faults ended, all servers had one leader and one state", after.as_secs_f64()),
         );
     }
-    line("registers", format!("{all} reads and writes, of which {answered} were answered"));
+    line("registers", format!("{all} reads and writes, of which {completed} were answered"));
     for workload in &report.scene.workloads {
         let counts = workload.counts().into_iter().filter(|(_, count)| *count > 0);
         let counts: Vec<String> = counts.map(|(what, count)| format!("{what}: {count}")).collect();

@@ -347,7 +347,7 @@ impl Fault {
     }
 
     /// In which order: 0 is that in which they were made; each other number is one in which those that the server opened, on
-    /// which its answers come, go before those on which others tell it news.
+    /// which its responses come, go before those on which others tell it news.
     pub fn order(&self) -> u64 {
         self.size.unsigned_abs() >> 4
     }
@@ -564,7 +564,7 @@ impl Nemesis {
     }
 
     /// What is due by now, on this many nodes. `leader` says which of them leads, as far as is known; who that is takes
-    /// time to find out, and the answer is seldom needed.
+    /// time to find out, and the response is seldom needed.
     pub fn due(&mut self, now: Duration, nodes: usize, leader: impl Fn() -> Option<usize>) -> Vec<Step> {
         let mut steps = Vec::new();
         while let Some(Planned { at: _, until, mut fault }) = self.next.take_if(|planned| planned.at <= now) {

@@ -48,7 +48,7 @@ pub struct Setup {
     pub history: u64,
     /// Whether `limits.memory` has its lowest value, and with it all budgets.
     pub least_memory: bool,
-    /// Whether they answer DNS, and if so, whether they ask the leader first.
+    /// Whether they serve DNS, and if so, whether they ask the leader first.
     pub names: Option<bool>,
     /// `encrypt`: whether they have a key, and encrypt what they say to each other.
     pub encrypted: bool,

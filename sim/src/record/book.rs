@@ -8,7 +8,7 @@ use super::player::Player;
 /// What clients did with locks, and believed.
 #[derive(Debug, Default)]
 pub struct Book {
-    /// Every hold, from the answer that granted it to the end of the belief.
+    /// Every hold, from the response that granted it to the end of the belief.
     pub claims: Vec<Claim>,
     /// Every fenced write that was done.
     pub writes: Vec<FencedWrite>,
@@ -34,16 +34,16 @@ pub struct Grant {
     pub session: String,
     /// When it asked.
     pub sent: Duration,
-    /// When it was answered.
-    pub answered: Duration,
+    /// When it was completed.
+    pub completed: Duration,
     /// The fence.
     pub fence: u64,
 }
 
 impl fmt::Display for Grant {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Grant { lock, session, sent, answered, fence, .. } = self;
-        write!(f, "the request of session {session} for {lock} ({sent:.3?} to {answered:.3?}, fence {fence})")
+        let Grant { lock, session, sent, completed, fence, .. } = self;
+        write!(f, "the request of session {session} for {lock} ({sent:.3?} to {completed:.3?}, fence {fence})")
     }
 }
 
@@ -52,7 +52,7 @@ impl fmt::Display for Grant {
 pub struct Glimpse {
     /// The lock.
     pub lock: String,
-    /// When it was looked at, from the question to the answer.
+    /// When it was looked at, from the question to the response.
     pub seen: (Duration, Duration),
     /// The sessions that waited.
     pub queue: Vec<String>,

@@ -50,7 +50,7 @@ pub enum Outcome {
         /// The body.
         applied: bool,
     },
-    /// The answer to a read.
+    /// The response to a read.
     Read {
         /// The key's row; `None` for 404.
         found: Option<ObservedRow>,
@@ -74,9 +74,9 @@ pub struct Operation {
     pub call: Call,
     /// Position of the request in the total order of events.
     pub start: u64,
-    /// Position of the answer. `None` if none came: then the outcome is [`Outcome::Unknown`].
+    /// Position of the response. `None` if none came: then the outcome is [`Outcome::Unknown`].
     pub end: Option<u64>,
-    /// The answer.
+    /// The response.
     pub outcome: Outcome,
 }
 
@@ -110,12 +110,12 @@ impl Operation {
         }
     }
 
-    /// What an answered read found, and its index.
+    /// What an completed read found, and its index.
     pub fn read(&self) -> Option<(Option<ObservedRow>, u64)> {
         if let Outcome::Read { found, index } = self.outcome { Some((found, index)) } else { None }
     }
 
-    /// The row that an answered read found.
+    /// The row that an completed read found.
     pub fn found(&self) -> Option<ObservedRow> {
         self.read().and_then(|(found, _)| found)
     }
@@ -143,10 +143,10 @@ impl History {
         OperationId(self.operations.len() - 1)
     }
 
-    /// Records the answer to a request at position `end`.
+    /// Records the response to a request at position `end`.
     ///
     /// # Panics
-    /// If it has one already, if `end` is not after its start, or if the answer does not belong to the call.
+    /// If it has one already, if `end` is not after its start, or if the response does not belong to the call.
     pub fn complete(&mut self, end: u64, id: OperationId, outcome: Outcome) {
         let operation = &mut self.operations[id.0];
         assert!(operation.end.is_none(), "answered twice: {operation:?}");

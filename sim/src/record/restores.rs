@@ -3,9 +3,9 @@
 //! No value is written to a register twice, so that a value names its write. A restored value gets a name of its own
 //! ([`Restores::rename`]), which the revision tells: all that a restore brings in has the revision of the restore.
 //!
-//! What a restore ends, sessions and locks, ends at some moment between its request and its answer. Whoever complains of such
-//! an end asks [`Restores::since`] first. Everything else comes from the backup, so only a value that the backup has is
-//! excused: [`Restores::explains`].
+//! What a restore ends, sessions and locks, ends at some moment between its request and its response. Whoever complains
+//! of such an end asks [`Restores::since`] first. Everything else comes from the backup, so only a value that the
+//! backup has is excused: [`Restores::explains`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -16,8 +16,8 @@ pub struct Observations {
     pub violation: Option<String>,
 }
 
-/// One answer of a server to `GET /v1/agent/self`. All figures must stem from one moment, `term`, `leader` and `state` from
-/// one vote.
+/// One response of a server to `GET /v1/agent/self`. All figures must stem from one moment, `term`, `leader` and
+/// `state` from one vote.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeView {
     /// The server's id.

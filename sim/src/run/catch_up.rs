@@ -81,7 +81,7 @@ async fn write_until_caught_up(calm: &Calm, writer: &mut Client, follower: Socke
                  fast as the writes{details}"
             ));
         }
-        if matches!(reply, Reply::Answer { status: 200, .. }) {
+        if matches!(reply, Reply::Response { status: 200, .. }) {
             if snapshots == 1 {
                 probe!("a snapshot and the log after it pass a slow link");
             }

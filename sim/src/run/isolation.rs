@@ -5,7 +5,7 @@
 //! rest. No request is retried, and every one must succeed.
 //!
 //! Each long general run, and an eighth of the short ones, has this check. It begins 10 s after the last fault or fault
-//! point, once every node has answered a consistent read. Each request has 4 s.
+//! point, once every node has responded to a consistent read. Each request has 4 s.
 //!
 //! - The first group uses keys, a transaction, a session, a lock, the catalog, the agent's services, a push and a
 //!   blocking query. If the run has their ports, it also uses etcd's keys and leases, and znodes with a watch.

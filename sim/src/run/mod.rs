@@ -47,8 +47,8 @@ const STACK: usize = 16 << 20;
 pub struct Operations {
     /// All of them.
     pub all: usize,
-    /// Those that were answered.
-    pub answered: usize,
+    /// Those that were completed.
+    pub completed: usize,
     /// Those that began in the storm.
     pub in_storm: usize,
 }
@@ -210,7 +210,7 @@ fn report(stage: Stage, trace: (u64, u64)) -> Report {
         time: stage.ended,
         operations: Operations {
             all: operations.len(),
-            answered: operations.iter().filter(|operation| operation.end.is_some()).count(),
+            completed: operations.iter().filter(|operation| operation.end.is_some()).count(),
             in_storm: stage.in_storm,
         },
         faults: stage.cluster.happened,

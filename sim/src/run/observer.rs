@@ -2,7 +2,7 @@
 //! waits until all servers agree, and then reads every key through each of them.
 //!
 //! What it saw is for `check::raft`. The one thing it decides itself is liveness: within [`TOGETHER`] of calm all servers
-//! answer, name one leader, and have the same state.
+//! respond, name one leader, and have the same state.
 //!
 //! It also reads every service from the caches of the client agents. When all clients have disconnected, a server must
 //! have no more tasks than a new one.
@@ -28,9 +28,9 @@ use crate::world::hold;
 
 /// Between two looks.
 const INTERVAL: Duration = Duration::from_millis(300);
-/// How long a server may take to answer a look.
+/// How long a server may take to respond to a look.
 const TIMEOUT: Duration = Duration::from_millis(2_000);
-/// How long calm may take to bring all servers together: twice a client's longest wait for an answer.
+/// How long calm may take to bring all servers together: twice a client's longest wait for a response.
 const TOGETHER: Duration = Duration::from_secs(60);
 
 /// Queries that wait at an idle server: each agent waits for changes of its services and of its checks.
@@ -51,7 +51,7 @@ const TASKS_OF_AGENT: usize = 23;
 const TASKS_FOR_LINK: usize = 4;
 /// A client agent keeps the view of the list that `freshness` has watched for longer than [`LET_GO`].
 const TASKS_FOR_VIEW: usize = 1;
-/// Tasks that keep one cached answer current, on the client agent or on its server.
+/// Tasks that keep one cached response current, on the client agent or on its server.
 const TASKS_FOR_CACHED: usize = 2;
 /// Tasks of a name server.
 const TASKS_FOR_NAMES: usize = 2;
@@ -210,7 +210,7 @@ async fn audit(
 }
 
 /// Once all clients have hung up, nodes have nothing left but what they always have: no connection, no wait, no task.
-/// Only the `cached` answers are still kept current.
+/// Only the `cached` responses are still kept current.
 async fn let_go(world: &World, nodes: &[Arc<Node>], cached: usize) -> Result<(), String> {
     let began = world.clock.now();
     let nodes: Vec<&Arc<Node>> = nodes.iter().filter(|node| node.enlisted()).collect();
@@ -276,7 +276,7 @@ fn describe(view: &Option<NodeView>) -> String {
     view.as_ref().map_or_else(|| "no answer".into(), NodeView::to_string)
 }
 
-/// All answer, name the same leader, and have executed the same entries.
+/// All respond, name the same leader, and have executed the same entries.
 fn together(views: &[Option<NodeView>]) -> bool {
     let Some(Some(first)) = views.first() else { return false };
     let same = |view: &NodeView| view.entries == first.entries && view.leader == first.leader;
@@ -287,7 +287,7 @@ fn together(views: &[Option<NodeView>]) -> bool {
 async fn blocked(world: &World, server: &Node) -> Option<u64> {
     let mut line = Http::new(world, server.http_addr());
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
-    let Reply::Answer { status: 200, body, .. } = reply else { return None };
+    let Reply::Response { status: 200, body, .. } = reply else { return None };
     let AgentSelfBody { stats } = serde_json::from_slice(&body).ok()?;
     stats.get("state")?.get("blocked_queries")?.parse().ok()
 }
@@ -299,11 +299,11 @@ struct AgentSelfBody {
     stats: BTreeMap<String, BTreeMap<String, String>>,
 }
 
-/// What a server says about itself. An answer that was under way while the server was started again is of nobody.
+/// What a server says about itself. A response that was under way while the server was started again is of nobody.
 async fn look(line: &mut Http, server: &Node) -> Option<NodeView> {
     let incarnation = server.machine.boots();
     let reply = line.send(Method::GET, "/v1/agent/self", None, String::new(), TIMEOUT).await;
-    let Reply::Answer { status: 200, body, .. } = reply else { return None };
+    let Reply::Response { status: 200, body, .. } = reply else { return None };
     if server.machine.boots() != incarnation {
         return None;
     }

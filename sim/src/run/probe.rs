@@ -1,7 +1,7 @@
 //! A run for the engines' own tests: what a world gives that no workload uses yet must work on every engine.
 //!
-//! Today that is datagrams. One client answers each that it gets, others ask it: in the storm some answers are missing, and in
-//! calm there is exactly one to each question.
+//! Today that is datagrams. One client responds to each that it gets, others ask it: in the storm some responses are
+//! missing, and in calm there is exactly one to each question.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -17,7 +17,7 @@ use crate::scene::{Options, Scene};
 use crate::workload::{About, Calm, Client, Workload};
 use crate::world::hold;
 
-/// How long an answer may take: longer than two datagrams do.
+/// How long a response may take: longer than two datagrams do.
 const TIMEOUT: Duration = Duration::from_millis(100);
 /// Questions in calm.
 const QUESTIONS: u32 = 500;
@@ -38,17 +38,17 @@ pub fn datagrams_pass<E: Engine>() {
         (count("questions"), count("answers"), report.trace)
     };
     let first = play();
-    let (questions, answers, _) = first;
-    assert!(answers > 100 && answers < questions, "{answers} answers to {questions} questions");
+    let (questions, responses, _) = first;
+    assert!(responses > 100 && responses < questions, "{responses} answers to {questions} questions");
     assert_eq!(first, play(), "the same seed gives the same run");
 }
 
 /// Clients that send each other datagrams.
 #[derive(Default)]
 struct Echoes {
-    /// Where the one that answers is.
+    /// Where the one that responds is.
     at: Mutex<Option<SocketAddr>>,
-    /// Questions and answers in the storm.
+    /// Questions and responses in the storm.
     counts: Mutex<(u64, u64)>,
 }
 
@@ -81,10 +81,10 @@ impl Workload for Echoes {
             client.pause(1, 20).await;
             let at = *hold(&self.at);
             let Some(at) = at else { continue };
-            let answered = ask(&client.world, &*socket, at, client.rng.u64()).await;
-            crate::event!("echo", "{answered}");
-            let (questions, answers) = &mut *hold(&self.counts);
-            (*questions, *answers) = (*questions + 1, *answers + u64::from(answered > 0));
+            let response = ask(&client.world, &*socket, at, client.rng.u64()).await;
+            crate::event!("echo", "{response}");
+            let (questions, responses) = &mut *hold(&self.counts);
+            (*questions, *responses) = (*questions + 1, *responses + u64::from(response > 0));
         }
     }
 
@@ -92,17 +92,17 @@ impl Workload for Echoes {
         let (socket, _) = bind(&calm.world).await;
         let at = hold(&self.at).ok_or("nobody answers")?;
         for number in 0..QUESTIONS {
-            let answers = ask(&calm.world, &*socket, at, number.into()).await;
-            if answers != 1 {
-                return Err(format!("{answers} answers in calm to question {number}"));
+            let responses = ask(&calm.world, &*socket, at, number.into()).await;
+            if responses != 1 {
+                return Err(format!("{responses} answers in calm to question {number}"));
             }
         }
         Ok(())
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let (questions, answers) = *hold(&self.counts);
-        vec![("questions", questions), ("answers", answers)]
+        let (questions, responses) = *hold(&self.counts);
+        vec![("questions", questions), ("answers", responses)]
     }
 }
 
@@ -122,13 +122,13 @@ async fn echo(socket: &dyn Socket) {
 
 /// Sends a number; how often it came back in time.
 async fn ask(world: &World, socket: &dyn Socket, at: SocketAddr, number: u64) -> usize {
-    let mut answers = 0;
+    let mut responses = 0;
     let mut buffer = [0; 64];
     let _ = socket.send_to(&number.to_le_bytes(), at).await;
     let until = world.clock.now() + TIMEOUT;
     while let Some(Ok((len, from))) = world.timeout(until.since(world.clock.now()), socket.recv_from(&mut buffer)).await
     {
-        answers += usize::from(from == at && buffer[..len] == number.to_le_bytes());
+        responses += usize::from(from == at && buffer[..len] == number.to_le_bytes());
     }
-    answers
+    responses
 }

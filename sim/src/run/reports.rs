@@ -49,7 +49,7 @@ pub async fn audit(calm: &Calm, awaits_problems: bool) -> Result<(), String> {
 
 async fn metrics(client: &mut Client, node: &Node, nodes: &[&Node]) -> Result<(), String> {
     let reply = client.send(Method::GET, "/v1/agent/metrics?format=prometheus", "", SOON).await;
-    let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("the metrics are {reply}")) };
+    let Reply::Response { status: 200, body, .. } = reply else { return Err(format!("the metrics are {reply}")) };
     let text = String::from_utf8_lossy(&body);
     let found = BTreeMap::from_iter(text.lines().filter_map(|line| line.rsplit_once(' ')));
 

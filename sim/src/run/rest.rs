@@ -2,9 +2,9 @@
 //!
 //! - The voters of raft and the catalog have the servers that really run, and the catalog's nodes are the members (N1).
 //! - Each server's own state has these servers, also one that has caught up by a snapshot (R6).
-//! - Every node answers a linearizable read, whatever its role.
+//! - Every node serves a linearizable read, whatever its role.
 //! - The catalog has the services and checks of each agent, and no others (S4).
-//! - The caches of the client agents and the name servers answer as the servers do (R7).
+//! - The caches of the client agents and the name servers respond as the servers do (R7).
 //!
 //! The workload `datacenters` compares the replicas in the same way.
 //!
@@ -33,7 +33,7 @@ const AGAIN: Duration = Duration::from_secs(1);
 const CONFIGURATION: &str = "/v1/operator/raft/configuration";
 const SERVICES: &str = "/v1/catalog/services";
 
-/// Asks the caches of the client agents for every service, until it is dropped. So the audit meets answers that have
+/// Asks the caches of the client agents for every service, until it is dropped. So the audit meets responses that have
 /// gone through the faults. It must be the same host that asks, because an agent caches for each address.
 pub async fn fill_caches(observer: &Client, services: &mut BTreeSet<String>) {
     let agents = &observer.shared.nodes[observer.shared.setup.servers..];
@@ -77,7 +77,7 @@ pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Durati
         let retry = calm.retry(time);
         while retry.again(rows::read(&mut own, &format!("{SERVICES}?consistent")).await).await? {}
         while retry.again(registrations(&mut own, &mut server, &node.machine.name).await).await? {}
-        while retry.again(answers(&mut own, &mut server, services).await).await? {}
+        while retry.again(responses(&mut own, &mut server, services).await).await? {}
         Ok(())
     });
     join_all(copies).await.into_iter().collect()
@@ -168,7 +168,7 @@ fn shaped<'a, T: Serialize + DeserializeOwned>(rows: impl Iterator<Item = &'a Va
 }
 
 /// The cache and the name server of a node.
-async fn answers(own: &mut Client, server: &mut Client, asked: &BTreeSet<String>) -> Result<(), String> {
+async fn responses(own: &mut Client, server: &mut Client, asked: &BTreeSet<String>) -> Result<(), String> {
     let (node, has_names) = (own.http.server(), own.shared.setup.names.is_some());
     let has_cache = own.shared.is_agent(node) && uses_caches(own);
     let listed = rows::read(server, &format!("{SERVICES}?consistent")).await?;
@@ -196,7 +196,8 @@ async fn answers(own: &mut Client, server: &mut Client, asked: &BTreeSet<String>
     Ok(())
 }
 
-/// Each cached answer lets a node keep more tasks. So a run whose clients use no cache keeps its tight bound for leaks.
+/// Each cached response lets a node keep more tasks. So a run whose clients use no cache keeps its tight bound for
+/// leaks.
 fn uses_caches(client: &Client) -> bool {
     client.shared.cached_questions() > 0
 }
@@ -210,9 +211,9 @@ fn health(service: &str) -> String {
     format!("/v1/health/service/{service}")
 }
 
-/// The names in an answer of [`SERVICES`] that DNS can have.
-fn names(answer: &[Value]) -> impl Iterator<Item = String> {
-    let all = answer.iter().filter_map(Value::as_object).flat_map(|services| services.keys());
+/// The names in a response of [`SERVICES`] that DNS can have.
+fn names(response: &[Value]) -> impl Iterator<Item = String> {
+    let all = response.iter().filter_map(Value::as_object).flat_map(|services| services.keys());
     let is_label = |name: &&String| name.len() < 64 && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'-');
     all.filter(is_label).map(|name| name.to_lowercase())
 }

@@ -20,7 +20,7 @@ pub fn held_leaders(scene: &mut Scene) {
     let (least, most) = (Duration::from_millis(2_000), Duration::from_millis(4_500));
     plan.retain(|planned| planned.until - planned.at >= least);
     for planned in plan {
-        // The answers must come before the news of who leads now.
+        // The responses must come before the news of who leads now.
         planned.fault.hold_leader(1 + u64::from(planned.at.subsec_millis()));
         planned.until = planned.until.min(planned.at + most);
     }

@@ -173,8 +173,8 @@ pub const SCENARIOS: &[Scenario] = &[
             (registers.reads, registers.waits, registers.turns) = (700, 0, 200);
             (registers.pause, registers.padding) = (Duration::from_millis(10), 0);
             scene.spare = 0;
-            // Many answers are on their way when the connections stop; and once they go on, answers to what is sent then, which
-            // bring the news, are not back before those that were held.
+            // Many responses are on their way when the connections stop; and once they go on, responses to what is sent
+            // then, which bring the news, are not back before those that were held.
             (scene.latency, scene.late) = (Duration::from_millis(100), None);
         },
         aim: patterns::held_leaders,

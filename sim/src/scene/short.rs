@@ -56,7 +56,7 @@ pub(super) fn plays(name: &str, rng: &mut Rng) -> bool {
     name == "registers" || rng.chance(if COMMON.contains(&name) { 250 } else { 450 })
 }
 
-/// Leaves the clients some time without faults. A cluster that is always down answers nothing that could be wrong.
+/// Leaves the clients some time without faults. A cluster that is always down responds to nothing that could be wrong.
 pub(super) fn thin_faults(scene: &mut Scene) {
     let plan = &mut scene.draw.plan;
     if Rng::named(scene.seed, "short/founding").chance(800) {

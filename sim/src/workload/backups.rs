@@ -152,7 +152,7 @@ impl Workload for Backups {
 /// A backup, and the state in it.
 pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, State), String> {
     let reply = client.send(Method::GET, &format!("/v1/snapshot{mode}"), "", TIMEOUT).await;
-    let Reply::Answer { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply}")) };
+    let Reply::Response { status: 200, body, .. } = reply else { return Err(format!("a backup is answered {reply}")) };
     let archive = archive::read(&mut &body[..]).map_err(|reason| format!("a backup cannot be read: {reason}"));
     let archive = archive.inspect_err(|reason| client.shared.contradict("R4", reason.clone()))?;
     Ok((body, archive.state))
@@ -161,7 +161,7 @@ pub(super) async fn save(client: &mut Client, mode: &str) -> Result<(Bytes, Stat
 /// Restores a backup after all other clients have ended.
 pub(super) async fn restore_into(client: &mut Client, backup: Bytes) -> Result<(), String> {
     match client.send(Method::PUT, "/v1/snapshot?overwrite", backup, TIMEOUT).await {
-        Reply::Answer { status: 200, .. } => Ok(()),
+        Reply::Response { status: 200, .. } => Ok(()),
         reply => Err(format!("a restore at {} is answered {reply}", client.http.server())),
     }
 }
@@ -178,12 +178,12 @@ async fn restore(
         let mut line = Http::new(&calm.world, *client.rng.pick(&calm.nodes));
         // Not every route can block. A table that stays empty need not wake anybody.
         let index = match line.send(Method::GET, path, None, "", TIMEOUT).await {
-            Reply::Answer { status: 200, index: index @ 1.., body, .. } if body.trim_ascii() != b"[]" => index,
+            Reply::Response { status: 200, index: index @ 1.., body, .. } if body.trim_ascii() != b"[]" => index,
             _ => continue,
         };
         let wait = async move {
             match line.send(Method::GET, &format!("{path}&index={index}&wait=5m"), None, "", TIMEOUT * 2).await {
-                Reply::Answer { status: 200 | 404, index: newer, .. } if newer > index => Ok(()),
+                Reply::Response { status: 200 | 404, index: newer, .. } if newer > index => Ok(()),
                 reply => Err(format!("R8: {path} with the index {index} is answered {reply} after a restore")),
             }
         };
@@ -192,7 +192,7 @@ async fn restore(
     client.pause(50, 500).await;
     let attempt = calm.shared.begin_restore(client.player, Some(state));
     let reply = client.send(Method::PUT, "/v1/snapshot?undo-revocations", backup, TIMEOUT).await;
-    let Reply::Answer { status: 200, index, .. } = reply else {
+    let Reply::Response { status: 200, index, .. } = reply else {
         return Err(format!("a restore is answered {reply}"));
     };
     calm.shared.end_restore(attempt, Some(index));

@@ -20,7 +20,7 @@ use crate::rng::Rng;
 use crate::world::Machine;
 use crate::world::traps;
 
-/// How long [`Client::call`] waits for an answer.
+/// How long [`Client::call`] waits for a response.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// Between two attempts of [`Calm::retry`].
 const AGAIN: Duration = Duration::from_millis(250);
@@ -92,7 +92,7 @@ impl Client {
         self.world.sleep(pause).await;
     }
 
-    /// Sends a request and waits for its answer, at most for `timeout`.
+    /// Sends a request and waits for its response, at most for `timeout`.
     pub fn send<'a>(
         &'a mut self,
         method: Method,
@@ -103,14 +103,14 @@ impl Client {
         self.http.send(method, path, None, body, timeout)
     }
 
-    /// Sends JSON, or no body for null. Returns the answer, which is null unless it is JSON.
+    /// Sends JSON, or no body for null. Returns the response, which is null unless it is JSON.
     ///
     /// # Errors
     /// What came in place of status 200.
     pub async fn call(&mut self, method: Method, path: &str, body: Value) -> Result<Value, String> {
         let body = if body.is_null() { Bytes::new() } else { body.to_string().into() };
         match self.send(method.clone(), path, body.clone(), TIMEOUT).await {
-            Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
+            Reply::Response { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
             reply => {
                 let request = format!("{method} {path} {}", excerpt(&body));
                 Err(format!("a request fails at {}{}", self.http.server(), mismatch(&request, "200", reply)))
@@ -126,13 +126,13 @@ impl Client {
         self.call(Method::PUT, path, body).await
     }
 
-    /// Reads a JSON answer.
+    /// Reads a JSON response.
     ///
     /// # Errors
     /// What came in its place.
     pub async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, String> {
-        let answer = self.call(Method::GET, path, Value::Null).await?;
-        serde_json::from_value(answer).map_err(|error| format!("{path}: {error}"))
+        let response = self.call(Method::GET, path, Value::Null).await?;
+        serde_json::from_value(response).map_err(|error| format!("{path}: {error}"))
     }
 
     /// Waits until the cluster serves, or the storm is over.
@@ -182,7 +182,7 @@ impl Calm {
         traps::set(trap, self.shared.hosts.iter().map(|node| node.machine.clone()).collect());
     }
 
-    /// Switches a node off and on, and waits until its old process can answer no request.
+    /// Switches a node off and on, and waits until its old process can respond to no request.
     pub(crate) async fn power_cycle(&self, node: &Node) {
         let boots = node.machine.boots();
         [Switch::Off, Switch::On].into_iter().for_each(|switch| self.shared.machines.switch(node.ip, switch));

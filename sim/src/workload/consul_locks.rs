@@ -156,9 +156,9 @@ async fn extend_while_connected(mut client: Client, claim: &mut Claim, end: Dura
     let node = client.http.server().ip();
     while client.shared.storms() && claim.until < end {
         client.world.sleep(PING).await;
-        // Every node answers this method itself.
-        let is_answered = matches!(client.send(Method::OPTIONS, "/v1/kv/", "", PING).await, Reply::Answer { .. });
-        if !is_answered
+        // Every node serves this method itself.
+        let has_response = matches!(client.send(Method::OPTIONS, "/v1/kv/", "", PING).await, Reply::Response { .. });
+        if !has_response
             || trace::now() > claim.until + 3 * PING
             || client.shared.machines.severed_since(node, claim.from)
         {
@@ -260,7 +260,9 @@ impl Session {
     async fn acquire(&self, client: &mut Client, lock: &str) -> Result<Option<u64>, String> {
         let path = format!("/v1/kv/{lock}?acquire={}&flags={LOCK_FLAGS}", self.id);
         match client.send(Method::PUT, &path, "", TIMEOUT).await {
-            Reply::Answer { status: 200, fence, body, .. } => Ok(if body.starts_with(b"true") { fence } else { None }),
+            Reply::Response { status: 200, fence, body, .. } => {
+                Ok(if body.starts_with(b"true") { fence } else { None })
+            }
             reply => Err(format!("{} answers PUT {path} with {reply}", client.http.server())),
         }
     }
@@ -275,7 +277,7 @@ impl Session {
     /// Waits for as long as the holder believes in its lock.
     async fn monitor(&self, client: &mut Client, lock: &str) {
         let mut path = format!("/v1/kv/{lock}?consistent");
-        while let Reply::Answer { status: 200, index, body, .. } =
+        while let Reply::Response { status: 200, index, body, .. } =
             client.send(Method::GET, &path, "", limits::MAX_QUERY_TIME).await
             && serde_json::from_slice::<Value>(&body).is_ok_and(|rows| rows[0]["Session"] == self.id)
         {

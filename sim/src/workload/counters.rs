@@ -30,7 +30,7 @@ use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
 
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 const TIMEOUT: Duration = Duration::from_secs(4);
 /// TTL of the sessions: shorter than the longest pause.
 const TTL: Duration = Duration::from_secs(1);
@@ -143,7 +143,7 @@ impl Counter<'_> {
         }
         let path = format!("/v1/lock/{lock}?session={session}&wait=1500ms");
         let sent = trace::now();
-        let Reply::Answer { status: 200, fence: Some(fence), .. } =
+        let Reply::Response { status: 200, fence: Some(fence), .. } =
             self.client.send(Method::PUT, &path, "", TIMEOUT).await
         else {
             // It may be granted yet: no other request is made for this session.
@@ -151,8 +151,8 @@ impl Counter<'_> {
             return None;
         };
         hold(&self.of.tally).grants += 1;
-        let answered = trace::now();
-        let grant = Grant { lock: lock.clone(), session: session.clone(), sent, answered, fence };
+        let completed = trace::now();
+        let grant = Grant { lock: lock.clone(), session: session.clone(), sent, completed, fence };
         hold(&self.of.book).grants.push(grant);
         let (fenced, loose) = self.counters(&lock).await?;
         if self.client.rng.chance(self.of.pauses) {
@@ -175,7 +175,7 @@ impl Counter<'_> {
             Some((session, renewed)) if now.since(renewed) < TTL / 4 => return Some(session),
             Some((session, _)) => {
                 let path = format!("/v1/session/renew/{session}");
-                if let Reply::Answer { status: 200, .. } = self.client.send(Method::PUT, &path, "", TIMEOUT).await {
+                if let Reply::Response { status: 200, .. } = self.client.send(Method::PUT, &path, "", TIMEOUT).await {
                     self.session = Some((session.clone(), now));
                     return Some(session);
                 }
@@ -185,7 +185,7 @@ impl Counter<'_> {
         }
         let body = format!(r#"{{"TTL": "{}ms", "LockDelay": "0s", "NodeChecks": []}}"#, TTL.as_millis());
         let reply = self.client.send(Method::PUT, "/v1/session/create?exact", body, TIMEOUT).await;
-        let Reply::Answer { status: 200, body, .. } = reply else { return None };
+        let Reply::Response { status: 200, body, .. } = reply else { return None };
         let created: Created = serde_json::from_slice(&body).ok()?;
         self.session = Some((created.id.to_string(), now));
         Some(created.id.to_string())
@@ -203,8 +203,8 @@ impl Counter<'_> {
     async fn counters(&mut self, lock: &str) -> Option<(u64, u64)> {
         let entries: Vec<KvEntry> =
             match self.client.send(Method::GET, &format!("/v1/kv/{lock}/?recurse"), "", TIMEOUT).await {
-                Reply::Answer { status: 404, .. } => Vec::new(),
-                Reply::Answer { status: 200, body, .. } => serde_json::from_slice(&body).ok()?,
+                Reply::Response { status: 404, .. } => Vec::new(),
+                Reply::Response { status: 200, body, .. } => serde_json::from_slice(&body).ok()?,
                 _ => return None,
             };
         let count = |name: &str| {
@@ -218,7 +218,7 @@ impl Counter<'_> {
         let generation = hold(&self.client.shared.restores).generation();
         let reply =
             self.client.send(Method::PUT, &format!("/v1/kv/{key}{condition}"), count.to_string(), TIMEOUT).await;
-        let Reply::Answer { status, .. } = reply else { return None };
+        let Reply::Response { status, .. } = reply else { return None };
         // While a restore is under way nobody knows on which side of it a write is.
         let Some(generation) = generation else { return Some(()) };
         if status == 200 && !hold(&self.of.tally).left.insert((key.into(), count, generation)) {

@@ -200,7 +200,7 @@ impl Crowd {
             let mut found = [0; 2];
             for (found, status) in found.iter_mut().zip(["passing", "critical"]) {
                 let reply = client.send(Method::GET, &format!("/v1/health/state/{status}"), "", TIMEOUT).await;
-                let Reply::Answer { status: 200, body, .. } = &reply else { continue };
+                let Reply::Response { status: 200, body, .. } = &reply else { continue };
                 let checks: Vec<Check> = serde_json::from_slice(body).unwrap_or_default();
                 *found = checks.iter().filter(|check| check.check_id == "serfHealth").count();
             }

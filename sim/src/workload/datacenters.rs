@@ -198,7 +198,7 @@ impl Datacenters {
             calm.world.sleep(DOWN).await;
             let sent = trace::now();
             match client.send(Method::PUT, &format!("/v1/kv/wan/late?dc={datacenter}"), "", AT_ONCE).await {
-                Reply::Answer { status: 500, .. } => {}
+                Reply::Response { status: 500, .. } => {}
                 reply => {
                     let took = trace::now() - sent;
                     return Err(format!(

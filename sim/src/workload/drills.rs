@@ -40,7 +40,7 @@ use crate::world::{Image, hold};
 pub const NAME: &str = "drills";
 /// How long the faults last, in which the disks are copied.
 pub const STORM: Duration = Duration::from_secs(20);
-/// The value of this key says which cluster answers.
+/// The value of this key says which cluster responds.
 const SIDE: &str = "/v1/kv/drills/side";
 const SUCCESSOR: &str = "/v1/operator/successor";
 const ORIGINAL: &str = "original";
@@ -256,7 +256,7 @@ impl Drills {
             .map_err(|reason| format!("{reason}, after the only server has booted from a copy"))
     }
 
-    /// Soon all nodes and the other datacenter get their answers from this cluster.
+    /// Soon all nodes and the other datacenter get their responses from this cluster.
     async fn all_show(&self, calm: &Calm, wanted: &str) -> Result<(), String> {
         self.await_side(calm, servers(&calm.shared).chain(followers(&calm.shared)).collect(), wanted).await
     }
@@ -320,7 +320,7 @@ async fn add_datacenter(client: &Client) {
     shared.machines.switch(server.ip, Switch::On);
 }
 
-/// The cluster from which a host gets its answers about dc1.
+/// The cluster from which a host gets its responses about dc1.
 async fn side(calm: &Calm, host: &Node) -> Result<String, String> {
     calm.client_of(host.http_addr()).get(&format!("{SIDE}?raw&consistent&dc=dc1")).await
 }

@@ -148,14 +148,14 @@ impl Etcd {
             Some(value) => json!({"request_put": {"key": encode(key), "value": encode(value)}}),
             None => json!({"request_delete_range": {"key": encode(key)}}),
         };
-        let answer = call(client, "kv/txn", json!({"success": Vec::from_iter(events.iter().map(operation))})).await?;
-        let mut responses = list(&answer["responses"]);
+        let response = call(client, "kv/txn", json!({"success": Vec::from_iter(events.iter().map(operation))})).await?;
+        let mut responses = list(&response["responses"]);
         events.retain(|(_, value)| {
             let deleted = responses.next().is_some_and(|done| number(&done["response_delete_range"]["deleted"]) > 0);
             value.is_some() || deleted
         });
         if !events.is_empty() {
-            report(client, "E2", hold(&self.ledger).note(revision(&answer), events));
+            report(client, "E2", hold(&self.ledger).note(revision(&response), events));
         }
         Ok(())
     }
@@ -177,10 +177,12 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
         let is_alive = match renewals.checked_sub(1) {
             Some(left) => {
                 renewals = left;
-                call(client, "lease/keepalive", json!({"ID": id})).await.and_then(|answer| match &answer["result"] {
-                    Value::Null => Err(answer.to_string()),
-                    result => Ok((number(&result["TTL"]) > 0, sent)),
-                })
+                call(client, "lease/keepalive", json!({"ID": id})).await.and_then(
+                    |response| match &response["result"] {
+                        Value::Null => Err(response.to_string()),
+                        result => Ok((number(&result["TTL"]) > 0, sent)),
+                    },
+                )
             }
             None => {
                 call(client, "kv/range", json!({"key": key})).await.map(|found| (number(&found["count"]) > 0, renewed))
@@ -245,8 +247,8 @@ fn number(field: &Value) -> u64 {
     field.as_str().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-fn revision(answer: &Value) -> u64 {
-    number(&answer["header"]["revision"])
+fn revision(response: &Value) -> u64 {
+    number(&response["header"]["revision"])
 }
 
 fn list(field: &Value) -> impl Iterator<Item = &Value> {

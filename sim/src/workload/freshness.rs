@@ -1,8 +1,8 @@
-//! The age of answers where the model does not judge it: from caches, by DNS, and of real processes (R7). And blocking
-//! queries that wait through faults (R8).
+//! The age of responses where the model does not judge it: from caches, by DNS, and of real processes (R7). And
+//! blocking queries that wait through faults (R8).
 //!
-//! The first client gives an instance rising ports, which every way of looking shows. An answer must show every port that
-//! was acknowledged before the age that it claims. The next clients wait for changes, and the others ask often.
+//! The first client gives an instance rising ports, which every way of looking shows. A response must show every port
+//! that was acknowledged before the age that it claims. The next clients wait for changes, and the others ask often.
 //!
 //! A blocking query must end within 30 s after its result has changed and the last fault is over.
 
@@ -37,9 +37,9 @@ const TIMEOUT: Duration = Duration::from_secs(4);
 /// How soon a blocking query ends after a change, without faults and after the last one.
 const SOON: Duration = Duration::from_secs(3);
 const RECOVERED: Duration = Duration::from_secs(30);
-/// How much older than its `Age` a cached answer can be: an agent needs time to notice that it has lost the servers.
+/// How much older than its `Age` a cached response can be: an agent needs time to notice that it has lost the servers.
 const NOTICE: Duration = Duration::from_secs(10);
-/// How long after the last fault a client agent may answer DNS from its cache.
+/// How long after the last fault a client agent may serve DNS from its cache.
 const SETTLED: Duration = Duration::from_secs(15);
 
 /// What the seed drew, and what was written.
@@ -163,7 +163,7 @@ impl Mode {
         *rng.pick(&[Mode::Consistent, Mode::Stale, Mode::MaxStale(most), Mode::Cached(control)])
     }
 
-    /// How old an answer with this `X-Consul-LastContact` and this `Age` of a cache may be.
+    /// How old a response with this `X-Consul-LastContact` and this `Age` of a cache may be.
     fn age(self, setup: &Setup, contact: Duration, cached: Option<Duration>) -> Duration {
         let default = setup.max_stale.unwrap_or_default();
         let age = match self {
@@ -225,7 +225,7 @@ impl Freshness {
         }
     }
 
-    /// Reads by HTTP, after an index and for at most a wait if it `blocks`. Returns the index of the answer.
+    /// Reads by HTTP, after an index and for at most a wait if it `blocks`. Returns the index of the response.
     async fn read(&self, client: &mut Client, mode: Mode, blocks: Option<(u64, Duration)>) -> Option<u64> {
         let (shared, node, sent) = (client.shared.clone(), client.http.server(), trace::now());
         let (mut path, control) = match mode {
@@ -241,7 +241,7 @@ impl Freshness {
         path.extend(blocks.map(|(index, wait)| format!("&index={index}&wait={}ms", wait.as_millis())));
         let timeout = blocks.map_or(TIMEOUT, |(_, wait)| wait * 2 + TIMEOUT);
         let reply = client.send(Method::GET, &path, "", timeout).await;
-        let Reply::Answer { status: 200, index, contact, age, body, .. } = reply else { return None };
+        let Reply::Response { status: 200, index, contact, age, body, .. } = reply else { return None };
         let by = format!("{path} at {node}, with the contact {contact:?} and the age {:?}", age.unwrap_or_default());
         if age.is_some_and(|age| !age.is_zero()) {
             probe!("a cache answers without a server");
@@ -271,14 +271,14 @@ impl Freshness {
         }
     }
 
-    /// Judges the port in an answer that must have all writes which were acknowledged before `as_of`. 0 is none.
+    /// Judges the port in a response that must have all writes which were acknowledged before `as_of`. 0 is none.
     fn judge(&self, shared: &Shared, as_of: Duration, shown: usize, by: &str) {
         event!("freshness", "{shown} by {by}");
         if shown == 0 && self.may_be_missing.load(Ordering::Relaxed) {
             return;
         }
         let writes = hold(&self.writes);
-        // A write without an answer can be applied at any later time, also after higher ports.
+        // A write without a response can be applied at any later time, also after higher ports.
         if shown.checked_sub(1).and_then(|place| writes.get(place)).is_some_and(|(_, done)| done.is_none()) {
             return;
         }
@@ -296,7 +296,7 @@ async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String
     let (mut client, retry) = (calm.client_of(node), calm.retry(RECOVERED));
     loop {
         match client.send(Method::GET, &format!("{PATH}?consistent"), "", TIMEOUT).await {
-            Reply::Answer { status: 200, index, .. } => return Ok((client, index)),
+            Reply::Response { status: 200, index, .. } => return Ok((client, index)),
             reply => retry.again(Err::<(), _>(format!("{node} answers {PATH} with {reply}"))).await?,
         };
     }
@@ -305,7 +305,7 @@ async fn index_at(calm: &Calm, node: SocketAddr) -> Result<(Client, u64), String
 /// Whether a blocking query for this index ends soon with a higher one.
 async fn wakes((mut client, index): (Client, u64)) -> Result<(), String> {
     match client.send(Method::GET, &format!("{PATH}?index={index}&wait=1m"), "", SOON).await {
-        Reply::Answer { status: 200, index: newer, .. } if newer > index => Ok(()),
+        Reply::Response { status: 200, index: newer, .. } if newer > index => Ok(()),
         reply => Err(format!("a query for the index {index} at {} is answered {reply}", client.http.server())),
     }
 }

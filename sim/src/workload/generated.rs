@@ -1,4 +1,4 @@
-//! Generated requests for the whole API, through any node. The reference model must explain every answer.
+//! Generated requests for the whole API, through any node. The reference model must explain every response.
 //!
 //! The crate `quorate-model` has the generator, the model and the checker. Here they meet the run.
 //!
@@ -27,7 +27,7 @@ use crate::record::evidence::Evidence;
 use crate::rng::Rng;
 use crate::trace;
 
-/// How long a fault, or the start of the cluster, can still delay answers.
+/// How long a fault, or the start of the cluster, can still delay responses.
 pub const AFTERMATH: Duration = Duration::from_secs(10);
 /// How long the requests of the storm have in the calm phase. The engines resend no lost segment, so some never end.
 const GRACE: Duration = Duration::from_secs(10);
@@ -178,7 +178,7 @@ impl Workload for Generated {
             all.filter(|(name, _)| name.starts_with(kind)).map(|(_, count)| count).sum()
         };
         vec![
-            ("responses checked", self.run.get().map_or(0, |(.., history)| history.answers().1 as u64)),
+            ("responses checked", self.run.get().map_or(0, |(.., history)| history.responses().1 as u64)),
             ("expiries judged by the model", judged("expiry")),
             ("races with a change of permissions", judged("race")),
         ]
@@ -248,15 +248,15 @@ impl Generated {
             if idle.contains(&trace::now()) {
                 own.idle_until(idle.end, addresses, &undisturbed_since).await;
             }
-            let answered = own.step(addresses, &undisturbed_since).await;
-            if let Some(request) = &answered {
+            let response = own.step(addresses, &undisturbed_since).await;
+            if let Some(request) = &response {
                 let target = request.target();
                 crate::event!("generated", "{} {target}", request.method);
             }
             if let Some(question) = own.cached_question() {
                 shared.asks_cache(&client.machine.name, node, &question);
             }
-            if answered.is_none() || client.rng.chance(150) {
+            if response.is_none() || client.rng.chance(150) {
                 self.choose_node(&mut client);
             }
             client.pause(0, self.pause).await;

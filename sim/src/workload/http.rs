@@ -36,10 +36,10 @@ pub type Sending<'a> = Pin<Box<dyn Future<Output = Reply> + Send + 'a>>;
 pub enum Reply {
     /// The server never had the request.
     NotSent,
-    /// No whole answer came: the connection broke, or the client gave up.
+    /// No whole response came: the connection broke, or the client gave up.
     Lost,
-    /// The server's answer.
-    Answer {
+    /// The server's response.
+    Response {
         /// The status code.
         status: u16,
         /// `X-Consul-Index`, or 0.
@@ -52,7 +52,7 @@ pub enum Reply {
         epoch: u64,
         /// `X-Consul-LastContact`, or 0.
         contact: Duration,
-        /// Of an answer that has passed a cache: `Age`, or 0.
+        /// Of a response that has passed a cache: `Age`, or 0.
         age: Option<Duration>,
         /// The body.
         body: Bytes,
@@ -64,7 +64,7 @@ impl fmt::Display for Reply {
         match self {
             Reply::NotSent => f.write_str("nothing (no connection)"),
             Reply::Lost => f.write_str("nothing (a timeout, or a lost connection)"),
-            Reply::Answer { status, index, fence, body, .. } => {
+            Reply::Response { status, index, fence, body, .. } => {
                 write!(f, "{status} {}", excerpt(body))?;
                 if *index > 0 {
                     write!(f, " (index {index})")?;
@@ -103,7 +103,7 @@ impl Http {
         self.open = None;
     }
 
-    /// Sends a request and waits for its answer, at most for `timeout`. A request that is given up is hung up on.
+    /// Sends a request and waits for its response, at most for `timeout`. A request that is given up is hung up on.
     pub fn send<'a>(
         &'a mut self,
         method: Method,
@@ -142,9 +142,9 @@ impl Http {
         }
         let request = request.body(Full::new(body)).expect("the parts are well-formed");
         let mut sent = false;
-        let answered = world.timeout(timeout, self.exchange(request, &mut sent)).await.flatten();
-        match answered {
-            Some(answer) => answer,
+        let result = world.timeout(timeout, self.exchange(request, &mut sent)).await.flatten();
+        match result {
+            Some(reply) => reply,
             None => {
                 self.open = None;
                 if sent { Reply::Lost } else { Reply::NotSent }
@@ -166,15 +166,16 @@ impl Http {
         let open = self.open.as_mut()?;
         open.ready().await.ok()?;
         *sent = true;
-        let answer = open.send_request(request).await.ok()?;
-        let status = answer.status().as_u16();
-        let number = |name: &str| answer.headers().get(name).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
+        let response = open.send_request(request).await.ok()?;
+        let status = response.status().as_u16();
+        let number =
+            |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
         let [index, epoch] = ["X-Consul-Index", "X-Quorate-Epoch"].map(|name| number(name).unwrap_or(0));
         let time = |name| number(name).map(Duration::from_millis);
         let (fence, lease) = (number("X-Quorate-Fence"), time("X-Quorate-Lease-Ms"));
         let contact = time("X-Consul-LastContact").unwrap_or_default();
-        let age = answer.headers().contains_key("X-Cache").then(|| Duration::from_secs(number("Age").unwrap_or(0)));
-        let body = answer.into_body().collect().await.ok()?.to_bytes();
-        Some(Reply::Answer { status, index, fence, lease, epoch, contact, age, body })
+        let age = response.headers().contains_key("X-Cache").then(|| Duration::from_secs(number("Age").unwrap_or(0)));
+        let body = response.into_body().collect().await.ok()?.to_bytes();
+        Some(Reply::Response { status, index, fence, lease, epoch, contact, age, body })
     }
 }

@@ -42,7 +42,7 @@ use crate::rng::Rng;
 use crate::trace;
 use crate::world::hold;
 
-/// How long one request of a holder may take: beyond its lease an answer is of no use.
+/// How long one request of a holder may take: beyond its lease a response is of no use.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The same for those that make and end sessions.
 const LONG: Duration = Duration::from_secs(15);
@@ -135,10 +135,12 @@ impl Workload for Locks {
         loop {
             match client.send(Method::GET, "/v1/session/list", "", LONG).await {
                 // Sessions of other workloads have names, and no TTL.
-                Reply::Answer { status: 200, body, .. } if !String::from_utf8_lossy(&body).contains(r#""Name":"""#) => {
+                Reply::Response { status: 200, body, .. }
+                    if !String::from_utf8_lossy(&body).contains(r#""Name":"""#) =>
+                {
                     break;
                 }
-                Reply::Answer { body, .. } => {
+                Reply::Response { body, .. } => {
                     late(&format!("sessions live on that nobody renews: {}", String::from_utf8_lossy(&body)))?
                 }
                 _ => late("a server does not list its sessions")?,
@@ -164,7 +166,7 @@ impl Workload for Locks {
             let path = format!("/v1/lock/{lock}?session={session}&wait=10s");
             let fence = loop {
                 let reply = client.send(Method::PUT, &path, "", LONG).await;
-                if let Reply::Answer { status: 200, fence: Some(fence), .. } = reply {
+                if let Reply::Response { status: 200, fence: Some(fence), .. } = reply {
                     break fence;
                 }
                 late(&format!("{lock} is not granted"))?;
@@ -315,13 +317,13 @@ impl<'a> Holder<'a> {
             return false;
         }
         match self.client.send(Method::GET, &format!("/v1/lock/{}", self.under.lock), "", TIMEOUT).await {
-            Reply::Answer { status: 200, body, .. } => {
+            Reply::Response { status: 200, body, .. } => {
                 let is_revoked =
                     serde_json::from_slice::<Value>(&body).is_ok_and(|it| it["RevokedSession"] == self.session);
                 probe!(is_revoked && self.is_leased(), "a holder finds its hold revoked while its lease runs");
                 is_revoked
             }
-            reply => !matches!(reply, Reply::Answer { status: 404, .. }),
+            reply => !matches!(reply, Reply::Response { status: 404, .. }),
         }
     }
 
@@ -396,7 +398,7 @@ async fn ends_in_time(client: &mut Client) -> Result<(), String> {
     let reply = client.send(Method::GET, &format!("/v1/session/info/{short}"), "", LONG).await;
     client.send(Method::PUT, &format!("/v1/session/destroy/{long}"), "", LONG).await;
     match reply {
-        Reply::Answer { status: 200, body, .. } if &body[..] != b"[]" => {
+        Reply::Response { status: 200, body, .. } if &body[..] != b"[]" => {
             Err(format!("L14: a session of 1 s lives after 2 s: {}", String::from_utf8_lossy(&body)))
         }
         _ => Ok(()),
@@ -418,7 +420,7 @@ async fn passes_on_in_time(client: &mut Client) -> Result<(), String> {
         }
         let reply = client.send(Method::PUT, &queue(&next, if releases { "1s" } else { "2s" }), "", LONG).await;
         leave(client, LOCK, &next).await;
-        if is_held && is_destroyed && matches!(reply, Reply::Answer { status: 423, .. }) {
+        if is_held && is_destroyed && matches!(reply, Reply::Response { status: 423, .. }) {
             let cause = if releases { "its release" } else { "its lease" };
             return Err(format!(
                 "G4: the lock of a destroyed session has not passed on a second after {cause}: {reply}"
@@ -451,6 +453,6 @@ async fn limit_holds(client: &mut Client, most: usize) -> Result<(), String> {
 async fn session(client: &mut Client, ttl: &str) -> Option<String> {
     let body = format!(r#"{{"TTL": "{ttl}", "LockDelay": "0s"}}"#);
     let reply = client.send(Method::PUT, "/v1/session/create?exact", body, LONG).await;
-    let Reply::Answer { status: 200, body, .. } = reply else { return None };
+    let Reply::Response { status: 200, body, .. } = reply else { return None };
     Some(serde_json::from_slice::<Value>(&body).ok()?["ID"].as_str()?.to_owned())
 }

@@ -119,7 +119,7 @@ impl Machines {
         hold(&self.removed).contains(&machine)
     }
 
-    /// Answers of this node may have been lost. The engines do not send them again, so a client can wait for ever.
+    /// Responses of this node may have been lost. The engines do not send them again, so a client can wait for ever.
     pub fn sever(&self, machine: IpAddr) {
         hold(&self.severed).insert(machine, Some(trace::now()));
     }

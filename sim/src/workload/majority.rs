@@ -26,7 +26,7 @@ use crate::world::hold;
 pub const NAME: &str = "majority";
 /// How long a fault of another server can keep a request from succeeding.
 pub const BOUND: Duration = Duration::from_secs(20);
-/// How long a client waits for an answer.
+/// How long a client waits for a response.
 const TIMEOUT: Duration = Duration::from_secs(6);
 /// A leader has reached all of its majority after this time, and the connections from before have ended.
 const SETTLED: Duration = Duration::from_secs(10);
@@ -159,11 +159,11 @@ impl Majority {
             }
             let timeout = TIMEOUT.min((began + BOUND).saturating_sub(sent));
             let failure = match client.send(method.clone(), path, "", timeout).await {
-                Reply::Answer { status: 200, .. } => {
+                Reply::Response { status: 200, .. } => {
                     self.served.fetch_add(1, Relaxed);
                     return;
                 }
-                Reply::Answer { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
+                Reply::Response { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
                 Reply::Lost | Reply::NotSent => format!("no answer within {timeout:?}"),
             };
             let reason = match trace::now() - began {

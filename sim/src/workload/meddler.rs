@@ -88,7 +88,7 @@ async fn revokes_holds(client: &mut Client) -> bool {
     client.get::<ClusterStatus>("/v1/operator/cluster").await.is_ok_and(|status| status.version >= REVOKES_HOLDS)
 }
 
-/// The locks of a folder. There are none if the server does not answer.
+/// The locks of a folder. There are none if the server does not respond.
 async fn look(client: &mut Client, folder: &str) -> Vec<Value> {
     let mut keys: Vec<Value> = client.get(&format!("/v1/kv/{folder}?recurse")).await.unwrap_or_default();
     // A lock that was just granted has no flags yet. Written again like that, it would be data that no client locks.

@@ -130,10 +130,10 @@ impl Workload for Members {
                 hold(&self.counts).looks += 1;
                 let own = name(node);
                 // It may be leaving.
-                let answers = |one: &Listed| one.name == own && [ALIVE, LEFT].contains(&one.status);
+                let responses = |one: &Listed| one.name == own && [ALIVE, LEFT].contains(&one.status);
                 // Without servers, this down policy hides everything.
                 let hidden = listed.is_empty() && client.shared.setup.has_down_policy("deny");
-                if !hidden && !listed.iter().any(answers) {
+                if !hidden && !listed.iter().any(responses) {
                     let listed =
                         display::listed(listed.iter().map(|one| format!("{} with status {}", one.name, one.status)));
                     client.shared.contradict("N1", format!("{own} does not count itself among the living: {listed}"));
@@ -244,11 +244,11 @@ impl Judge {
         self.client.get(path).await.map_err(|reason| format!("{name}: {reason}"))
     }
 
-    /// Returns null for an answer without JSON.
+    /// Returns null for a response without JSON.
     async fn put(&mut self, node: usize, path: &str, body: String) -> Result<Value, String> {
         self.client.http.turn_to(self.nodes[node].1);
         match self.client.send(Method::PUT, path, body, TIMEOUT).await {
-            Reply::Answer { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
+            Reply::Response { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
             reply => Err(format!("{path} of {} is answered {reply} in calm", self.nodes[node].0)),
         }
     }
@@ -269,8 +269,8 @@ impl Judge {
         self.switch(self.odd, Switch::Off);
         self.wait(Fate::Died, true, MISSED).await?;
         for verb in ["renew", "destroy"] {
-            let answer = self.put(self.other(), &format!("/v1/session/{verb}/{id}"), String::new()).await;
-            answer.map_err(|reason| format!("G1: the host of a session with a TTL has died, and {reason}"))?;
+            let response = self.put(self.other(), &format!("/v1/session/{verb}/{id}"), String::new()).await;
+            response.map_err(|reason| format!("G1: the host of a session with a TTL has died, and {reason}"))?;
         }
         Ok(())
     }

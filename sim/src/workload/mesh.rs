@@ -98,7 +98,7 @@ fn action(is_allowed: bool) -> &'static str {
     if is_allowed { "allow" } else { "deny" }
 }
 
-/// For certificates and decisions, a client agent asks its own cache, and so keeps these answers current.
+/// For certificates and decisions, a client agent asks its own cache, and so keeps these responses current.
 fn asks_cache(client: &Client, questions: [&str; 2]) {
     for question in questions {
         client.shared.asks_cache(&client.machine.name, client.http.server(), question);

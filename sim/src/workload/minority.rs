@@ -1,4 +1,4 @@
-//! Without a majority, nothing is answered that needs one (R1, G1.1), and nothing is refused for the lack of it (A1).
+//! Without a majority, nothing is served that needs one (R1, G1.1), and nothing is refused for the lack of it (A1).
 //!
 //! In calm, all servers but one stand still. That one and a client agent then get a request of each kind. Each must fail
 //! as unavailable: success would be a guess, and a 4xx would tell the client that its key, session or token is gone.
@@ -28,7 +28,7 @@ const SETTLE: Duration = Duration::from_millis(100);
 /// request.
 const WRITERS: usize = 6;
 const WRITING: Duration = Duration::from_millis(150);
-/// With lease reads, a leader may answer default reads for this long without a majority.
+/// With lease reads, a leader may serve default reads for this long without a majority.
 const READ_LEASE: Duration = Duration::from_millis(300);
 /// Longer than a request waits for a leader.
 const TIMEOUT: Duration = limits::LEADER_WAIT.saturating_add(Duration::from_secs(1));
@@ -150,7 +150,7 @@ impl Minority {
                 calm.world.sleep(lease).await;
             }
             match calm.client_of(node).send(method.clone(), &path, "", TIMEOUT).await {
-                reply @ Reply::Answer { status: ..500, .. } => {
+                reply @ Reply::Response { status: ..500, .. } => {
                     Err(format!("R1: without a majority, {node} answers {method} {path} with {reply}"))
                 }
                 _ => Ok(self.failed.fetch_add(1, Ordering::Relaxed)),
@@ -165,7 +165,7 @@ impl Minority {
         };
         match join(join_all(requests), resolved).await {
             (_, Some(_)) => Err(format!("S1: without a majority, {node} resolves a name although allow_stale is off")),
-            (answers, None) => answers.into_iter().try_for_each(|answer| answer.map(drop)),
+            (responses, None) => responses.into_iter().try_for_each(|response| response.map(drop)),
         }
     }
 }
@@ -176,9 +176,9 @@ async fn create_roles(mut client: Client, until: Duration) -> Option<String> {
     while trace::now() < until {
         let name = format!("minority-{:x}", client.rng.u64());
         match client.send(Method::PUT, "/v1/acl/role", json!({"Name": name}).to_string(), TIMEOUT).await {
-            Reply::Answer { status: 200, .. } => {}
-            Reply::Answer { status: 504, .. } | Reply::Lost | Reply::NotSent => break,
-            Reply::Answer { .. } => return Some(name),
+            Reply::Response { status: 200, .. } => {}
+            Reply::Response { status: 504, .. } | Reply::Lost | Reply::NotSent => break,
+            Reply::Response { .. } => return Some(name),
         }
     }
     None

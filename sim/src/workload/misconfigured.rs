@@ -133,14 +133,14 @@ async fn intrude(client: &Client, server: &Node, token: &str) -> Result<(), Stri
         let mut intruder = client.beside("intruder", &[server.http_addr()]);
         intruder.http.token = token.into();
         let reply = intruder.send(method.clone(), path, body, TIMEOUT).await;
-        if let Reply::Answer { status: 200, .. } = reply {
+        if let Reply::Response { status: 200, .. } = reply {
             let sentence = format!("{} answers {method} {path} without rights with 200", server.machine.name);
             client.shared.contradict("A6", sentence);
         }
         reply
     });
     match join_all(requests).await.swap_remove(0) {
-        Reply::Answer { status: 403, .. } => {
+        Reply::Response { status: 403, .. } => {
             probe!("a server without access control in its file refuses");
             Ok(())
         }

@@ -34,7 +34,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// Attempts to find the cluster able to lose a machine, before the errand is dropped.
 const ATTEMPTS: u32 = 10;
 
-/// Answers 200 if all servers are healthy.
+/// Responds with 200 if all servers are healthy.
 const HEALTH: &str = "/v1/operator/autopilot/health";
 
 /// Runs errands until the run is over. What was begun in the storm is finished in calm.
@@ -240,7 +240,7 @@ impl Operator {
     /// Calls any server; the body of a 200.
     async fn call(&mut self, method: Method, path: &str) -> Option<bytes::Bytes> {
         match self.http.send(method, path, None, String::new(), TIMEOUT).await {
-            Reply::Answer { status: 200, body, .. } => Some(body),
+            Reply::Response { status: 200, body, .. } => Some(body),
             _ => {
                 self.turn();
                 None

@@ -1,8 +1,8 @@
 //! Outsiders: a client calls every route that reads, with parameters from the product's own table of routes. So a new
 //! route is called under faults without a change here, and must not panic or log a bug.
 //!
-//! With access control, it mostly has no permissions. Then no answer may show a row of the generated requests, also by
-//! a route that the model does not know, and no write of an operator may succeed (A1).
+//! With access control, it mostly has no permissions. Then no response may show a row of the generated requests, also
+//! by a route that the model does not know, and no write of an operator may succeed (A1).
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -38,7 +38,7 @@ static WRITES: [(Method, &str, &str); 4] = [
 #[derive(Debug, Default)]
 pub struct Outsiders {
     clients: u32,
-    answers: AtomicU64,
+    responses: AtomicU64,
 }
 
 #[async_trait]
@@ -75,10 +75,10 @@ impl Workload for Outsiders {
             if path.contains("cached") || path.starts_with("/v1/agent/connect/") {
                 client.shared.asks_cache(&client.machine.name, client.http.server(), &format!("{path} {outside}"));
             }
-            if let Reply::Answer { status, body, .. } = client.send(method.clone(), &path, body, TIMEOUT).await {
-                self.answers.fetch_add(1, Ordering::Relaxed);
+            if let Reply::Response { status, body, .. } = client.send(method.clone(), &path, body, TIMEOUT).await {
+                self.responses.fetch_add(1, Ordering::Relaxed);
                 let text = String::from_utf8_lossy(&body);
-                // An answer may repeat the names of its request.
+                // A response may repeat the names of its request.
                 let shows_row = text.split('"').any(|word| word.starts_with(MARKER) && !path.contains(word));
                 if outside && status == 200 && (shows_row || method != Method::GET) {
                     client
@@ -91,7 +91,7 @@ impl Workload for Outsiders {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        vec![("answers of random routes", self.answers.load(Ordering::Relaxed))]
+        vec![("answers of random routes", self.responses.load(Ordering::Relaxed))]
     }
 }
 

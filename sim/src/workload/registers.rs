@@ -30,7 +30,7 @@ use crate::record::timeline::{Ink, Mark, Row};
 use crate::rng::Rng;
 use crate::world::hold;
 
-/// How long a patient client waits for an answer: longer than a server may take.
+/// How long a patient client waits for a response: longer than a server may take.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a thousand operations, so many list keys.
 const LISTS: u64 = 60;
@@ -38,7 +38,7 @@ const LISTS: u64 = 60;
 const TREES: u64 = 8;
 /// Of a thousand reads of keys, so many are repeated later, as of their index.
 const PASTS: u64 = 50;
-/// Of a thousand reads of pairs, so many are transactions, which answer only what is there.
+/// Of a thousand reads of pairs, so many are transactions, which respond with only what is there.
 const TRANSACTIONS: u64 = 300;
 
 /// How often a read in calm is sent: a server that was told to stop in the storm may do so only now.
@@ -294,7 +294,7 @@ impl Clerk {
         let place = hold(&self.client.shared.history).begin(self.client.player, LIST, Call::Get);
         let reply = self.client.http.send(Method::GET, "/v1/kv/k?keys", None, String::new(), TIMEOUT).await;
         let outcome = match reply {
-            Reply::Answer { status: 200 | 404, index, .. } => Outcome::Read { found: None, index },
+            Reply::Response { status: 200 | 404, index, .. } => Outcome::Read { found: None, index },
             _ => Outcome::Failed,
         };
         event!("outcome", "{LIST} {outcome:?}");
@@ -380,7 +380,7 @@ impl Clerk {
         if !doomed {
             return outcome;
         }
-        // Whatever the answer was: it can never be applied, so nobody may ever read it.
+        // Whatever the response was: it can never be applied, so nobody may ever read it.
         if outcome == (Outcome::Written { applied: true }) {
             let sentence = format!("{} wrote {key}, although a part of it could not be done", self.client.player);
             self.client.shared.contradict("R1", sentence);

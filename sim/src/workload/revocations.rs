@@ -1,5 +1,5 @@
-//! After its revocation, a host gets no data, no vote and no place in an answer (A8). No restore brings back a revoked host or a
-//! replaced secret, and every other host stays, however many rotations it has missed (A9).
+//! After its revocation, a host gets no data, no vote and no place in a response (A8). No restore brings back a revoked
+//! host or a replaced secret, and every other host stays, however many rotations it has missed (A9).
 //!
 //! The operator revokes and rotates. This client looks at the revoked hosts, which still run and have a valid token.
 //!
@@ -159,7 +159,7 @@ async fn find(client: &mut Client, node: &Node, place: usize) -> Result<Option<S
     let key = format!("/v1/kv/revoked/{name}");
     client.put(&key, secret(node).into()).await?;
     let mut there = client.beside("revoked", &[node.http_addr()]);
-    if let Reply::Answer { status: 200, .. } = there.send(Method::GET, &format!("{key}?stale"), "", TIMEOUT).await {
+    if let Reply::Response { status: 200, .. } = there.send(Method::GET, &format!("{key}?stale"), "", TIMEOUT).await {
         return Ok(Some(format!("it serves a key that was written at least {DEADLINE:?} later")));
     }
     if in_raft(client, node).await? {
@@ -209,7 +209,7 @@ async fn none_has_returned(admin: &mut Admin) -> Result<(), String> {
     for (token, expected) in tokens.map(|(_, token)| (token, 403)).chain([(&secrets.admin, 200)]) {
         client.http.token.clone_from(token);
         match client.send(Method::GET, "/v1/acl/token/self?consistent", "", TIMEOUT).await {
-            Reply::Answer { status, .. } if status == expected => {}
+            Reply::Response { status, .. } if status == expected => {}
             reply => return Err(format!("A9: the token {token} gets {reply}, and not {expected}")),
         }
     }

@@ -1,4 +1,4 @@
-//! Permissions that end while they are used (A1, A2). The model judges every single answer by the permissions of its
+//! Permissions that end while they are used (A1, A2). The model judges every single response by the permissions of its
 //! moment. This workload has what it does not see or seldom meets: event streams, the time until a refusal, and races.
 //!
 //! An event stream shows no key that its token may not read, and no key that was written after the permission was
@@ -148,7 +148,7 @@ async fn is_refused_soon(admin: &mut Client, mut client: Client) -> Result<(), S
     client.http.token = grant.secret.clone();
     let path = format!("/v1/kv/{}first", grant.prefix);
     let found = client.send(Method::GET, &path, "", TIMEOUT).await;
-    let Reply::Answer { status: 200, index, .. } = found else {
+    let Reply::Response { status: 200, index, .. } = found else {
         return Err(format!("A1: a read at {node} in calm is answered {found}"));
     };
     let path = format!("{path}?index={index}&wait=30s");
@@ -160,7 +160,7 @@ async fn is_refused_soon(admin: &mut Client, mut client: Client) -> Result<(), S
     let ((first, told), revoked) = join(waits, revokes).await;
     let (revoked, second) = (revoked?, client.send(Method::GET, &path, "", TIMEOUT).await);
     for (reply, late) in [(first, told.saturating_sub(revoked)), (second, trace::now() - told.max(revoked))] {
-        if !matches!(reply, Reply::Answer { status: 403, .. }) || late > SOON {
+        if !matches!(reply, Reply::Response { status: 403, .. }) || late > SOON {
             return Err(format!("A2: {late:?} after its right was gone, a query at {node} is answered {reply}"));
         }
     }

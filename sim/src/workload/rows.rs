@@ -13,17 +13,17 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// Fields that belong to one datacenter, and that a restore renews: indexes, and the hashes that cover them.
 pub const INDEXES: &[&str] = &["CreateIndex", "ModifyIndex", "Hash", "Revision", "Compacted", "Zxid"];
 
-/// The rows of a list. Any other answer is one row, and 404 is none.
+/// The rows of a list. Any other response is one row, and 404 is none.
 ///
 /// # Errors
 /// What came in their place.
 pub async fn read(client: &mut Client, path: &str) -> Result<Vec<Value>, String> {
     let mut rows = match client.send(Method::GET, path, "", TIMEOUT).await {
-        Reply::Answer { status: 200, body, .. } => match serde_json::from_slice(&body).unwrap_or_default() {
+        Reply::Response { status: 200, body, .. } => match serde_json::from_slice(&body).unwrap_or_default() {
             Value::Array(rows) => rows,
             row => vec![row],
         },
-        Reply::Answer { status: 404, .. } => Vec::new(),
+        Reply::Response { status: 404, .. } => Vec::new(),
         reply => return Err(format!("{path} at {} is answered {reply}", client.http.server())),
     };
     // The list of the policies lacks their rules.

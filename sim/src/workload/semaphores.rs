@@ -2,7 +2,7 @@
 //!
 //! A contender locks `PREFIX/SESSION`, lists the prefix, drops the holders without a session, and adds itself to
 //! `PREFIX/.lock` by a check-and-set. It then relies on its slot for as long as its lease allows, like a holder that is
-//! cut off: no answer ends its belief.
+//! cut off: no response ends its belief.
 //!
 //! In half of the runs all sessions have exact leases, and some contenders use the Rust client. There [a person](super::meddler)
 //! destroys sessions, and deletes and overwrites the contenders' keys and the list. That must free no slot before its lease ends.
@@ -249,7 +249,7 @@ impl Semaphore {
     async fn enter(self, client: &mut Client, session: &str) -> Result<u64, String> {
         let path = format!("/v1/kv/{}/{session}?acquire={session}&flags={SEMAPHORE_FLAGS}", self.prefix);
         match client.send(Method::PUT, &path, "", TIMEOUT).await {
-            Reply::Answer { status: 200, fence: Some(fence), .. } => Ok(fence),
+            Reply::Response { status: 200, fence: Some(fence), .. } => Ok(fence),
             reply => Err(format!("the key of a contender is answered {reply}")),
         }
     }
@@ -277,11 +277,11 @@ impl Semaphore {
         client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await.map(drop)
     }
 
-    /// Also returns the index of the answer.
+    /// Also returns the index of the response.
     async fn list(self, client: &mut Client, index: u64) -> Result<(Listing, u64), String> {
         let path = format!("/v1/kv/{}/?recurse&index={index}&wait=500ms", self.prefix);
         let (pairs, index): (Vec<Value>, u64) = match client.send(Method::GET, &path, "", TIMEOUT).await {
-            Reply::Answer { status: 200 | 404, index, body, .. } => {
+            Reply::Response { status: 200 | 404, index, body, .. } => {
                 (serde_json::from_slice(&body).unwrap_or_default(), index)
             }
             reply => return Err(format!("{path} is answered {reply}")),

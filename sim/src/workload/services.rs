@@ -1,8 +1,8 @@
 //! Services: programs register with the agent of a server, report how they are, and take themselves back; everybody looks for them.
 //!
-//! A program owns its instances: it does one thing after the other, and gives an instance up once a change of it has no answer. So
-//! the [`Ledger`] knows what a reader must be shown (S1, S2), by HTTP from any server and by DNS. In calm the agents must know what
-//! they have acknowledged (S3). The observer compares the catalog and DNS with them (S4).
+//! A program owns its instances: it does one thing after the other, and gives an instance up once a change of it has no
+//! response. So the [`Ledger`] knows what a reader must be shown (S1, S2), by HTTP from any server and by DNS. In calm
+//! the agents must know what they have acknowledged (S3). The observer compares the catalog and DNS with them (S4).
 //!
 //! In calm, changing or removing a check, or removing an instance, must wake a blocking query at every node within 3 s
 //! (S5).
@@ -32,10 +32,10 @@ use crate::world::hold;
 
 /// How long a program waits for its agent, which may have to write several files to a slow disk.
 const TIMEOUT: Duration = Duration::from_secs(12);
-/// How long a reader waits for an answer.
+/// How long a reader waits for a response.
 const READ: Duration = Duration::from_secs(8);
-/// An answer that came sooner says that the cluster has heard: an agent that speaks for itself alone waits for 2 s first, by a clock
-/// that is up to 1 % fast.
+/// A response that came sooner says that the cluster has heard: an agent that speaks for itself alone waits for 2 s
+/// first, by a clock that is up to 1 % fast.
 const SOONER: Duration = Duration::from_millis(1_900);
 /// The time between two reports that a lively program may take, in milliseconds; others have a day.
 const LIVELY: (u64, u64) = (2_000, 4_000);
@@ -44,7 +44,7 @@ const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 const SILENT: Duration = Duration::from_secs(10);
 /// How long a restored backup may show again what agents know better (S4).
 const REPAIRED: Duration = Duration::from_secs(10);
-/// How soon in calm every agent answers.
+/// How soon in calm every agent responds.
 const SOON: Duration = Duration::from_secs(30);
 /// Ports of the first program; each has so many of its own.
 const PORTS: u16 = 10_000;
@@ -57,7 +57,7 @@ pub struct Services {
     pub programs: u32,
     /// Services that they share.
     pub services: u64,
-    /// Whether name servers ask the leader before they answer; then names are judged in the storm, too.
+    /// Whether name servers ask the leader before they respond; then names are judged in the storm, too.
     pub fresh_names: bool,
     ledger: Mutex<Ledger>,
     counts: Mutex<Counts>,
@@ -160,7 +160,7 @@ struct Instance {
     first: Status,
     maintained: bool,
     /// Whether the cluster has taken its last registration. If the agent could not ask in time, the cluster may refuse it later, and the
-    /// answers to other changes do not say so.
+    /// responses to other changes do not say so.
     taken: bool,
 }
 
@@ -231,16 +231,18 @@ impl Program<'_> {
             let sent = trace::now();
             let before = hold(&self.of.ledger).begin(port, &instance.service, self.agent.ip());
             let reply = self.client.send(Method::PUT, &path, body.clone(), TIMEOUT).await;
-            let answered = trace::now();
+            let completed = trace::now();
             let refused = match reply {
                 // The agent may have lost what it was told before, or just now.
-                Reply::Answer { .. } if self.client.shared.machines.lost_since(self.agent.ip(), before.since(sent)) => {
+                Reply::Response { .. }
+                    if self.client.shared.machines.lost_since(self.agent.ip(), before.since(sent)) =>
+                {
                     return None;
                 }
-                Reply::Answer { status: 200, .. } => {
+                Reply::Response { status: 200, .. } => {
                     instance.changed(change, sent);
                     let shape = (change != Change::Deregister).then(|| instance.shape());
-                    let soon = answered - sent < SOONER;
+                    let soon = completed - sent < SOONER;
                     if matches!(change, Change::Register | Change::Replace) {
                         instance.taken = soon;
                     }
@@ -248,12 +250,12 @@ impl Program<'_> {
                     instance.taken &= soon || !matches!(change, Change::Maintain(_));
                     let heard = soon && instance.taken;
                     event!("program", "{} {change:?} {heard}", instance.id);
-                    let known = Known { shape, since: answered, until: instance.until };
+                    let known = Known { shape, since: completed, until: instance.until };
                     hold(&self.of.ledger).settle(port, known, heard);
                     hold(&self.of.counts).changes += 1;
                     return Some(());
                 }
-                Reply::Answer { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
+                Reply::Response { status, body, .. } => format!("{status} {}", String::from_utf8_lossy(&body)),
                 Reply::NotSent if self.client.shared.storms() => {
                     hold(&self.of.ledger).undo(port, before);
                     self.client.pause(50, 300).await;
@@ -372,9 +374,9 @@ fn path(service: &str, look: Look) -> String {
     format!("/v1/health/service/{service}?leader{}", if look == Look::Passing { "&passing" } else { "" })
 }
 
-/// The instances in an answer.
+/// The instances in a response.
 fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
-    let Reply::Answer { status: 200, body, .. } = reply else { return None };
+    let Reply::Response { status: 200, body, .. } = reply else { return None };
     let entries: Vec<ServiceEntry> = serde_json::from_slice(body).ok()?;
     let shape = |entry: &ServiceEntry| {
         let own = entry.checks.iter().filter(|check| !check.service_id.is_empty());
@@ -389,7 +391,7 @@ fn instances_in(reply: &Reply) -> Option<ObservedInstances> {
 }
 
 impl Services {
-    /// Says what cannot be in an answer that has just come.
+    /// Says what cannot be in a response that has just come.
     fn judge(&self, shared: &Shared, glimpse: &Glimpse, look: Look, found: &ObservedInstances) {
         for wrong in hold(&self.ledger).judge(glimpse, look, found, trace::now()) {
             if !shared.machines.is_forgotten_since(wrong.agent, wrong.since) && !is_restored(shared, &wrong) {

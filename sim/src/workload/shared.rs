@@ -26,7 +26,7 @@ use crate::world::hold;
 
 /// What all clients of a run share.
 pub struct Shared {
-    /// Where the nodes answer HTTP.
+    /// Where the nodes serve HTTP.
     pub nodes: Vec<SocketAddr>,
     /// The nodes, in the same order.
     pub hosts: Vec<Arc<Node>>,
@@ -113,19 +113,19 @@ impl Shared {
         self.nodes.get(number.checked_sub(1)?).copied()
     }
 
-    /// Whether the node that answers HTTP here is a client agent.
+    /// Whether the node that serves HTTP here is a client agent.
     pub fn is_agent(&self, node: SocketAddr) -> bool {
         self.nodes[self.setup.servers..].contains(&node)
     }
 
-    /// A client asks a node for something with `cached`. A client agent then keeps the answer current for minutes,
+    /// A client asks a node for something with `cached`. A client agent then keeps the response current for minutes,
     /// for each host of clients.
     pub fn asks_cache(&self, host: &str, node: SocketAddr, question: &str) {
         let question = format!("{host} {question}");
         hold(&self.cached).extend(self.is_agent(node).then_some((node, question)));
     }
 
-    /// How many such answers there may be.
+    /// How many such responses there may be.
     pub fn cached_questions(&self) -> usize {
         hold(&self.cached).len()
     }

@@ -100,10 +100,10 @@ impl Workload for Tokens {
         client.put("/v1/acl/policy", policy).await?;
         if let Some(timeouts) = calm.shared.setup.timeouts {
             let (path, secret) = create(&mut client, json!({"Policies": [{"Name": "agents"}]})).await?;
-            all_answer(calm, &secret, true).await?;
+            all_respond(calm, &secret, true).await?;
             client.call(Method::DELETE, &path, Value::Null).await?;
             calm.world.sleep(timeouts.token_ttl.mul_f64(1.02)).await;
-            all_answer(calm, &secret, false)
+            all_respond(calm, &secret, false)
                 .await
                 .map_err(|reason| format!("A4: acl.token_ttl is over, and {reason}"))?;
         }
@@ -114,9 +114,9 @@ impl Workload for Tokens {
             let life = limits::TOKEN_LIFE_MIN;
             let body = json!({"Policies": [{"Name": "agents"}], "ExpirationTTL": format!("{}s", life.as_secs())});
             let (_, secret) = create(&mut client, body).await?;
-            all_answer(calm, &secret, true).await?;
+            all_respond(calm, &secret, true).await?;
             calm.world.sleep(life.mul_f64(1.02)).await;
-            all_answer(calm, &secret, false)
+            all_respond(calm, &secret, false)
                 .await
                 .map_err(|reason| format!("A3: a token has expired, and {reason}"))?;
             probe!("a token has expired after the faults");
@@ -160,7 +160,7 @@ async fn use_expiring_token(mut client: Client) {
             1 => "/v1/acl/token/self?stale",
             _ => "/v1/acl/token/self",
         };
-        let Reply::Answer { status, .. } = client.send(Method::GET, path, "", SOON).await else { continue };
+        let Reply::Response { status, .. } = client.send(Method::GET, path, "", SOON).await else { continue };
         if !shared.machines.clocks_were_right() {
             return;
         }
@@ -220,7 +220,7 @@ async fn clean_up(client: &mut Client) -> Result<(), String> {
 }
 
 /// Soon every node allows or refuses a request about itself with this token. A cache may first have to be refreshed.
-async fn all_answer(calm: &Calm, secret: &str, allowed: bool) -> Result<(), String> {
+async fn all_respond(calm: &Calm, secret: &str, allowed: bool) -> Result<(), String> {
     let cached = calm.shared.setup.timeouts.map_or(Duration::from_secs(31), |_| Duration::ZERO);
     for node in &calm.nodes {
         // With `async-cache`, only the first request at an agent begins its refresh.
@@ -229,7 +229,7 @@ async fn all_answer(calm: &Calm, secret: &str, allowed: bool) -> Result<(), Stri
         client.http.token = secret.into();
         loop {
             let reply = client.send(Method::GET, "/v1/agent/self", "", SOON).await;
-            let status = if let Reply::Answer { status, .. } = reply { Some(status) } else { None };
+            let status = if let Reply::Response { status, .. } = reply { Some(status) } else { None };
             let wanted = if allowed { 200 } else { 403 };
             let wrong = || format!("{node} answers a request with the token with {reply}, and not {wanted}");
             if !retry.again((status == Some(wanted)).then_some(()).ok_or_else(wrong)).await? {

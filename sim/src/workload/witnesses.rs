@@ -109,13 +109,13 @@ impl Witness {
             select_ok(readers.iter_mut().map(|reader| Box::pin(await_end(reader, &id, created)))).await.ok()?;
             Some(join_all(renewers.iter_mut().map(|own| own.send(Method::PUT, &renewal, "", TIMEOUT))).await)
         };
-        // A server that stalls answers the two writes late, and the next session need not wait for that.
+        // A server that stalls responds to the two writes late, and the next session need not wait for that.
         let replies = match select(pin!(renewing), pin!(join(pushing, ending))).await {
             Either::Left((replies, _)) => replies?,
             Either::Right((_, renewing)) => renewing.await?,
         };
         probe!("a client renews a session whose end it has seen");
-        let is_renewed = replies.iter().any(|reply| matches!(reply, Reply::Answer { status: 200, .. }));
+        let is_renewed = replies.iter().any(|reply| matches!(reply, Reply::Response { status: 200, .. }));
         if is_renewed && !client.shared.restored_since(began) {
             let sentence =
                 format!("session {id} is renewed after a server has shown {} that it has ended", client.player);
@@ -130,7 +130,7 @@ async fn await_end(reader: &mut Client, id: &str, created: u64) -> Result<(), ()
     let path = format!("/v1/session/info/{id}?stale&index={created}&wait=2s");
     match reader.send(Method::GET, &path, "", TIMEOUT).await {
         // A server that has not applied the creation yet has a lower index.
-        Reply::Answer { status: 200, index, body, .. } if index > created && &body[..] == b"[]" => Ok(()),
+        Reply::Response { status: 200, index, body, .. } if index > created && &body[..] == b"[]" => Ok(()),
         _ => Err(()),
     }
 }

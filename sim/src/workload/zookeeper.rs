@@ -1,6 +1,6 @@
 //! Two clients of ZooKeeper's protocol compete for a lock, and hold it for as long as a real client would believe in it.
 //!
-//! They must never rely on it at once, and a server without a quorum must answer no ping (Z3, Z4). The workload
+//! They must never rely on it at once, and a server without a quorum must respond to no ping (Z3, Z4). The workload
 //! `generated` has the other requests of this protocol.
 
 mod locker;
@@ -86,19 +86,19 @@ pub(super) fn servers(client: &Client) -> Vec<SocketAddr> {
 }
 
 async fn has_no_sessions(client: &Client, server: SocketAddr) -> Result<(), String> {
-    let mut answer = String::new();
+    let mut response = String::new();
     let asking = async {
         let mut stream = client.world.net.connect(server).await?;
         stream.write_all(b"mntr").await?;
         stream.flush().await?;
-        stream.read_to_string(&mut answer).await
+        stream.read_to_string(&mut response).await
     };
     client.world.timeout(session::TIMEOUT, asking).await;
-    let is_zero = |name| answer.contains(&format!("zk_{name}\t0\n"));
+    let is_zero = |name| response.contains(&format!("zk_{name}\t0\n"));
     match ["global_sessions", "ephemerals_count", "watch_count"].into_iter().all(is_zero) {
         true => Ok(()),
         false => {
-            Err(format!("Z3: sessions, their nodes or their watches outlive their timeout at {server}: {answer:?}"))
+            Err(format!("Z3: sessions, their nodes or their watches outlive their timeout at {server}: {response:?}"))
         }
     }
 }

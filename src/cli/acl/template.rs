@@ -78,7 +78,7 @@ fn page(name: &str, description: &str, rules: &str) -> String {
     page.finish()
 }
 
-/// The agent itself answers, because the templates are a part of the program.
+/// The agent itself responds, because the templates are a part of the program.
 async fn all(
     cx: &Context,
     http: &HttpFlags,

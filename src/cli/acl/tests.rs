@@ -18,7 +18,7 @@ struct Script {
 impl Runner for Script {
     type Command = goldenscript::Command;
 
-    /// `answer` sets the agent's next answer, and `requests` prints what the agent received. All else is a command
+    /// `answer` sets the agent's next response, and `requests` prints what the agent received. All else is a command
     /// line.
     fn run(
         &mut self,
@@ -27,7 +27,7 @@ impl Runner for Script {
     ) -> Result<String, Box<dyn Error>> {
         let arg = |number: usize| command.args.get(number).map(|arg| split(arg).1).unwrap_or_default();
         match command.name.as_str() {
-            "answer" => self.agent.then_answer(arg(0).parse()?, "", arg(1)),
+            "answer" => self.agent.then_respond(arg(0).parse()?, "", arg(1)),
             "requests" => return Ok(self.agent.requests().join("\n")),
             _ => return Runner::run(&mut self.terminal, command, context),
         }

@@ -201,18 +201,18 @@ async fn serve(
             () = world.sleep(limits::SERVICE_STATUS), if systemd::is_service() => {}
             event = node.next() => match event {
                 Event::Failed(error) => return End::Failed(error),
-                Event::Asked(Ask::Reload(answer)) => {
-                    drop(answer.send(reload(world, flags, &mut config, logs, node).await));
+                Event::Asked(Ask::Reload(responder)) => {
+                    drop(responder.send(reload(world, flags, &mut config, logs, node).await));
                 }
-                Event::Asked(Ask::Leave(answer)) => {
+                Event::Asked(Ask::Leave(responder)) => {
                     let left = node.leave().await;
                     let done = left.is_ok();
-                    let _ = answer.send(left);
+                    let _ = responder.send(left);
                     if done {
                         return End::Left;
                     }
                 }
-                Event::Asked(Ask::Logs(answer)) => drop(answer.send(logs.clone())),
+                Event::Asked(Ask::Logs(responder)) => drop(responder.send(logs.clone())),
             },
             signal = signals.next() => match signal {
                 Signal::Hangup => drop(reload(world, flags, &mut config, logs, node).await),

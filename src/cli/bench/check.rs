@@ -1,8 +1,9 @@
 //! The check: writes rising numbers to keys, continues after errors, and reads every key at the end.
 //!
-//! Only one client writes to a key, and it sends the next number after the last answer. So the key must contain the
-//! last acknowledged number. If there is no answer, the write may be applied now, later or never. Then the client uses
-//! a new key, and the old key may contain either number. The whole value is compared, to find damaged values as well.
+//! Only one client writes to a key, and it sends the next number after the last response. So the key must contain the
+//! last acknowledged number. If there is no response, the write may be applied now, later or never. Then the client
+//! uses a new key, and the old key may contain either number. The whole value is compared, to find damaged values as
+//! well.
 
 use std::collections::BTreeMap;
 use std::io::Write;

@@ -14,7 +14,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::world::{BoxStream, World};
 
-/// A usual answer fits into one read.
+/// A usual response fits into one read.
 const READ: usize = 8 * limits::KIB;
 /// The largest value in base64, and the headers.
 const MAX_REPLY: usize = 2 * limits::MAX_VALUE_CEILING + limits::MAX_HEAD;
@@ -24,7 +24,7 @@ pub struct Connection {
     output: Vec<u8>,
     input: Vec<u8>,
     body: Vec<u8>,
-    /// The agent closes the connection after this answer.
+    /// The agent closes the connection after this response.
     pub closing: bool,
 }
 
@@ -55,8 +55,8 @@ impl Connection {
         &self.body
     }
 
-    /// Sends a request and waits for the answer. After an error, or if the future was dropped, the connection cannot be
-    /// used again.
+    /// Sends a request and waits for the response. After an error, or if the future was dropped, the connection cannot
+    /// be used again.
     pub async fn exchange(&mut self, method: &str, path: &str, common: &Common, body: &[u8]) -> io::Result<Reply<'_>> {
         self.output.clear();
         let Common(common) = common;
@@ -86,7 +86,7 @@ fn malformed(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the reply is {reason}"))
 }
 
-/// The headers of an answer.
+/// The headers of a response.
 #[derive(Debug, PartialEq, Eq)]
 struct Head {
     status: u16,

@@ -188,7 +188,7 @@ impl Client {
     }
 }
 
-/// The kind of an unsuccessful answer.
+/// The kind of an unsuccessful response.
 pub fn refusal(reply: &Reply<'_>) -> String {
     let text = String::from_utf8_lossy(reply.body);
     let line: String = text.trim().lines().next().unwrap_or_default().chars().take(80).collect();
@@ -226,10 +226,10 @@ impl Link {
         Ok(self.connection.insert(connection))
     }
 
-    /// Sends a request and waits for the answer.
+    /// Sends a request and waits for the response.
     ///
     /// # Errors
-    /// The kind of error. The connection is closed, because a part of the answer may still arrive.
+    /// The kind of error. The connection is closed, because a part of the response may still arrive.
     pub async fn exchange(&mut self, method: &str, path: &str, body: &[u8]) -> Result<Reply<'_>, String> {
         self.connect().await.map_err(|_| "cannot connect".to_owned())?;
         let Link { world, connection, alarm, common, .. } = self;

@@ -1,8 +1,8 @@
 //! `quorate bench`: measures the speed of an agent, or checks that it loses no write. It works with every agent that
 //! has Consul's API.
 //!
-//! Each client has its own connection, and sends its next request after the last answer. So the printed latency is what
-//! such a client sees. If the server stands still, there are fewer operations, and one long one for each client.
+//! Each client has its own connection, and sends its next request after the last response. So the printed latency is
+//! what such a client sees. If the server stands still, there are fewer operations, and one long one for each client.
 //!
 //! `load` measures, `check` checks, `report` prints the results, and `connection` is the HTTP client.
 

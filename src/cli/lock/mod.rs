@@ -180,7 +180,7 @@ async fn give_up(
     reason: Option<&Reason>,
 ) -> anyhow::Result<bool> {
     match reason {
-        // The lease is over, and perhaps the agent does not answer.
+        // The lease is over, and perhaps the agent does not respond.
         Some(Reason::Late(_) | Reason::Lost(Loss::RanOut(_))) => return Ok(false),
         // If the hold was revoked, the successor waits for this release, or else for the end of the lease.
         Some(Reason::Lost(Loss::Ended)) => return Ok(held.release().await.unwrap_or(false)),
@@ -194,7 +194,7 @@ async fn give_up(
     if released {
         say(cx, lock, format_args!("Released {key}"))?;
     }
-    // If another client uses the key, or the agent does not answer, the key stays.
+    // If another client uses the key, or the agent does not respond, the key stays.
     if wanted.remove().await.unwrap_or(false) {
         say(cx, lock, format_args!("Deleted the key: nobody uses it"))?;
     }

@@ -96,7 +96,7 @@ async fn wait_for_redirect(listener: &dyn Listener, state: &str) -> anyhow::Resu
     }
 }
 
-/// Answers one request. Returns its parameters if it is the redirect of this login.
+/// Handles one request. Returns its parameters if it is the redirect of this login.
 async fn serve(stream: BoxStream, state: &str) -> Option<Parameters> {
     let redirect = OnceLock::new();
     let respond = |request: Request<Incoming>| {

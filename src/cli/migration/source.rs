@@ -109,7 +109,7 @@ pub trait Source: Sized {
 }
 
 impl Endpoint {
-    /// Connects to the first server that answers.
+    /// Connects to the first server that responds.
     pub(super) async fn connect<S: Source>(&self, world: &World, follows: bool) -> anyhow::Result<S> {
         let mut failures = Vec::new();
         for address in &self.addresses {

@@ -120,9 +120,9 @@ pub async fn run(cx: &mut Context, health: Health) -> anyhow::Result<()> {
 async fn read(client: Http, names: &[String], options: &ReadOptions) -> crate::error::Result<(Vec<Instance>, bool)> {
     let (mut instances, mut has_leader) = (Vec::new(), true);
     for name in names {
-        let answer = client.health_instances(name, &Filter::default(), options).await?;
-        has_leader &= answer.known_leader;
-        instances.extend(answer.data.into_iter().map(Instance::of));
+        let response = client.health_instances(name, &Filter::default(), options).await?;
+        has_leader &= response.known_leader;
+        instances.extend(response.data.into_iter().map(Instance::of));
     }
     Ok((instances, has_leader))
 }

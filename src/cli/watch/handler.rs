@@ -40,7 +40,7 @@ pub struct Post {
     pub method: Method,
     /// Additional headers.
     pub headers: HeaderMap,
-    /// The longest time for the answer.
+    /// The longest time for the response.
     pub timeout: Duration,
 }
 
@@ -128,9 +128,9 @@ mod tests {
         block_on(async {
             let agent = Scripted::default();
             let handler = |url: &str| Handler::Post(Box::new(Post::to(agent.world(), url).unwrap()));
-            agent.then_answer(204, "", "");
+            agent.then_respond(204, "", "");
             handler("http://127.0.0.1:9000/hook?x=1").tell(7, "[1]".into()).await.unwrap();
-            agent.then_answer(500, "", "broken");
+            agent.then_respond(500, "", "broken");
             let error = handler("http://[::1]").tell(8, "null".into()).await.unwrap_err();
             assert_eq!(error.to_string(), "the handler failed: [::1]:80 answered 500: broken");
             assert_eq!(agent.requests(), ["POST /hook?x=1 index=7 [1]\n", "POST / index=8 null\n"]);

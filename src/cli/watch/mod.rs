@@ -82,7 +82,7 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
     if let Some(Handler::Script(script)) = &mut handler {
         script.variables.extend(watch.http.variables(cx)?);
     }
-    // Later, a watch waits for an agent that does not answer. At the start it fails, because the address may be wrong.
+    // Later, a watch waits for an agent that does not respond. At the start it fails, because the address may be wrong.
     http.leader().await?;
     let ended = (cx.ended)();
     let follow = async {

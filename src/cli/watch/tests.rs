@@ -5,19 +5,19 @@ use std::process::ExitCode;
 use crate::cli::fake::scripted::{Act, Scripted, bookmark, changes, head, record};
 use crate::cli::tests::Terminal;
 
-/// The handler's answer after success.
+/// The handler's response after success.
 const OK: (u16, &str, &str) = (200, "", "");
 
-/// Runs a watch with a handler. `answers` are the answers of the agent and of the handler, in order. Returns the
+/// Runs a watch with a handler. `responses` are the responses of the agent and of the handler, in order. Returns the
 /// requests after the first one, standard output and standard error.
-fn watch(args: &[&str], answers: &[(u16, &str, &str)]) -> (Vec<String>, String, String) {
+fn watch(args: &[&str], responses: &[(u16, &str, &str)]) -> (Vec<String>, String, String) {
     let agent = Scripted::default();
-    agent.then_answer(200, "", "\"127.0.0.1:8300\"");
-    for (status, headers, body) in answers {
-        agent.then_answer(*status, headers, body);
+    agent.then_respond(200, "", "\"127.0.0.1:8300\"");
+    for (status, headers, body) in responses {
+        agent.then_respond(*status, headers, body);
     }
     // In the end the handler fails, which ends the watch.
-    agent.then_answer(500, "", "enough");
+    agent.then_respond(500, "", "enough");
     let args = [&["watch", "-http-handler=http://127.0.0.1:9000/h"], args].concat();
     let (out, err, code) = Terminal::at(agent.world()).run(&args);
     assert_eq!(code, ExitCode::FAILURE);
@@ -124,19 +124,19 @@ fn each_event_is_told_once() {
 #[test]
 fn what_is_refused_at_first_ends_it() {
     let agent = Scripted::default();
-    agent.then_answer(200, "", "\"\"");
-    agent.then_answer(400, "", "No such name");
+    agent.then_respond(200, "", "\"\"");
+    agent.then_respond(400, "", "No such name");
     let (out, err, code) = Terminal::at(agent.world()).run(&["watch", "-type=checks", "-service=odd", "cat"]);
     let says = "Error! 127.0.0.1:8500 answered 400: No such name\n";
     assert_eq!((out.as_str(), err.as_str(), code), ("", says, ExitCode::FAILURE));
 }
 
 /// The same as [`watch`], for the event stream.
-fn events(args: &[&str], answers: Vec<Vec<Act>>) -> (Vec<String>, String, String) {
+fn events(args: &[&str], responses: Vec<Vec<Act>>) -> (Vec<String>, String, String) {
     let agent = Scripted::default();
-    agent.then_answer(200, "", "\"127.0.0.1:8300\"");
-    answers.into_iter().for_each(|acts| agent.then(acts));
-    agent.then_answer(410, "X-Quorate-Oldest: 40\r\n", "too old");
+    agent.then_respond(200, "", "\"127.0.0.1:8300\"");
+    responses.into_iter().for_each(|acts| agent.then(acts));
+    agent.then_respond(410, "X-Quorate-Oldest: 40\r\n", "too old");
     let args = [&["watch", "-type=events"], args].concat();
     let (out, err, code) = Terminal::at(agent.world()).run(&args);
     assert_eq!(code, ExitCode::FAILURE);
@@ -163,7 +163,7 @@ fn events_are_printed_as_they_come_until_some_are_gone() {
 
 #[test]
 fn a_handler_is_told_of_changes_alone_and_of_each() {
-    // The handler's answers come between those of the agent.
+    // The handler's responses come between those of the agent.
     let stream = vec![
         head(5),
         record(&bookmark(5)),

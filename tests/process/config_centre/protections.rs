@@ -94,8 +94,8 @@ fn a_terminal_shows_a_merge_and_asks() {
     desk.write("in/a", "one\n2\n3\n");
     desk.kv("push -draft=d in app");
     desk.agent.put("/v1/kv/app/a", "1\n2\nthree\n");
-    for (answer, expected) in [("\n", "1\n2\nthree\n"), ("y\n", "one\n2\nthree\n")] {
-        desk.write("answer", answer);
+    for (response, expected) in [("\n", "1\n2\nthree\n"), ("y\n", "one\n2\nthree\n")] {
+        desk.write("answer", response);
         let mut script = Command::new("script");
         script.args(["-qc", &format!("'{}' kv draft publish app/ d", program().display()), "/dev/null"]);
         script.env("QUORATE_HTTP_ADDR", desk.agent.http.to_string()).env("NO_COLOR", "1");

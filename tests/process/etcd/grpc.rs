@@ -44,8 +44,8 @@ fn what_a_request_unpacks_to_has_the_limits_of_a_request() {
     etcd.token_with("");
     let put = |token, encoding, length| {
         let headers = [("Content-Type", "application/grpc"), ("Grpc-Encoding", encoding), ("Token", token)];
-        let answer = request(etcd.port, "POST", "/etcdserverpb.KV/Put", &headers, &compressed_put(length)).unwrap();
-        answer.header("Grpc-Message").map(String::from)
+        let response = request(etcd.port, "POST", "/etcdserverpb.KV/Put", &headers, &compressed_put(length)).unwrap();
+        response.header("Grpc-Message").map(String::from)
     };
     assert_eq!(put("root", "gzip", 1_500_000), None);
     assert_eq!(etcd.call("kv/range", json!({"key": "YQ=="}))["kvs"][0]["value"], "eHh4".repeat(500_000));

@@ -41,9 +41,9 @@ impl Etcd {
     /// Begins a call for `job`, and waits until it has put or found its key.
     fn enqueue(&self, path: &str, lease: i64, value: &str) -> impl Iterator<Item = Value> + use<> {
         let (before, key) = (self.applied(), format!("job/{}{:x}", if lease < 0 { "-" } else { "" }, lease.abs()));
-        let answer = self.begin(path, &[json!({"name": encoded("job"), "lease": lease, "value": encoded(value)})]);
+        let response = self.begin(path, &[json!({"name": encoded("job"), "lease": lease, "value": encoded(value)})]);
         wait_until("the key", || self.applied() > before && self.queue().contains(&key));
-        answer
+        response
     }
 
     fn lock(&self, lease: i64) -> impl Iterator<Item = Value> + use<> {

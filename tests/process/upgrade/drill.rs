@@ -1,6 +1,7 @@
 //! A client agent and a datacenter that have followed a declared drill under an earlier version can stay, or go back.
 //!
-//! `write_followed_drill` in `tests/upgrade/directories.py` tells their story. The key `cluster` says who answers for dc1.
+//! `write_followed_drill` in `tests/upgrade/directories.py` tells their story. The key `cluster` says who responds for
+//! dc1.
 
 use std::fs;
 use std::path::Path;

@@ -24,18 +24,18 @@ fn stored_cluster() -> Cluster {
 
 /// Each running server has this cluster version, the data and the responses of the release, and the same digest.
 fn check(cluster: &Cluster, version: u8) {
-    let answers: Map<String, Value> =
+    let responses: Map<String, Value> =
         serde_json::from_slice(&fs::read(cluster.dir().join("answers.json")).unwrap()).unwrap();
     for (number, server) in &cluster.agents {
         let client = cluster.at(*number);
         wait_for("the new cluster version", version, || client.get("/v1/operator/cluster")["Version"].take());
-        for (path, then) in &answers {
+        for (path, then) in &responses {
             let now = client.get(&format!("/v1/{path}"));
             assert!(still_says(&now, then), "s{number} {path}\nthen {then:#}\nnow {now:#}");
         }
         repeat_writes(server, &cluster.dir().join("writes"));
     }
-    // It changes no key, so the answers stay true.
+    // It changes no key, so the responses stay true.
     cluster.clients()[0].put("/v1/catalog/register", r#"{"Node": "new", "Address": "127.0.0.3"}"#);
     cluster.wait_for_one_truth();
     assert_eq!(cluster.peers().len(), 3);

@@ -1,4 +1,5 @@
-//! The calls with which a client agent syncs with a server. `distant.rs` sends them, and `sync_service.rs` answers them.
+//! The calls with which a client agent syncs with a server. `distant.rs` sends them, and `sync_service.rs` handles
+//! them.
 
 use serde::{Deserialize, Serialize};
 
@@ -80,7 +81,7 @@ pub(super) struct UpdateCoordinateRequest {
 pub(super) struct ReadNodeRequest {
     pub sender: Sender,
     pub node: String,
-    /// Whether the server answers from its own state, however old that is.
+    /// Whether the server responds from its own state, however old that is.
     pub stale: bool,
     /// Waits until something on the node has changed after this index. 0 does not wait.
     pub index: u64,
@@ -92,7 +93,7 @@ pub(super) struct ReadNodeRequest {
 pub(super) struct ReadNodeDeltaRequest {
     pub sender: Sender,
     pub node: String,
-    /// A stale read is answered at once. Any other first waits for a change.
+    /// A stale read is served at once. Any other first waits for a change.
     pub stale: bool,
     /// The index and the epoch of the agent's copy.
     pub since: u64,

@@ -35,7 +35,7 @@ impl Distant {
         let (sender, stale) = (self.sender(token), index.is_none());
         let mut request = ReadNodeRequest { sender, node: node.into(), stale, index: index.unwrap_or(0), after: None };
         let mut pages: Option<ReadNodeResponse> = None;
-        for _ in 0..limits::MAX_NODE_ANSWER / limits::NODE_PAGE {
+        for _ in 0..limits::MAX_NODE_RESPONSE / limits::NODE_PAGE {
             let wait = if request.index == 0 { Default::default() } else { limits::LOOK_INTERVAL };
             let timeout = wait + limits::SYNC_TIMEOUT;
             let response = self.background.invoke::<ReadNode>(&request, timeout, Retry::UntilLeaderWait).await;
@@ -50,7 +50,7 @@ impl Distant {
         }
         Err(SyncError::Refused(format!(
             "node {node} has more than {} MiB in the catalog: register fewer checks, or lower their OutputMaxSize",
-            limits::MAX_NODE_ANSWER / limits::MIB
+            limits::MAX_NODE_RESPONSE / limits::MIB
         )))
     }
 }

@@ -97,17 +97,17 @@ async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
     let Some(job) = http.kv_get(&call.job(), &ReadOptions::default()).await?.data else { return Ok(()) };
     let job: Job = decode::read(&job.value, Unknown::Ignored).map_err(unreadable)?;
     let (words, input) = words(&job, |line| users_shell_command(&own.world, line)).map_err(Error::Request)?;
-    let mut answers = Answers { http, node: &own.node, call, printed: 0 };
+    let mut responses = ResponseSender { http, node: &own.node, call, printed: 0 };
     // After a restart the agent gets the event again.
-    let begun = answers.http.kv_get(&answers.key(Word::Begins, 0), &ReadOptions::default()).await?.data.is_some();
-    if begun || !answers.say(Word::Begins, 0, Bytes::new()).await {
+    let begun = responses.http.kv_get(&responses.key(Word::Begins, 0), &ReadOptions::default()).await?.data.is_some();
+    if begun || !responses.say(Word::Begins, 0, Bytes::new()).await {
         return Ok(());
     }
-    tracing::info!(?words, session = answers.call.session, "runs a remote command");
+    tracing::info!(?words, session = responses.call.session, "runs a remote command");
     let heartbeat = Duration::from_nanos(job.wait.max(0).unsigned_abs());
     let heartbeat = heartbeat.clamp(limits::EXEC_HEARTBEAT_MIN, limits::EXEC_HEARTBEAT_MAX);
-    if let Some(code) = run(&own.world, &mut answers, &words, input, heartbeat).await {
-        answers.say(Word::Ended, 0, code.to_string().into()).await;
+    if let Some(code) = run(&own.world, &mut responses, &words, input, heartbeat).await {
+        responses.say(Word::Ended, 0, code.to_string().into()).await;
     }
     Ok(())
 }
@@ -133,7 +133,7 @@ fn words(job: &Job, shell: impl Fn(&str) -> Vec<String>) -> Result<(Vec<String>,
 /// Runs a program and sends its output. Returns the exit code, or `None` if nobody waits for it.
 async fn run(
     world: &World,
-    answers: &mut Answers<'_>,
+    responses: &mut ResponseSender<'_>,
     words: &[String],
     input: Bytes,
     heartbeat: Duration,
@@ -142,7 +142,7 @@ async fn run(
         Ok(program) => program,
         Err(error) => {
             let name = words.first().map(String::as_str).unwrap_or_default();
-            return answers.print(format!("cannot run {name:?}: {error}\n").into()).await.then_some(FAILED);
+            return responses.print(format!("cannot run {name:?}: {error}\n").into()).await.then_some(FAILED);
         }
     };
     let mut printed = 0;
@@ -154,23 +154,23 @@ async fn run(
                     let most = limits::EXEC_OUTPUT / limits::MIB;
                     let reason =
                         format!("\nended, because it has printed more than {most} MiB: have it write to a file\n");
-                    return answers.print(reason.into()).await.then_some(FAILED);
+                    return responses.print(reason.into()).await.then_some(FAILED);
                 }
                 // Dropping the program kills it.
-                if !answers.print(text).await {
+                if !responses.print(text).await {
                     tracing::info!(?words, "kills a remote command, because nobody waits for it");
                     return None;
                 }
             }
             Ok(None) => break,
-            Err(error) => return answers.print(format!("\n{error}\n").into()).await.then_some(FAILED),
+            Err(error) => return responses.print(format!("\n{error}\n").into()).await.then_some(FAILED),
         }
     }
     // A program that has redirected its output can run much longer.
     loop {
         match world.timeout(heartbeat, program.end()).await {
             Some(ended) => return Some(ended.map_or(FAILED, |code| code.unwrap_or(SIGNALLED))),
-            None if answers.print(Bytes::new()).await => {}
+            None if responses.print(Bytes::new()).await => {}
             None => {
                 tracing::info!(?words, "kills a remote command, because nobody waits for it");
                 return None;
@@ -199,8 +199,8 @@ async fn prints(world: &World, program: &mut Box<dyn Program>, silence: Duration
     Ok(Some(text.freeze()))
 }
 
-/// Sends answers to `quorate exec`.
-struct Answers<'a> {
+/// Sends responses to `quorate exec`.
+struct ResponseSender<'a> {
     http: Http,
     node: &'a str,
     call: Call,
@@ -208,7 +208,7 @@ struct Answers<'a> {
     printed: u64,
 }
 
-impl Answers<'_> {
+impl ResponseSender<'_> {
     fn key(&self, word: Word, number: u64) -> String {
         self.call.key(self.node, word, number)
     }

@@ -118,7 +118,7 @@ impl Files {
                 Some((item, None)) => drop(kept.remove(&item)),
                 None => {
                     whole = false;
-                    // Nobody got an answer that these registrations are stored.
+                    // Nobody got a response that these registrations are stored.
                     tracing::warn!(
                         path = %self.dir.join(LIST).display(),
                         "a stored registration is incomplete or damaged, and is ignored"

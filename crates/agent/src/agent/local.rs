@@ -1,6 +1,6 @@
 //! The services and checks of this node, with their definitions and results.
 //!
-//! [`Local`] is a value without a clock, a disk or a network. Its caller tells it what happens and when. It answers
+//! [`Local`] is a value without a clock, a disk or a network. Its caller tells it what happens and when. It says
 //! which checks to run ([`Local::due`]) and what to send to the cluster ([`Local::unsent`]).
 //!
 //! As in the catalog, ids that differ only in case are the same.
@@ -489,8 +489,8 @@ impl Local {
     pub fn remember(&mut self, states: BTreeMap<String, (Status, String)>, now: Instant) {
         for (id, (status, output)) in states {
             if let Some(own) = self.checks.get_mut(&id) {
-                // A report is stored with the registration before the program gets its answer, and in the states only a
-                // moment later. So a difference means that the registration is newer.
+                // A report is stored with the registration before the program gets its response, and in the states only
+                // a moment later. So a difference means that the registration is newer.
                 let reported = own.source == Source::Program && matches!(own.work, Work::Report { .. });
                 let (status, output) = match own.check.status {
                     newer if reported && newer != status => (newer, String::new()),

@@ -40,7 +40,7 @@ use crate::store::{
     AccessError, AuthorizedStore, Caller, Confirm, Consistency, ReadOptions, ReadResult, Scope, WriteError,
 };
 
-/// Answers the agents on one server.
+/// Responds to the agents on one server.
 pub struct SyncService {
     store: AuthorizedStore,
     context: Arc<Context>,
@@ -104,20 +104,20 @@ impl SyncService {
         SyncService { store, context, max_request, coordinates, unsent }
     }
 
-    /// Answers `SyncCatalog`.
-    pub async fn answer_sync(&self, body: &[u8]) -> Result<Bytes> {
+    /// Handles `SyncCatalog`.
+    pub async fn handle_sync_catalog(&self, body: &[u8]) -> Result<Bytes> {
         let request = self.decode::<SyncCatalog>(body)?;
         SyncCatalog::encode_response(&Response::new(self.write(request).await)?)
     }
 
-    /// Answers `ReadNode`.
-    pub async fn answer_read(&self, body: &[u8]) -> Result<Bytes> {
+    /// Handles `ReadNode`.
+    pub async fn handle_read_node(&self, body: &[u8]) -> Result<Bytes> {
         let page = self.read(self.decode::<ReadNode>(body)?, Some(limits::NODE_PAGE)).await;
         self.charged(ReadNode::encode_response(&Response::new(page)?)?)
     }
 
-    /// Answers `ReadNodeDelta`.
-    pub async fn answer_delta(&self, body: &[u8]) -> Result<Bytes> {
+    /// Handles `ReadNodeDelta`.
+    pub async fn handle_read_node_delta(&self, body: &[u8]) -> Result<Bytes> {
         let response = self.read_delta(self.decode::<ReadNodeDelta>(body)?).await;
         self.charged(ReadNodeDelta::encode_response(&Response::new(response)?)?)
     }
@@ -129,8 +129,8 @@ impl SyncService {
         Ok(Bytes::from_owner(Unsent { body, _permit }))
     }
 
-    /// Answers `UpdateCoordinate`.
-    pub async fn answer_coordinate(&self, body: &[u8]) -> Result<Bytes> {
+    /// Handles `UpdateCoordinate`.
+    pub async fn handle_update_coordinate(&self, body: &[u8]) -> Result<Bytes> {
         let request = self.decode::<UpdateCoordinate>(body)?;
         UpdateCoordinate::encode_response(&Response::new(self.place(request).await)?)
     }
@@ -162,7 +162,7 @@ impl SyncService {
             if request.id.is_some_and(|id| id.sequence == 0 || id.acknowledged_below > id.sequence) {
                 return Err(Failure::refused(400, "Invalid request id"));
             }
-            // Consul answers 500 to an invalid registration.
+            // Consul responds with 500 to an invalid registration.
             let command =
                 validated(request.command, caller.datacenter()).map_err(|reason| Failure::refused(500, reason))?;
             match self.store.writer(&caller).with_request(request.id.map(Into::into)).sync(command).await {
@@ -234,9 +234,9 @@ impl SyncService {
             };
             let [services, checks] =
                 node_scopes(node).map(|scope| Box::pin(self.store.read(&caller, &options, scope, evaluate)));
-            let answer = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
-            let (catalog, authorizer) = answer.value.ok_or_else(|| Error::Bug("a catalog is always there".into()))?;
-            Ok((Seen { index: answer.index, epoch: answer.epoch, catalog }, authorizer))
+            let response = if index == 0 { services.await? } else { select(services, checks).await.factor_first().0? };
+            let (catalog, authorizer) = response.value.ok_or_else(|| Error::Bug("a catalog is always there".into()))?;
+            Ok((Seen { index: response.index, epoch: response.epoch, catalog }, authorizer))
         };
         let path = format!("/v1/catalog/node-services/{}{query}", utf8_percent_encode(node, NON_ALPHANUMERIC));
         let (seen, authorizer) = self.audited(&caller, "GET", &path, pin!(reading)).await?;
@@ -293,7 +293,7 @@ impl SyncService {
             .into_view())
     }
 
-    /// Runs a blocking read here. While this server lags, the other servers answer it.
+    /// Runs a blocking read here. While this server lags, the other servers respond to it.
     async fn here_or_remote<T, H: Future<Output = T>, R: Future<Output = T>>(
         &self,
         here: impl Fn() -> H,

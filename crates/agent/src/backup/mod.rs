@@ -263,8 +263,8 @@ impl BackupScheduler {
     }
 
     async fn read(&self, consistency: Consistency) -> Result<Box<Backup>> {
-        let answer = self.store.backup(&ReadOptions { consistency, ..ReadOptions::default() }).await?;
-        answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))
+        let response = self.store.backup(&ReadOptions { consistency, ..ReadOptions::default() }).await?;
+        response.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))
     }
 
     fn directory(&self, cluster: Uuid) -> BackupDirectory {

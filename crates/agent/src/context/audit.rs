@@ -16,13 +16,13 @@ use crate::world::Instant;
 /// The status of a request that was refused for its token.
 const FORBIDDEN: u16 = 403;
 
-/// The status of a request that ends without an answer, as nginx logs it. A write may have been done.
+/// The status of a request that ends without a response, as nginx logs it. A write may have been done.
 const CANCELLED: u16 = 499;
 
 /// The routes that name a token in their path.
 const TOKEN_ROUTE: &str = "/v1/acl/token/";
 
-/// A request that is written to the audit log after it is answered or cancelled.
+/// A request that is written to the audit log after it is completed or cancelled.
 pub struct Audited(Option<Pending>);
 
 struct Pending {
@@ -93,7 +93,7 @@ impl Context {
 }
 
 impl Audited {
-    /// Writes the record, with the duration of the answer and the status that it has, or would have, in HTTP.
+    /// Writes the record, with the duration of the response and the status that it has, or would have, in HTTP.
     pub fn end(mut self, status: u16) {
         self.0.take().into_iter().for_each(|pending| pending.write(status));
     }

@@ -32,7 +32,7 @@ impl Context {
         Ok(authorizer)
     }
 
-    /// Whether etcd's `auth enable` applies to a caller. Only servers answer such requests.
+    /// Whether etcd's `auth enable` applies to a caller. Only servers serve such requests.
     pub fn requires_login(&self, caller: &Caller) -> bool {
         matches!(&self.backend, Backend::Server(store) if store.requires_login(caller))
     }

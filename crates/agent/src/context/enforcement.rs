@@ -20,7 +20,7 @@ use crate::world::World;
 const MARKER: &str = "agent/acl-enforced";
 
 pub(super) struct Enforcement {
-    /// Empty until a server has answered.
+    /// Empty until a server has responded.
     enforced: OnceLock<AtomicBool>,
     /// `None` if the node stores nothing.
     marker: Option<PathBuf>,
@@ -93,7 +93,7 @@ pub(super) async fn follow(context: Arc<Context>, token_ttl: Duration) {
     let polling = async {
         let mut persisted = matches!(enforcement.is_marked(world).await, Ok(true));
         loop {
-            let answered = enforcement.refresh(carrier).await.is_ok();
+            let responded = enforcement.refresh(carrier).await.is_ok();
             if let Some(enforced) = enforcement.get().filter(|enforced| *enforced != persisted) {
                 persisted = enforced;
                 if let Some(marker) = &enforcement.marker
@@ -107,7 +107,7 @@ pub(super) async fn follow(context: Arc<Context>, token_ttl: Duration) {
                     );
                 }
             }
-            world.sleep(if answered { interval } else { limits::ENFORCEMENT_RETRY }).await;
+            world.sleep(if responded { interval } else { limits::ENFORCEMENT_RETRY }).await;
         }
     };
     tokio::select! {

@@ -77,7 +77,7 @@ pub struct Context {
     stopping: watch::Receiver<bool>,
 }
 
-/// What answers the requests for the cluster's data.
+/// What serves the requests for the cluster's data.
 pub enum Backend {
     Server(AuthorizedStore),
     /// A client agent forwards them.

@@ -1,7 +1,7 @@
 //! Resolves tokens in the primary datacenter, for a server of a secondary one that gets no copy of them (D4).
 //!
-//! The server then acts like a client agent of the primary datacenter: it asks about each token, and caches the answer
-//! for `acl.token_ttl`.
+//! The server then acts like a client agent of the primary datacenter: it asks about each token, and caches the
+//! response for `acl.token_ttl`.
 
 use std::fmt;
 use std::sync::Arc;

@@ -1,5 +1,5 @@
 //! The calls with which a client agent asks a server for the permissions of a token. `token_cache.rs` caches the
-//! answers.
+//! responses.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use crate::secret::Secret;
 use crate::state::State;
 use crate::store::{AuthorizedStore, ReadOptions};
 
-/// The last resort, when no server has answered [`ResolveToken`] at once. The server waits for its first tokens and for a
-/// linearizable read.
+/// The last resort, when no server has responded to [`ResolveToken`] at once. The server waits for its first tokens and
+/// for a linearizable read.
 struct RightsCall;
 
 impl TypedCall for RightsCall {
@@ -51,7 +51,7 @@ stored!(PermissionsResponse, "rights of a token", version 1);
 #[derive(Debug, Serialize, Deserialize)]
 struct ResolveTokenRequest {
     secret: Secret,
-    /// Whether the server answers from its own state, however old that is.
+    /// Whether the server responds from its own state, however old that is.
     stale: bool,
     /// Always true, because a server of 0.5.0 otherwise leaves out [`ResolveTokenResponse::life`] and rules about znodes.
     #[serde(default)]
@@ -126,8 +126,8 @@ async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result
     if is_unknown { store.unchecked().require_data().await } else { Ok(()) }
 }
 
-/// Answers [`CallType::Rights`].
-pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
+/// Handles [`CallType::Rights`].
+pub async fn handle(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     let PermissionsRequest(Secret(secret)) = RightsCall::decode_request(question)?;
     store.wait_for_acl().await?;
     let permissions = |state: &State| store.access().permissions(state, &secret).ok();
@@ -136,7 +136,7 @@ pub async fn answer(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
     RightsCall::encode_response(&PermissionsResponse(permissions.value.flatten()))
 }
 
-/// Answers [`CallType::ResolveToken`].
+/// Handles [`CallType::ResolveToken`].
 pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     let ResolveTokenRequest { secret: Secret(secret), stale, datacenter, .. } = ResolveToken::decode_request(request)?;
     if !stale && !store.catch_up().await {

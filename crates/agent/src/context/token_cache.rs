@@ -34,7 +34,7 @@ pub(super) struct TokenCache {
 /// Both maps are by secret.
 #[derive(Default)]
 struct Tables {
-    /// The last response, with the time of its request. That a token is unknown counts only while no server answers,
+    /// The last response, with the time of its request. That a token is unknown counts only while no server responds,
     /// because the token can be created at any moment.
     cached: BTreeMap<String, (Instant, Resolution)>,
     /// The secrets of `cached` in the order of eviction: whether the token is known, and the time. Unknown tokens go first,
@@ -73,7 +73,7 @@ impl TokenCache {
     /// The permissions of a token. `resolve` asks the servers.
     ///
     /// # Errors
-    /// No token has this secret, or no server answers and the down policy needs a cached answer.
+    /// No token has this secret, or no server responds and the down policy needs a cached response.
     pub async fn permissions<F, R>(
         self: &Arc<Self>,
         secret: &str,

@@ -1,10 +1,10 @@
-//! A cache of answers for requests with `?cached`.
+//! A cache of responses for requests with `?cached`.
 //!
-//! An answer stays in the cache as long as clients ask for it from time to time. Meanwhile a blocking query at a server
-//! keeps it up to date. So clients get it at once, and also when no server answers. `Age` says how old it can be.
-//! Answers without an index cannot be waited for, and are read again every few seconds.
+//! A response stays in the cache as long as clients ask for it from time to time. Meanwhile a blocking query at a
+//! server keeps it up to date. So clients get it at once, and also when no server responds. `Age` says how old it can
+//! be. Responses without an index cannot be waited for, and are read again every few seconds.
 //!
-//! Only requests with `?cached` get answers from the cache.
+//! Only requests with `?cached` get responses from the cache.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -27,14 +27,14 @@ use crate::opaque::{Opaque, WeakOpaque};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, Task};
 
-/// Whether the answer was in the cache: `HIT` or `MISS`.
+/// Whether the response was in the cache: `HIT` or `MISS`.
 const X_CACHE: HeaderName = HeaderName::from_static("x-cache");
 
 /// Parameters that do not change what is asked.
 const ASIDE: [&str; 3] = ["cached", "index", "wait"];
 
-/// The cached answers of this host.
-pub struct AnswerCache {
+/// The cached responses of this host.
+pub struct ResponseCache {
     inner: Arc<Inner>,
 }
 
@@ -45,7 +45,7 @@ struct Inner {
     room: Arc<Semaphore>,
 }
 
-/// An answer in the cache, or one that is being read.
+/// A response in the cache, or one that is being read.
 struct Entry {
     known: watch::Receiver<Known>,
     /// When a client last asked for it.
@@ -72,18 +72,18 @@ impl Drop for Entry {
 /// What the cache knows about a question.
 #[derive(Clone, Default)]
 enum Known {
-    /// No server has answered yet.
+    /// No server has responded yet.
     #[default]
     Nothing,
-    /// The newest answer, and since when no server has confirmed it.
-    Answer(Arc<Answer>, Option<Instant>),
+    /// The newest response, and since when no server has confirmed it.
+    Cached(Arc<CachedResponse>, Option<Instant>),
     /// The error of a server, or of the connection. It is not cached.
-    Failed(Result<Arc<Answer>>),
-    /// The answer is too large for the cache.
+    Failed(Result<Arc<CachedResponse>>),
+    /// The response is too large for the cache.
     TooLarge,
 }
 
-struct Answer {
+struct CachedResponse {
     head: response::Parts,
     body: Bytes,
     index: u64,
@@ -93,12 +93,12 @@ struct Answer {
     _room: Vec<OwnedSemaphorePermit>,
 }
 
-/// How old an answer may be, from `Cache-Control`.
+/// How old a response may be, from `Cache-Control`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Age {
-    /// The largest age. Zero means that a server must answer.
+    /// The largest age. Zero means that a server must respond.
     most: Option<Duration>,
-    /// The largest age if no server answers.
+    /// The largest age if no server responds.
     without_server: Option<Duration>,
 }
 
@@ -128,20 +128,20 @@ impl Age {
     }
 }
 
-impl AnswerCache {
+impl ResponseCache {
     /// An empty cache for so many KiB.
-    pub fn with_capacity(kib: usize) -> AnswerCache {
-        let (entries, room) = (Mutex::new(Lru::counting(limits::KEPT_ANSWERS)), Arc::new(Semaphore::new(kib)));
-        AnswerCache { inner: Arc::new(Inner { entries, room }) }
+    pub fn with_capacity(kib: usize) -> ResponseCache {
+        let (entries, room) = (Mutex::new(Lru::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
+        ResponseCache { inner: Arc::new(Inner { entries, room }) }
     }
 
-    /// Drops all answers. Queries that wait for one go to a server.
+    /// Drops all responses. Queries that wait for one go to a server.
     pub fn clear(&self) {
-        let evicted = std::mem::replace(&mut *self.inner.entries(), Lru::counting(limits::KEPT_ANSWERS));
+        let evicted = std::mem::replace(&mut *self.inner.entries(), Lru::counting(limits::CACHED_RESPONSES));
         drop(evicted);
     }
 
-    /// Answers from the cache, or asks a server. With an index, it waits for a newer answer, but not longer than
+    /// Responds from the cache, or asks a server. With an index, it waits for a newer response, but not longer than
     /// `wait`.
     ///
     /// # Errors
@@ -161,7 +161,7 @@ impl AnswerCache {
                 response = self.respond(forwarder, &head, age, (index, wait)) => return response,
             }
             probe!("the servers' data is replaced during a cached query");
-            // The client's index is one of the replaced data, so any answer is newer.
+            // The client's index is one of the replaced data, so any response is newer.
             index = 0;
             head = with(&head, "index=0").unwrap_or(head);
         }
@@ -177,39 +177,41 @@ impl AnswerCache {
         let until = forwarder.now() + wait;
         let mut known = self.inner.follow(forwarder, head);
         let there = match &*known.borrow() {
-            Known::Answer(answer, lost) => Some((answer.clone(), *lost)),
+            Known::Cached(response, lost) => Some((response.clone(), *lost)),
             _ => None,
         };
-        let old = || there.as_ref().map(|(answer, lost)| answer.age(*lost, forwarder));
+        let old = || there.as_ref().map(|(response, lost)| response.age(*lost, forwarder));
         if age.most.is_some_and(|most| most.is_zero() || old().is_some_and(|old| old > most)) {
             let fresh = forwarder.send(head.clone(), Content::nothing()).await;
             let failed = fresh.as_ref().map_or(true, |fresh| fresh.status().is_server_error());
             let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
             probe!(good.is_some(), "stale-if-error answers from the cache");
             return match (&there, good) {
-                (Some((answer, _)), Some(age)) => Ok(answer.given(Some(age))),
+                (Some((response, _)), Some(age)) => Ok(response.given(Some(age))),
                 _ => fresh.map(missed),
             };
         }
-        // Other permissions change an answer without raising its index.
+        // Other permissions change a response without raising its index.
         let mut first = None;
         let newer = |known: &Known| match known {
             Known::Nothing => false,
-            Known::Answer(answer, _) => {
-                index == 0 || answer.index > index || *first.get_or_insert_with(|| answer.body.clone()) != answer.body
+            Known::Cached(response, _) => {
+                index == 0
+                    || response.index > index
+                    || *first.get_or_insert_with(|| response.body.clone()) != response.body
             }
             Known::Failed(_) | Known::TooLarge => true,
         };
-        // After the wait, the newest answer counts, even if it has not changed.
+        // After the wait, the newest response counts, even if it has not changed.
         let waiting = async { known.wait_for(newer).await.is_err() };
-        // An unchanged answer would make the client ask again at once, and evict the entry of the next one.
+        // An unchanged response would make the client ask again at once, and evict the entry of the next one.
         if forwarder.world().timeout(until.since(forwarder.now()), waiting).await == Some(true) {
             let rest = with(head, &format!("wait={}ms", until.since(forwarder.now()).as_millis().max(1)));
             return forwarder.send(rest.unwrap_or_else(|| head.clone()), Content::nothing()).await.map(missed);
         }
         let cached = known.borrow().clone();
         match cached {
-            Known::Answer(answer, lost) => Ok(answer.given(there.is_some().then(|| answer.age(lost, forwarder)))),
+            Known::Cached(response, lost) => Ok(response.given(there.is_some().then(|| response.age(lost, forwarder)))),
             Known::Failed(refusal) => refusal.map(|refusal| refusal.given(None)),
             Known::Nothing | Known::TooLarge => forwarder.send(head.clone(), Content::nothing()).await.map(missed),
         }
@@ -221,7 +223,7 @@ impl Inner {
         self.entries.locked()
     }
 
-    /// What the cache knows about a question. If the question is new, a task begins to keep its answer up to date.
+    /// What the cache knows about a question. If the question is new, a task begins to keep its response up to date.
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
         let question = question(head, &ASIDE);
         let mut entries = self.entries();
@@ -271,7 +273,7 @@ async fn keep(
     }
 }
 
-/// Keeps an answer up to date until clients no longer ask for it, or a server refuses it.
+/// Keeps a response up to date until clients no longer ask for it, or a server refuses it.
 async fn refresh(
     inner: &Weak<Inner>,
     forwarder: &Forwarder,
@@ -279,10 +281,10 @@ async fn refresh(
     head: &Parts,
     known: &watch::Sender<Known>,
 ) {
-    // After a failure or an outage the query does not wait, to notice soon when a server answers again.
+    // After a failure or an outage the query does not wait, to notice soon when a server responds again.
     let mut index = 0;
     while let Some(here) = inner.upgrade() {
-        let lost = matches!(&*known.borrow(), Known::Answer(_, Some(_)));
+        let lost = matches!(&*known.borrow(), Known::Cached(_, Some(_)));
         if !lost && !here.is_wanted(question, forwarder.now()) {
             break;
         }
@@ -293,7 +295,7 @@ async fn refresh(
         let before = known.borrow().clone();
         let outdated = async {
             match &before {
-                Known::Answer(answer, _) if index > 0 => forwarder.inner.health.recovered_since(answer.asked).await,
+                Known::Cached(response, _) if index > 0 => forwarder.inner.health.recovered_since(response.asked).await,
                 _ => std::future::pending().await,
             }
         };
@@ -307,17 +309,17 @@ async fn refresh(
             next = read(forwarder, &room, request) => next,
         };
         let pause = match (next, before) {
-            (Known::Answer(answer, lost), _) => {
-                // An index of 1 means that a query cannot wait for this answer.
-                index = if answer.index > 1 { answer.index } else { 0 };
-                known.send_replace(Known::Answer(answer, lost));
+            (Known::Cached(response, lost), _) => {
+                // An index of 1 means that a query cannot wait for this response.
+                index = if response.index > 1 { response.index } else { 0 };
+                known.send_replace(Known::Cached(response, lost));
                 if index == 0 { limits::KEPT_AGAIN } else { Duration::ZERO }
             }
-            (Known::Failed(reason), Known::Answer(answer, lost))
+            (Known::Failed(reason), Known::Cached(response, lost))
                 if reason.as_ref().map_or(true, |reason| reason.is_passing()) =>
             {
                 probe!("a cached answer outlasts a failed refresh");
-                known.send_replace(Known::Answer(answer, lost.or(Some(forwarder.now()))));
+                known.send_replace(Known::Cached(response, lost.or(Some(forwarder.now()))));
                 index = 0;
                 limits::TELL_AGAIN
             }
@@ -337,10 +339,10 @@ async fn refresh(
 async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> Known {
     let asked = forwarder.now();
     let (head, mut frames) = match forwarder.send(request, Content::nothing()).await {
-        Ok(answer) => answer.into_parts(),
+        Ok(response) => response.into_parts(),
         Err(error) => return Known::Failed(Err(error)),
     };
-    // All entries can be read at once, so an answer takes its room while it arrives.
+    // All entries can be read at once, so a response takes its room while it arrives.
     let (is_success, mut body, mut permits, mut kib) = (head.status.is_success(), Vec::new(), Vec::new(), 0);
     while let Some(frame) = frames.frame().await {
         match frame {
@@ -349,7 +351,7 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
                 return Known::Failed(Err(Error::Retry(format!("the answer of a server was cut off: {error}"))));
             }
         }
-        if body.len() > limits::KEPT_ANSWER {
+        if body.len() > limits::CACHED_RESPONSE_BYTES {
             return Known::TooLarge;
         }
         let more = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX) - kib;
@@ -367,18 +369,19 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
         !is_success || permits.iter().map(OwnedSemaphorePermit::num_permits).sum::<usize>() * 1024 >= body.len(),
         "a cached answer is not charged"
     );
-    let answer = Arc::new(Answer { head, body: body.into_boxed_slice().into(), index, asked, _room: permits });
-    if is_success { Known::Answer(answer, None) } else { Known::Failed(Ok(answer)) }
+    let response =
+        Arc::new(CachedResponse { head, body: body.into_boxed_slice().into(), index, asked, _room: permits });
+    if is_success { Known::Cached(response, None) } else { Known::Failed(Ok(response)) }
 }
 
-impl Answer {
-    /// Whether another server or a later attempt may give a better answer.
+impl CachedResponse {
+    /// Whether another server or a later attempt may give a better response.
     fn is_passing(&self) -> bool {
         self.head.status.is_server_error()
     }
 
-    /// How long ago the answer was certainly the newest. A query fails only long after its server was cut off from the
-    /// leader: the probes show that sooner. And after an outage, a probe can be answered before the query is.
+    /// How long ago the response was certainly the newest. A query fails only long after its server was cut off from
+    /// the leader: the probes show that sooner. And after an outage, a probe can be served before the query is.
     fn age(&self, lost: Option<Instant>, forwarder: &Forwarder) -> Duration {
         let (now, health) = (forwarder.now(), &forwarder.inner.health);
         // In this order, because the outage can end in between.
@@ -388,7 +391,7 @@ impl Answer {
         since.map_or(Duration::ZERO, |since| now.since(since))
     }
 
-    /// A copy for a client. `age` is `None` if the answer was not in the cache.
+    /// A copy for a client. `age` is `None` if the response was not in the cache.
     fn given(&self, age: Option<Duration>) -> Response<Body> {
         debug_assert!(age.is_none() || self.head.status.is_success(), "a refusal was cached");
         let mut response = Response::from_parts(self.head.clone(), Body::from(self.body.clone()));

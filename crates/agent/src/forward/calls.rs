@@ -59,7 +59,7 @@ impl Forwarder {
         C::decode_response(&self.forward(C::TYPE.number(), body, timeout, rule, &is_done).await?)
     }
 
-    /// Sends a call that changes nothing to a server, and returns its answer.
+    /// Sends a call that changes nothing to a server, and returns its response.
     ///
     /// # Errors
     /// The error of the last server.
@@ -97,11 +97,9 @@ fn outcome(response: Result<Bytes, RpcError>, harmless: bool, is_done: IsDone<'_
     match response {
         Ok(body) if is_done(&body) => Outcome::Done(body),
         Ok(refusal) => Outcome::Refused(Ok(refusal)),
-        Err(RpcError::Answered(error @ Error::Retry(_))) => Outcome::Elsewhere(Err(error)),
-        Err(RpcError::Answered(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => {
-            Outcome::Unknown(Err(error))
-        }
-        Err(error @ (RpcError::Answered(_) | RpcError::TooLarge(_))) => Outcome::Refused(Err(error.into())),
+        Err(RpcError::Remote(error @ Error::Retry(_))) => Outcome::Elsewhere(Err(error)),
+        Err(RpcError::Remote(error @ (Error::Unknown(_) | Error::Bug(_)))) if !harmless => Outcome::Unknown(Err(error)),
+        Err(error @ (RpcError::Remote(_) | RpcError::TooLarge(_))) => Outcome::Refused(Err(error.into())),
         Err(error) if error.nothing_was_done() => Outcome::Elsewhere(Err(error.into())),
         Err(error) if harmless => Outcome::Interrupted(error.into()),
         Err(error) => Outcome::Lost(error.into()),

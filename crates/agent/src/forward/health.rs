@@ -1,8 +1,9 @@
 //! Probes the servers that a client agent uses, and ranks them by the result.
 //!
 //! Gossip needs seconds to notice a silent server, and never notices one that is only cut off from the other servers.
-//! A probe is `GET /v1/status/leader`, which servers of every version answer. A bad result closes no connection, because
-//! a slow server looks the same: it makes the agent prefer another server. Only a lasting outage fails reads (`outage.rs`).
+//! A probe is `GET /v1/status/leader`, which servers of every version respond. A bad result closes no connection,
+//! because a slow server looks the same: it makes the agent prefer another server. Only a lasting outage fails reads
+//! (`outage.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
@@ -170,7 +171,7 @@ pub(super) async fn monitor(inner: Opaque<Inner>) {
         inner.generation.observe_cluster(inner.identity.cluster());
         let needed = members.are_needed();
         if !needed {
-            // Each connection ends after its last answer.
+            // Each connection ends after its last response.
             inner.links.locked().clear();
             inner.pool.clear();
         }

@@ -1,17 +1,17 @@
 //! The one way from a client agent to a server, for whole HTTP requests and for calls. A server takes it to another
 //! datacenter (`remote.rs`), and to the other servers while it lags (`relay.rs`).
 //!
-//! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the answers come back the same
-//! way, also if they wait or never end. One connection to each server carries all requests, and another one all calls.
-//! [`Forwarder`] chooses a server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Any server
-//! takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be repeated
-//! (`repetition.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
+//! A client agent has no data. It sends requests as HTTP/2 over a stream of [`rpc`], and the responses come back the
+//! same way, also if they wait or never end. One connection to each server carries all requests, and another one all
+//! calls. [`Forwarder`] chooses a server, and another one if that fails or is cut off (`health.rs`, `attempts.rs`). Any
+//! server takes any request, so it never looks for the leader. Of a request, this module only knows whether it may be
+//! repeated (`repetition.rs`): a call has that in its row of the table, and an HTTP request in its method and path.
 //!
 //! Start with [`Forwarder::send`] and [`Forwarder::invoke`], and on the server with [`Streams::serve`].
-//! [`SharedQueries`] combines equal blocking queries of a host. [`AnswerCache`] caches answers for clients that allow it.
-//! Blocking queries share their polls through `line.rs` and `queries.rs`, and `outage.rs` ends them if no server serves.
-//! Every cache of an agent ends with its generation (`generation.rs`). An agent uses no servers that lack what it has seen
-//! (`witness.rs`).
+//! [`SharedQueries`] combines equal blocking queries of a host. [`ResponseCache`] caches responses for clients that
+//! allow it. Blocking queries share their polls through `line.rs` and `queries.rs`, and `outage.rs` ends them if no
+//! server serves. Every cache of an agent ends with its generation (`generation.rs`). An agent uses no servers that
+//! lack what it has seen (`witness.rs`).
 
 mod attempts;
 pub(crate) mod cache;
@@ -79,7 +79,7 @@ use retry::Rule;
 use suspects::Risk;
 use witness::Witness;
 
-pub use cache::{Age, AnswerCache};
+pub use cache::{Age, ResponseCache};
 pub use health::probe_response;
 pub use question::with as with_parameters;
 pub use relay::{RELAYED, Relay};
@@ -230,7 +230,7 @@ impl Content {
     }
 }
 
-/// Why a request has no answer.
+/// Why a request has no response.
 struct Lost {
     reason: String,
     /// Whether it is certain that nothing was done.
@@ -276,8 +276,8 @@ impl Forwarder {
         Forwarder { _monitor: Arc::new(Monitor(task)), inner, is_background: false }
     }
 
-    /// Sends a request to a server and returns its answer. Tries other servers if nothing was done, or if a second copy
-    /// does no harm: of a read, of a renewal, or of a write with a request id of this agent. A
+    /// Sends a request to a server and returns its response. Tries other servers if nothing was done, or if a second
+    /// copy does no harm: of a read, of a renewal, or of a write with a request id of this agent. A
     /// [`Client`](crate::budget::Client) in the extensions of the head is charged for the queue of another datacenter.
     ///
     /// # Errors
@@ -302,8 +302,8 @@ impl Forwarder {
                     outage.note_refusal(inner.world.clock.now());
                     Outcome::Elsewhere(Ok(refusal))
                 }
-                Ok(answer) if harmless || answer.status().is_success() => Outcome::Done(answer),
-                Ok(answer) if answer.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(answer)),
+                Ok(response) if harmless || response.status().is_success() => Outcome::Done(response),
+                Ok(response) if response.status() == StatusCode::GATEWAY_TIMEOUT => Outcome::Unknown(Ok(response)),
                 Ok(refusal) => Outcome::Refused(Ok(refusal)),
                 Err(Lost { reason, undone: true }) => Outcome::Elsewhere(Err(Error::Retry(reason))),
                 Err(Lost { reason, .. }) if harmless => Outcome::Interrupted(Error::Retry(reason)),
@@ -418,7 +418,7 @@ impl Inner {
         let is_lost = world.fault_point(FaultPoint::ForwardedResponse).await.is_err();
         match sent {
             Ok(_) if is_lost || fault == Some(CallFault::ResponseLost) => lost(false),
-            Ok(answer) => Ok(answer.map(Body::new)),
+            Ok(reply) => Ok(reply.map(Body::new)),
             Err(mut error) => {
                 let undone = error.take_message().is_some() || was_not_read(error.error());
                 Err(Lost {
@@ -456,7 +456,7 @@ impl Inner {
             links.entry(server).or_default().clone()
         };
         let mut link = link.lock().await;
-        // If the key has changed, the request takes a new connection. The old one ends after its last answer.
+        // If the key has changed, the request takes a new connection. The old one ends after its last response.
         let credentials_version = self.identity.guard.credentials_version();
         if let Some((_, open)) = link.as_ref().filter(|(made, open)| *made == credentials_version && !open.is_closed())
         {

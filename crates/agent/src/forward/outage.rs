@@ -4,7 +4,7 @@
 //! search for another server would take seconds for each one that is silent. So the probes bound the whole search.
 //!
 //! While a server responds, the read waits for its refusal. Only that server knows how long its elections take, whether
-//! it may answer with stale data, and whether the read needs a leader of this datacenter at all.
+//! it may respond with stale data, and whether the read needs a leader of this datacenter at all.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
 //! Decides when an agent polls a server for the blocking queries that share the poll, and which of them a response may
-//! answer. It does no I/O.
+//! respond. It does no I/O.
 //!
 //! A poll *covers* the queries that had arrived when it was sent, and only they may get its response (R7, A1). While no query
 //! is ready, the poll waits at the server. If it brings a change for queries that it does not cover, one *confirmation*

@@ -1,4 +1,4 @@
-//! Identifies reads that have the same answer, and changes how long they wait.
+//! Identifies reads that have the same response, and changes how long they wait.
 
 use std::time::Duration;
 
@@ -7,10 +7,10 @@ use http::request::Parts;
 use http::{HeaderMap, HeaderName, Uri};
 
 /// The path, the parameters and the headers of a read. At any moment, reads with the same question have the same
-/// answer.
+/// response.
 pub type Question = Vec<u8>;
 
-/// Headers that do not change the answer. All others count, even if no handler reads them today. One of them is the
+/// Headers that do not change the response. All others count, even if no handler reads them today. One of them is the
 /// client's token.
 const ASIDE: [HeaderName; 4] = [CACHE_CONTROL, CONTENT_LENGTH, HOST, USER_AGENT];
 

@@ -2,7 +2,7 @@
 //!
 //! A server with a full disk, a slow link, or no link to the leader cannot serve its clients itself. So it acts
 //! as a client agent of the other servers until it has caught up. It probes them only while it lags. If none of them is
-//! better off, it answers itself. All protocols of a node share one [`Relay`].
+//! better off, it responds itself. All protocols of a node share one [`Relay`].
 
 use http::request::Parts;
 use http::{HeaderMap, HeaderName};
@@ -50,7 +50,7 @@ impl Relay {
         }
     }
 
-    /// The forwarder, if another server should answer a request with these headers.
+    /// The forwarder, if another server should serve a request with these headers.
     pub fn route(&self, headers: &HeaderMap) -> Option<&Forwarder> {
         self.diversion(|_| true).filter(|_| !headers.contains_key(RELAYED))
     }

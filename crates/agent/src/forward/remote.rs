@@ -1,5 +1,5 @@
 //! What differs when the servers are those of another datacenter: its requests have their own bound, and fail at once
-//! while none of its servers answers (D2).
+//! while none of its servers responds (D2).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};

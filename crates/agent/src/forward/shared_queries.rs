@@ -2,7 +2,7 @@
 //!
 //! All instances of a service may wait for the same keys, and all proxies for the same backends. Equal queries form a
 //! [`Line`], whose polls fetch the whole response. So a server has only one waiting query for all of them, and a change costs
-//! two queries. Each client gets an answer that was read after its query arrived.
+//! two queries. Each client gets a response that was read after its query arrived.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -45,8 +45,8 @@ struct Query {
     wait: Duration,
     /// Other permissions have ended a wait since it arrived. That raises no index, so its own wait would miss them.
     has_new_permissions: bool,
-    /// Gets the answer. If this is dropped, the answer was too large to be copied, and the client reads its own.
-    answer: oneshot::Sender<Result<Response<Body>>>,
+    /// Gets the response. If this is dropped, the response was too large to be copied, and the client reads its own.
+    responder: oneshot::Sender<Result<Response<Body>>>,
 }
 
 impl Source for WholeResponse {
@@ -73,7 +73,7 @@ impl SharedQueries {
     /// # Errors
     /// Those of [`Forwarder::send`].
     pub async fn ask(&self, forwarder: &Forwarder, head: Parts, wait: Duration) -> Result<Response<Body>> {
-        let (arrived, (answer, answered)) = (forwarder.now(), oneshot::channel());
+        let (arrived, (responder, receiver)) = (forwarder.now(), oneshot::channel());
         let registration = {
             let mut lines = self.lines.locked();
             let line = lines.entry(question(&head, &[])).or_insert_with_key(|question| {
@@ -81,10 +81,10 @@ impl SharedQueries {
                 forwarder.world().spawn(serve(self.lines.clone(), forwarder.clone(), question.clone(), line.clone()));
                 line
             });
-            line.join(Query { arrived, wait, has_new_permissions: false, answer })
+            line.join(Query { arrived, wait, has_new_permissions: false, responder })
         };
-        if let Ok(answer) = answered.await {
-            return answer;
+        if let Ok(response) = receiver.await {
+            return response;
         }
         drop(registration);
         // Its poll has ended. A second wait would miss what has ended it without a new index, such as other
@@ -99,9 +99,9 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
     loop {
         while let Some(poll) = line.next_poll(world, Duration::ZERO).await {
             let sent = forwarder.now();
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 biased;
-                answer = forwarder.send(poll.request.clone(), Content::nothing()) => answer,
+                response = forwarder.send(poll.request.clone(), Content::nothing()) => response,
                 () = line.alarm(world), if poll.wait.is_some() => {
                     probe!(line.queries().is_empty(), "all clients of a shared query disconnect");
                     continue;
@@ -109,8 +109,8 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
             };
             let took = forwarder.now().since(sent);
             let has_new_permissions =
-                answer.as_ref().is_ok_and(|answer| ends_early_without_change(&poll, answer, took));
-            let answer = world.fault_point(FaultPoint::SharedQuery).await.and(answer);
+                response.as_ref().is_ok_and(|response| ends_early_without_change(&poll, response, took));
+            let response = world.fault_point(FaultPoint::SharedQuery).await.and(response);
             let mut clients = Vec::new();
             line.queries().settle(&poll, |_, query, is_covered| {
                 if !is_covered {
@@ -119,19 +119,19 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
                         ..query
                     });
                 }
-                clients.push(query.answer);
+                clients.push(query.responder);
                 None
             });
             let count = clients.len();
             probe!(count > 1, "several blocking queries are forwarded as one");
-            let answers = tokio::select! {
+            let responses = tokio::select! {
                 biased;
                 _ = join_all(clients.iter_mut().map(oneshot::Sender::closed)) => continue,
-                answers = copies(answer, count) => answers,
+                responses = copies(response, count) => responses,
             };
-            for (client, answer) in clients.into_iter().zip(answers) {
-                // A client that has disconnected needs no answer.
-                let _ = client.send(answer);
+            for (client, response) in clients.into_iter().zip(responses) {
+                // A client that has disconnected needs no response.
+                let _ = client.send(response);
             }
         }
         let mut lines = lines.locked();
@@ -143,19 +143,19 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
 }
 
 /// Whether a poll has ended before its time, with an index that is not above the one that it has waited for.
-fn ends_early_without_change(poll: &Poll<Parts>, answer: &Response<Body>, took: Duration) -> bool {
-    let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + limits::EARLY_ANSWER);
+fn ends_early_without_change(poll: &Poll<Parts>, response: &Response<Body>, took: Duration) -> bool {
+    let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + limits::EARLY_RESPONSE);
     let asked = poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));
-    let given = index_of(answer.headers());
+    let given = index_of(response.headers());
     is_early && given.is_some() && given <= asked.and_then(|index| index.parse().ok())
 }
 
-/// One answer for each query, or none at all if the answer is too large to be copied.
-async fn copies(answer: Result<Response<Body>>, count: usize) -> Vec<Result<Response<Body>>> {
+/// One response for each query, or none at all if the response is too large to be copied.
+async fn copies(response: Result<Response<Body>>, count: usize) -> Vec<Result<Response<Body>>> {
     if count == 1 {
-        return vec![answer];
+        return vec![response];
     }
-    let whole = match answer.map(Response::into_parts) {
+    let whole = match response.map(Response::into_parts) {
         Ok((head, body)) => match Limited::new(body, limits::CARRIED_WINDOW as usize).collect().await {
             Ok(body) => Ok(Response::from_parts(head, body.to_bytes())),
             Err(_) => return Vec::new(),

@@ -1,4 +1,4 @@
-//! The server's side: answers the requests of client agents, and finishes them before the server stops.
+//! The server's side: responds to the requests of client agents, and finishes them before the server stops.
 
 use std::convert::Infallible;
 use std::pin::pin;
@@ -26,15 +26,15 @@ pub struct Streams {
 }
 
 impl Streams {
-    /// Answers the requests of a stream until it ends, or until the server stops.
-    pub async fn serve<A, F>(&self, world: &World, mut incoming: Receiver, outgoing: Sender, answer: A)
+    /// Handles the requests of a stream until it ends, or until the server stops.
+    pub async fn serve<A, F>(&self, world: &World, mut incoming: Receiver, outgoing: Sender, handler: A)
     where
         A: Fn(Request<Body>) -> F + Clone + Send + 'static,
         F: Future<Output = Response<Body>> + Send + 'static,
     {
         let mut stopping = self.stopping.subscribe();
         let service = service_fn(move |request: Request<hyper::body::Incoming>| {
-            answer(request.map(Body::new)).map(|response| Ok::<_, Infallible>(tracked(response)))
+            handler(request.map(Body::new)).map(|response| Ok::<_, Infallible>(tracked(response)))
         });
         // The budget of waits must end first, so that waits never fill the connection.
         let waits = Memory::of(world).capacity(Resource::Waits);
@@ -61,11 +61,11 @@ impl Streams {
                 }
                 _ = stopping.wait_for(|stopping| *stopping) => {}
             }
-            // Tells the agent to send no more, and answers what it has sent before it knew.
+            // Tells the agent to send no more, and responds to what it has sent before it knew.
             served.as_mut().graceful_shutdown();
             world.timeout(limits::SHUTDOWN_GRACE, served).await;
         }
-        // The agent must have read the last answers before the connection closes.
+        // The agent must have read the last responses before the connection closes.
         let read = async {
             if outgoing.end().await.is_ok() {
                 while let Ok(Some(_)) = incoming.receive().await {}

@@ -42,11 +42,11 @@ impl Testimony {
     }
 }
 
-/// On a server: lets `answer` respond, unless the request comes from a host that has seen what this cluster lacks.
+/// On a server: lets `respond` respond, unless the request comes from a host that has seen what this cluster lacks.
 pub async fn judged<F: Future<Output = Response<Body>>>(
     store: &Store,
     mut request: Request<Body>,
-    answer: impl FnOnce(Request<Body>) -> F,
+    handler: impl FnOnce(Request<Body>) -> F,
 ) -> Response<Body> {
     // The point of another cluster says nothing here: the rules for forks have let that host change its cluster.
     let testimony = request.headers_mut().remove(POINT).as_ref().and_then(Testimony::of).zip(store.cluster_id());
@@ -64,7 +64,7 @@ pub async fn judged<F: Future<Output = Response<Body>>>(
         is_confirmed = true;
     }
 
-    let mut response = answer(request).await;
+    let mut response = handler(request).await;
     if let Some(((_, cluster), point)) = testimony.filter(|_| is_confirmed).zip(store.here(State::point)) {
         response.headers_mut().insert(POINT, Testimony { cluster, point }.header());
     }

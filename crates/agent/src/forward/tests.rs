@@ -34,7 +34,7 @@ impl rpc::Service for Counting {
 
     async fn stream(&self, _: Peer, _: u8, incoming: Receiver, outgoing: Sender) {
         let (world, done) = (self.world.clone(), self.done.clone());
-        let answer = move |request: Request<Body>| {
+        let handler = move |request: Request<Body>| {
             let writes = usize::from(request.method() == Method::PUT);
             let (world, done) = (world.clone(), done.clone());
             async move {
@@ -43,7 +43,7 @@ impl rpc::Service for Counting {
                 Response::new(Body::empty())
             }
         };
-        self.streams.serve(&self.world, incoming, outgoing, answer).await;
+        self.streams.serve(&self.world, incoming, outgoing, handler).await;
     }
 }
 
@@ -252,7 +252,7 @@ fn an_agent_with_only_background_calls_probes_rarely() {
     });
 }
 
-/// A write whose messages are its request id, and the status that the test answers.
+/// A write whose messages are its request id, and the status that the test responds to.
 struct Write;
 
 #[derive(serde::Serialize, serde::Deserialize)]
@@ -354,12 +354,13 @@ fn copies_of_a_write_have_one_id_and_a_refusal_of_one_hides_nothing_about_the_ot
 #[test]
 fn a_new_epoch_ends_the_wait_for_a_cached_answer() {
     with_two_servers(false, async |forwarder, mut first, _second| {
-        let (cache, generation) = (AnswerCache::with_capacity(limits::KEPT_ANSWERS_KIB), &forwarder.inner.generation);
+        let (cache, generation) =
+            (ResponseCache::with_capacity(limits::CACHED_RESPONSES_KIB), &forwarder.inner.generation);
         generation.observe_epoch(None, 0);
         let (head, ()) = Request::get("/v1/catalog/services?cached&index=9").body(()).unwrap().into_parts();
         let waiting = cache.ask(forwarder, head, Age::default(), (9, Duration::from_secs(3600)));
         let serve = async {
-            // This answer has no index, so it is not newer than the client's.
+            // This response has no index, so it is not newer than the client's.
             first.requests.recv().await.unwrap().1.send(201).unwrap();
             generation.observe_epoch(None, 1);
             first.requests.recv().await.unwrap().1.send(202).unwrap();

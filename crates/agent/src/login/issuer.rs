@@ -212,12 +212,12 @@ mod tests {
             issuer.start(&world);
             let (mut only, _) = listener.accept().await.unwrap();
             drop(listener);
-            let answer = async {
+            let response = async {
                 assert!(only.read(&mut [0; 4096]).await.unwrap() > 0);
                 only.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 11\r\n\r\n{\"keys\":[]}").await.unwrap();
             };
             let logins = join(issuer.keys(&world, world.clock.now()), issuer.coming_keys(&world));
-            let ((first, rotated), ()) = join(logins, answer).await;
+            let ((first, rotated), ()) = join(logins, response).await;
             assert!(first.is_ok() && rotated.is_some());
         })
         .unwrap();

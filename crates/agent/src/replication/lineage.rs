@@ -10,7 +10,7 @@ use crate::rpc;
 use crate::state::State;
 use crate::state::replica::{Ancestor, Dataset, Lineage, Position, Source};
 
-/// The answer of a source.
+/// The response of a source.
 #[derive(Debug, Clone)]
 pub(super) struct Offer {
     pub position: Position,

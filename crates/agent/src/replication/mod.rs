@@ -226,7 +226,7 @@ impl Replica {
         let overwrite = match (self.monitor.health().response, &self.dataset) {
             // A promotion or a restore may have changed the data since.
             (Response::Accepted(offer), _) => self.accept(offer).map(|_| true)?,
-            // A backup has brought back a copy. Whether the source may replace it is decided when that answers.
+            // A backup has brought back a copy. Whether the source may replace it is decided when that responds.
             _ if self
                 .node
                 .store

@@ -37,7 +37,7 @@ pub struct Health {
     confirmed: Option<Instant>,
     /// Whether any question that the source has accepted has an outcome.
     has_compared: bool,
-    /// What the source has answered to the last question.
+    /// What the source has responded to the last question.
     pub(super) response: Response,
     pub last_success: Option<WallTime>,
     pub last_error: Option<(WallTime, String)>,

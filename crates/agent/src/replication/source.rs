@@ -70,7 +70,7 @@ impl Protected {
 }
 
 impl Source {
-    /// Answers the call `SourcePosition`.
+    /// Handles the call `SourcePosition`.
     pub async fn position(&self, request: &[u8]) -> Result<Bytes> {
         let subscription = SourcePosition::decode_request(request)?;
         let state = match self.newest(&subscription).await {
@@ -93,7 +93,7 @@ impl Source {
         SourcePosition::encode_response(&SourcePositionResponse::Described { position, origin, description })
     }
 
-    /// Answers the stream `Replica`.
+    /// Handles the stream `Replica`.
     pub async fn serve(&self, mut incoming: Receiver, outgoing: Sender) {
         let served = async {
             let subscription: SubscribeRequest = receive(&mut incoming).await?;
@@ -193,17 +193,17 @@ impl Source {
             let options = ReadOptions { index, wait: Some(limits::REPLICA_CHECK), ..ReadOptions::default() };
             let look =
                 |state: &State| ReadResult { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
-            let answer = self.store.read(&options, Scope::Prefix(subject, "".into()), look).await?;
-            let Some(state) = answer.value else { continue };
+            let response = self.store.read(&options, Scope::Prefix(subject, "".into()), look).await?;
+            let Some(state) = response.value else { continue };
             self.authorize(subscription, &state)?;
-            let position = self.at(answer.index)?;
+            let position = self.at(response.index)?;
             match &sent {
-                Some(_) if answer.index == index => {}
+                Some(_) if response.index == index => {}
                 Some(older) => self.send_batch(subscription, stream, updates(&state, older), position, false).await?,
                 None if subscription.position == Some(position) => {}
                 None => self.send_copy(subscription, stream, &state, position).await?,
             }
-            (sent, index) = (Some(of(&state).clone()), answer.index);
+            (sent, index) = (Some(of(&state).clone()), response.index);
         }
     }
 

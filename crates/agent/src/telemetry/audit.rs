@@ -21,7 +21,7 @@ use crate::world::World;
 /// One request and its result.
 #[derive(Debug, Serialize)]
 pub struct Record {
-    /// When the request was answered.
+    /// When the request was served.
     pub time: String,
     /// The accessor of the token, or `anonymous` without one.
     pub accessor: String,

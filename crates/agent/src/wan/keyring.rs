@@ -38,7 +38,7 @@ stored!(ListKeysResponse, "keys of a datacenter", version 1);
 
 impl ListKeysResponse {
     /// # Errors
-    /// [`Error::Operator`] with the first member that has not answered.
+    /// [`Error::Operator`] with the first member that has not responded.
     pub fn of(held: impl IntoIterator<Item = (Member, Held)>) -> Result<ListKeysResponse> {
         let keys = held.into_iter().map(|(member, held)| {
             held.map_err(|error| Error::Operator(format!("{} does not list its keys: {error}", member.name)))
@@ -47,8 +47,8 @@ impl ListKeysResponse {
     }
 }
 
-/// Answers [`CallType::ListKeys`].
-pub async fn answer(lan: &Gossip) -> Result<Bytes> {
+/// Handles [`CallType::ListKeys`].
+pub async fn handle(lan: &Gossip) -> Result<Bytes> {
     ListKeys::encode_response(&ListKeysResponse::of(lan.keys().await)?)
 }
 
@@ -56,7 +56,7 @@ impl Wan {
     /// The keys in the WAN pool, and those in each other datacenter. `None` if there is no other one.
     ///
     /// # Errors
-    /// A live member or a whole datacenter has not answered.
+    /// A live member or a whole datacenter has not responded.
     pub async fn keys(&self) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>> {
         let Some(pool) = self.pool().filter(Gossip::has_datacenters) else { return Ok(None) };
         let servers = ListKeysResponse::of(pool.keys().await)?;

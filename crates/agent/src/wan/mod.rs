@@ -38,7 +38,7 @@ pub struct Setup {
     pub keyring: Keyring,
     pub settings: gossip::Settings,
     pub timing: GossipLan,
-    /// Answers other datacenters.
+    /// Serves other datacenters.
     pub service: Arc<dyn rpc::Service>,
 }
 

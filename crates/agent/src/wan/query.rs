@@ -53,7 +53,7 @@ stored!(ExecuteQueryResponse, "result of a prepared query", version 1);
 /// `find` returns that token.
 ///
 /// # Errors
-/// The primary datacenter does not answer.
+/// The primary datacenter does not respond.
 pub async fn resolve_token(
     (store, access): (&Store, &AccessControl),
     find: &(dyn Fn(&State) -> Option<String> + Sync),
@@ -108,8 +108,8 @@ pub async fn fail_over(
     }
 }
 
-/// Answers [`CallType::ExecuteQuery`].
-pub async fn answer(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
+/// Handles [`CallType::ExecuteQuery`].
+pub async fn handle(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     store.unchecked().require_data().await?;
     let ExecuteQueryRequest { query, token, limit, stale, max_stale } = ExecuteQuery::decode_request(request)?;
     let query: Query =

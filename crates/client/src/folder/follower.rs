@@ -98,22 +98,22 @@ impl Follower {
         // A wait of 0 is the server's default.
         let wait = Some(wait.max(Duration::from_millis(1)));
         let options = ReadOptions { consistency: self.consistency, index: self.index, wait, datacenter: None };
-        let mut answer = self.http.folder_content(&self.prefix, &selection, &options).await?;
+        let mut response = self.http.folder_content(&self.prefix, &selection, &options).await?;
         // An older revision is from a server that lags, or from a new cluster. Only the leader can tell. And another
         // token can see other keys.
         let token = self.http.token();
-        if answer.data.revision < self.revision || token != self.token {
+        if response.data.revision < self.revision || token != self.token {
             selection.since = None;
             let options = ReadOptions { consistency: Consistency::Consistent, ..ReadOptions::default() };
-            answer = self.http.folder_content(&self.prefix, &selection, &options).await?;
+            response = self.http.folder_content(&self.prefix, &selection, &options).await?;
         }
         if let Some(reason) = self.hidden.as_ref().and_then(|hidden| hidden.take()) {
             // Only a complete response shows that no hidden key is left.
             self.incremental = false;
             return Err(Error::Request(reason.into()));
         }
-        (self.index, self.token) = (answer.index.max(1), token);
-        Ok(self.apply(answer.data))
+        (self.index, self.token) = (response.index.max(1), token);
+        Ok(self.apply(response.data))
     }
 
     fn apply(&mut self, content: Content) -> bool {

@@ -86,7 +86,7 @@ fn gone_is_the_last_record_and_a_refusal_says_the_same() {
             [Event::Gone { index: 7, oldest: 18 }]
         );
 
-        agent.then_answer(410, "X-Quorate-Oldest: 18\r\n", "too old");
+        agent.then_respond(410, "X-Quorate-Oldest: 18\r\n", "too old");
         let options = WatchOptions { since: Some(5), ..WatchOptions::default() };
         let mut stream = client(&agent).watch(&options).await.unwrap();
         let found = all(&mut stream).await.unwrap();
@@ -106,7 +106,7 @@ fn agents_without_a_stream_are_told_from_those_that_refuse_one() {
             (410, "", "gone", "answered 410: gone"),
         ] {
             let agent = Scripted::default();
-            agent.then_answer(status, headers, body);
+            agent.then_respond(status, headers, body);
             let error = client(&agent).watch(&WatchOptions::default()).await.unwrap_err();
             assert!(matches!(&error, Error::Request(reason) if reason.contains(expected)), "{error}");
         }
@@ -160,10 +160,10 @@ fn a_follower_goes_on_after_the_last_index_it_delivered() {
         agent.then(vec![head(5), Act::HangUp]);
         agent.then(vec![head(5), record(&bookmark(5)), record(&changes(7)), chunk(b"{\"Type\":"), Act::HangUp]);
         agent.then(vec![Act::HangUp]);
-        agent.then_answer(503, "", "later");
-        agent.then_answer(500, "", "No cluster leader");
+        agent.then_respond(503, "", "later");
+        agent.then_respond(500, "", "No cluster leader");
         agent.then(vec![head(7), record(&bookmark(7)), record(&changes(8)), end()]);
-        agent.then_answer(410, "X-Quorate-Oldest: 20\r\n", "too old");
+        agent.then_respond(410, "X-Quorate-Oldest: 20\r\n", "too old");
         let http = client(&agent);
         let mut follower = Follower::new(&http, WatchOptions::default());
         let (mut delivered, mut pauses) = (Vec::new(), Vec::new());
@@ -192,7 +192,7 @@ fn a_follower_goes_on_after_the_last_index_it_delivered() {
 fn a_follower_gives_up_on_what_no_other_connection_cures() {
     block_on(async {
         let agent = Scripted::default();
-        agent.then_answer(403, "", "Permission denied");
+        agent.then_respond(403, "", "Permission denied");
         let http = client(&agent);
         let error = Follower::new(&http, WatchOptions::default()).next().await.unwrap_err();
         assert!(matches!(error, Error::Request(_)), "{error}");

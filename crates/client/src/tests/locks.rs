@@ -134,7 +134,7 @@ fn no_answer_and_no_leader_are_no_loss_before_the_lease_has_run_out() {
         assert_eq!(renewals.load(Ordering::Relaxed), 4);
         let until = keeper.until().expect("it is held");
         assert!(until > at(20), "a renewal has moved it: {until:?}");
-        // From here on, nobody answers.
+        // From here on, nobody responds.
         let loss = keeper.lost().await;
         assert!(matches!(&loss, Loss::RanOut(reason) if reason.contains("did not answer within")), "{loss}");
         assert!(
@@ -278,7 +278,7 @@ fn a_lock_is_lost_when_another_one_holds_the_key_and_at_its_deadline_if_nobody_a
             let looks = AtomicUsize::new(0);
             fake.script(move |line, _| match line {
                 _ if silent && (line.contains("/renew/") || line.starts_with("GET")) => {
-                    // Only the requests before the lock is held get an answer.
+                    // Only the requests before the lock is held get a response.
                     if looks.fetch_add(1, Ordering::Relaxed) < 2 { None } else { Some(Said::Nothing) }
                 }
                 _ => quorate(line),

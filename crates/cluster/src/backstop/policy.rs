@@ -160,7 +160,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::budget::Resource::{Answers, Waits};
+    use crate::budget::Resource::{Responses, Waits};
     use crate::budget::eviction::{KeptView, evicted};
     use crate::budget::{Account, Client, Connection};
     use crate::world::real::block_on;
@@ -187,7 +187,7 @@ mod tests {
             let budgets = Budgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
             let held = [(1, 50), (1, 30), (1, 1), (2, 45)].map(|(token, mib)| {
                 let (connection, account) = connect(&budgets, token);
-                (connection, account.charge(Answers, mib * limits::MIB))
+                (connection, account.charge(Responses, mib * limits::MIB))
             });
             assert_eq!(policy().evict(&budgets, 860 * MIB, 0).len(), 1);
             assert_eq!(held.each_ref().map(|(connection, _)| is_evicted(connection)), [true, true, false, false]);
@@ -309,7 +309,7 @@ mod tests {
     fn large_charges_wait_for_real_memory_and_small_ones_never() {
         block_on(async |world| {
             let budgets = Budgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
-            let take = |token, bytes| connect(&budgets, token).1.try_acquire(Answers, bytes);
+            let take = |token, bytes| connect(&budgets, token).1.try_acquire(Responses, bytes);
             budgets.gauge.set(Pressure::Growth.threshold(LIMIT) - 30 * MIB, LIMIT);
             let first = take(1, 20 * limits::MIB);
             assert!(first.is_some() && take(2, 20 * limits::MIB).is_none());

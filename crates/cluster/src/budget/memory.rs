@@ -35,7 +35,7 @@ impl Memory {
             // More requests would only wait longer for the log.
             Resource::Requests => self.scale(limits::REQUEST_BYTES).min(limits::REQUEST_BYTES),
             Resource::Decoded => self.scale(limits::DECODED_BYTES),
-            Resource::Answers => self.scale(limits::ANSWER_BYTES),
+            Resource::Responses => self.scale(limits::RESPONSE_BYTES),
             Resource::Watches => self.scale(limits::WATCH_BYTES),
         }
     }

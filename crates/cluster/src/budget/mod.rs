@@ -60,8 +60,8 @@ pub enum Resource {
     Requests,
     /// Bytes of what is built from a request while it is served.
     Decoded,
-    /// Bytes of answers and events that are not sent yet.
-    Answers,
+    /// Bytes of responses and events that are not sent yet.
+    Responses,
     /// Bytes of the watches of ZooKeeper's clients, and of their events.
     Watches,
 }
@@ -74,7 +74,7 @@ impl Resource {
         Resource::Waits,
         Resource::Requests,
         Resource::Decoded,
-        Resource::Answers,
+        Resource::Responses,
         Resource::Watches,
     ];
 
@@ -363,7 +363,7 @@ impl Account {
             Resource::Streams => ("open requests", "end some of them"),
             Resource::Waits => ("blocking queries and watches", "end some of them"),
             Resource::Requests | Resource::Decoded => ("memory for requests", "send fewer large ones at once"),
-            Resource::Answers => ("memory for answers", "read the earlier ones"),
+            Resource::Responses => ("memory for answers", "read the earlier ones"),
             Resource::Watches => ("memory for watches", "remove some of them"),
         };
         let message = format!(
@@ -615,8 +615,8 @@ impl Ledger {
     fn may_overdraw(&self, account: &Account, resource: Resource, amount: usize) -> bool {
         let overdrawn = &self.overdrawn[usize::from(account.is_anonymous())];
         let (all, own) = (overdrawn.values().sum::<usize>(), overdrawn.get(&account.client).copied().unwrap_or(0));
-        // One amount of any size passes, so that all data can be read in one answer. With a token, also beside a client
-        // that never reads its own.
+        // One amount of any size passes, so that all data can be read in one response. With a token, also beside a
+        // client that never reads its own.
         (own == 0 && overdrawn.len() <= usize::from(!account.is_anonymous()))
             || (all + amount <= account.capacity(resource) / 2 && own + amount <= account.capacity(resource) / 4)
     }

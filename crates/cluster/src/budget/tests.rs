@@ -2,7 +2,7 @@
 
 use futures_util::FutureExt;
 
-use super::Resource::{Answers, Requests, Waits};
+use super::Resource::{Requests, Responses, Waits};
 use super::*;
 use crate::limits::MIB;
 use crate::world::real::block_on;
@@ -37,12 +37,12 @@ fn with_budgets(test: impl AsyncFnOnce(&Arc<Budgets>) + 'static) {
 fn a_connection_leaves_room_for_its_client_and_a_client_for_the_others() {
     with_budgets(async |budgets| {
         let connect = |client| budgets.connection().account(client);
-        let first = fill(&connect(token(1)), Answers, MIB);
+        let first = fill(&connect(token(1)), Responses, MIB);
         assert_eq!(first.len(), 96);
-        let more = Vec::from_iter((0..100).flat_map(|_| fill(&connect(token(1)), Answers, MIB)));
+        let more = Vec::from_iter((0..100).flat_map(|_| fill(&connect(token(1)), Responses, MIB)));
         assert_eq!(first.len() + more.len(), 191);
-        assert_eq!(fill(&connect(token(2)), Answers, MIB).len(), 24);
-        let small = connect(token(1)).try_acquire(Answers, limits::CONNECTION_ALLOWANCE_BYTES);
+        assert_eq!(fill(&connect(token(2)), Responses, MIB).len(), 24);
+        let small = connect(token(1)).try_acquire(Responses, limits::CONNECTION_ALLOWANCE_BYTES);
         assert!(matches!(small, Some(Permit(Some((_, _, Charge::Allowance(_)))))));
     });
 }
@@ -64,15 +64,15 @@ fn all_clients_without_a_token_together_leave_half() {
 fn few_amounts_beyond_the_capacity_pass_at_a_time_and_leave_room() {
     with_budgets(async |budgets| {
         let connect = |client| budgets.connection().account(client);
-        let huge = 2 * limits::ANSWER_BYTES;
-        let _anonymous = connect(Client::Anonymous(host(1))).try_acquire(Answers, huge).unwrap();
-        let _first = connect(token(1)).try_acquire(Answers, huge).unwrap();
-        assert!(connect(token(1)).try_acquire(Answers, huge).is_none());
-        let _second = connect(token(2)).try_acquire(Answers, huge).unwrap();
-        assert!(connect(token(3)).try_acquire(Answers, huge).is_none());
-        assert!(connect(Client::Anonymous(host(2))).try_acquire(Answers, huge).is_none());
-        assert!(connect(token(3)).try_acquire(Answers, 8 * MIB).is_some());
-        assert_eq!(budgets.usage(Answers).used, 3 * huge);
+        let huge = 2 * limits::RESPONSE_BYTES;
+        let _anonymous = connect(Client::Anonymous(host(1))).try_acquire(Responses, huge).unwrap();
+        let _first = connect(token(1)).try_acquire(Responses, huge).unwrap();
+        assert!(connect(token(1)).try_acquire(Responses, huge).is_none());
+        let _second = connect(token(2)).try_acquire(Responses, huge).unwrap();
+        assert!(connect(token(3)).try_acquire(Responses, huge).is_none());
+        assert!(connect(Client::Anonymous(host(2))).try_acquire(Responses, huge).is_none());
+        assert!(connect(token(3)).try_acquire(Responses, 8 * MIB).is_some());
+        assert_eq!(budgets.usage(Responses).used, 3 * huge);
     });
 }
 
@@ -82,10 +82,10 @@ fn an_amount_of_any_size_fits_beside_clients_that_have_used_up_their_shares() {
         let connect = |client| budgets.connection().account(client);
         let mut held = Vec::new();
         for (client, piece) in [(Client::Anonymous(host(1)), MIB), (token(1), 20 * MIB), (token(1), MIB)] {
-            held.extend((0..50).flat_map(|_| fill(&connect(client), Answers, piece)));
+            held.extend((0..50).flat_map(|_| fill(&connect(client), Responses, piece)));
         }
         for size in [8, 25, 100, 1_000] {
-            assert!(connect(token(2)).try_acquire(Answers, size * MIB).is_some(), "{size} MiB");
+            assert!(connect(token(2)).try_acquire(Responses, size * MIB).is_some(), "{size} MiB");
         }
     });
 }
@@ -94,19 +94,19 @@ fn an_amount_of_any_size_fits_beside_clients_that_have_used_up_their_shares() {
 fn a_waiter_gets_what_is_given_back_also_behind_those_of_a_stalled_client() {
     with_budgets(async |budgets| {
         let [stalled, busy] = [1, 2].map(|number| budgets.connection().account(token(number)));
-        let (_kept, mut held) = (fill(&stalled, Answers, MIB), fill(&busy, Answers, MIB));
-        let mut first = Box::pin(busy.acquire(Answers, MIB));
+        let (_kept, mut held) = (fill(&stalled, Responses, MIB), fill(&busy, Responses, MIB));
+        let mut first = Box::pin(busy.acquire(Responses, MIB));
         assert!((&mut first).now_or_never().is_none());
         held.pop();
         held.push(first.now_or_never().expect("the release has granted it").unwrap());
 
-        let mut ahead = Vec::from_iter((0..2 * limits::BUDGET_SCAN).map(|_| stalled.acquire(Answers, MIB).boxed()));
-        let mut second = Box::pin(busy.acquire_eventually(Answers, MIB));
+        let mut ahead = Vec::from_iter((0..2 * limits::BUDGET_SCAN).map(|_| stalled.acquire(Responses, MIB).boxed()));
+        let mut second = Box::pin(busy.acquire_eventually(Responses, MIB));
         assert!(ahead.iter_mut().all(|waiter| waiter.now_or_never().is_none()));
         assert!((&mut second).now_or_never().is_none());
         held.pop();
         let _granted = second.await;
-        assert_eq!(budgets.usage(Answers).waiting, ahead.len());
+        assert_eq!(budgets.usage(Responses).waiting, ahead.len());
     });
 }
 
@@ -128,9 +128,9 @@ fn only_a_few_requests_of_a_connection_wait_unread() {
 fn a_connection_beyond_its_share_makes_no_further_piece() {
     with_budgets(async |budgets| {
         let [account, other] = [(); 2].map(|()| budgets.connection().account(token(1)));
-        let charged = Vec::from_iter((0..200).map(|_| account.charge(Answers, MIB)));
-        let mut room = Box::pin(account.room(Answers));
-        assert!((&mut room).now_or_never().is_none() && other.has_room(Answers));
+        let charged = Vec::from_iter((0..200).map(|_| account.charge(Responses, MIB)));
+        let mut room = Box::pin(account.room(Responses));
+        assert!((&mut room).now_or_never().is_none() && other.has_room(Responses));
         drop(charged);
         assert!(room.now_or_never().is_some());
     });
@@ -140,7 +140,7 @@ fn a_connection_beyond_its_share_makes_no_further_piece() {
 fn the_bounds_follow_the_memory() {
     block_on(async |world| {
         let account = |gib: u64| Budgets::new(&world.with_memory_limit(gib << 30)).forwarded().account(token(1));
-        assert_eq!(fill(&account(1), Answers, MIB).len(), 24);
+        assert_eq!(fill(&account(1), Responses, MIB).len(), 24);
         assert_eq!(account(16).available(Waits), 150_000);
         assert!(account(1).memory().members() > 66_000);
         assert!(account(16).memory().connections() > 2 * 66_000);
@@ -154,7 +154,7 @@ fn small_events_are_charged_only_while_their_connection_is_behind() {
     with_budgets(async |budgets| {
         let connection = budgets.connection();
         let account = connection.clone().account(token(1));
-        let charged = || account.charge(Answers, account.event_charge(10));
+        let charged = || account.charge(Responses, account.event_charge(10));
         assert!(charged().is_free());
         let queued = Vec::from_iter((0..300).map(|_| backlog::Unsent::new(&connection, "an event".into())));
         assert!(!charged().is_free());

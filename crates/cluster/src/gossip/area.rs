@@ -14,7 +14,7 @@ pub(super) enum Area {
     Lan,
     /// The servers of all datacenters.
     Wan {
-        /// Answers the other calls and the streams on its port.
+        /// Handles the other calls and the streams on its port.
         service: Arc<dyn rpc::Service>,
         directory: Directory,
     },

@@ -81,7 +81,7 @@ impl Core {
 }
 
 impl Inner {
-    pub(super) async fn answer_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
+    pub(super) async fn handle_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
         let own = self.core().claim();
         if sender.info.id == own.info.id && sender.info.run_id != own.info.run_id {
             self.settle(&own, &sender).await;
@@ -152,11 +152,11 @@ impl Inner {
     /// The claim of the process that uses the id and the address of a member's info, if there is one.
     async fn claim_of(&self, info: &MemberInfo, request: &ProbeRequest) -> Option<Claim> {
         let claim = match self.probe(info, request, limits::ID_PROBE_TIMEOUT).await {
-            Outcome::Answered(Some(claim)) => claim,
-            Outcome::Answered(None) => {
+            Outcome::Responded(Some(claim)) => claim,
+            Outcome::Responded(None) => {
                 let known = self.peek(info.address, self.identity.cluster()).await;
                 // A host that has swapped its ports has its id there, but no gossip.
-                if matches!(&known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_))) {
+                if matches!(&known, Err(RpcError::Remote(error)) if !matches!(error, Error::Retry(_))) {
                     return None;
                 }
                 Claim { info: known.map_or_else(|_| info.clone(), |known| known.own), rank: ClaimRank::Unstated }
@@ -167,7 +167,7 @@ impl Inner {
         if claim.info.run_id == self.run_id() && claim.info.id == self.identity.node {
             return None;
         }
-        // A host that has moved can still answer at its old address.
+        // A host that has moved can still respond at its old address.
         (claim.info.address == info.address && claim.rank != ClaimRank::Withdrawn).then_some(claim)
     }
 

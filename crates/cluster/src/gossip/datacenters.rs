@@ -31,7 +31,7 @@ pub struct Datacenter {
     pub servers: watch::Receiver<Members>,
     /// For connections to them.
     pub identity: rpc::Identity,
-    /// The round-trip time to the nearest of them that has answered.
+    /// The round-trip time to the nearest of them that has responded.
     pub round_trip: Option<Duration>,
 }
 

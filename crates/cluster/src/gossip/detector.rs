@@ -2,7 +2,7 @@
 //!
 //! In foca, `Down` is final, and any peer can say it. So every update passes [`Core::screen`] first, which turns `Down`
 //! into a suspicion. foca's own timer for suspects is replaced, too. A suspect fails here when it has not refuted
-//! within the suspicion timeout, and then does not answer a probe over TCP.
+//! within the suspicion timeout, and then does not respond to a probe over TCP.
 //!
 //! This file does no I/O. [`Core::due`] returns the probes to make, and `probe.rs` makes them.
 
@@ -33,9 +33,9 @@ pub(super) struct Detector {
     caller: Option<MemberInfo>,
     /// The ids with a running probe.
     probing: BTreeSet<Uuid>,
-    /// When a member last answered a ping.
+    /// When a member last responded to a ping.
     acked: Option<Instant>,
-    /// A bit for each of the last answered probes, which is set if only TCP has answered.
+    /// A bit for each of the last acknowledged probes, which is set if only TCP has responded.
     tcp_only: u32,
     /// Whether [`Core::due`] may have something new to do.
     pub(super) changed: bool,
@@ -55,7 +55,7 @@ struct Departure {
     noted: Instant,
     /// Its age when it was noted. The clock of this machine may be younger than that.
     age: Duration,
-    /// The start of the last probe that it did not answer.
+    /// The start of the last probe that it did not respond.
     probed: Option<Instant>,
 }
 
@@ -231,14 +231,14 @@ impl Core {
         self.detector.changed = true;
     }
 
-    /// A member has answered neither a ping of this node nor those of its helpers.
+    /// A member has responded to neither a ping of this node nor those of its helpers.
     pub(super) fn missed_ping(&mut self, member: Known, now: Instant) {
         if stands(&member, self.held(member.id().id)) {
             self.suspect(member, Duration::ZERO, true, now);
         }
     }
 
-    /// A suspect has answered over TCP.
+    /// A suspect has responded over TCP.
     pub(super) fn acquit(&mut self, member: &Known) {
         self.detector.suspects.remove(&member.id().id);
     }
@@ -249,7 +249,7 @@ impl Core {
         self.detector.tcp_only.count_ones() >= limits::TCP_ONLY_PROBES
     }
 
-    /// A suspect has not answered the final probe, which began at `probed`.
+    /// A suspect has not responded to the final probe, which began at `probed`.
     pub(super) fn convict(&mut self, member: &Known, probed: Instant, now: Instant, output: &mut SwimOutput) {
         let info = member.id();
         let moving = self.detector.challengers.get(&info.id).is_some_and(|challenger| !challenger.rejected);
@@ -345,7 +345,7 @@ impl Core {
         self.held(info.id).filter(|held| swim::lives(held) && held.id().address != info.address).map(Known::id)
     }
 
-    /// Holds a member's info back until its incumbent has been probed. Returns false if the incumbent has answered
+    /// Holds a member's info back until its incumbent has been probed. Returns false if the incumbent has responded
     /// already.
     pub(super) fn challenge(&mut self, member: Known) -> bool {
         let id = member.id().id;

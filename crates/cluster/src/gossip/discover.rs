@@ -35,8 +35,8 @@ pub(super) async fn run(world: &World, command: &str) -> Result<Vec<String>, Str
 pub(super) const IS_CONSUL: &str = "a Consul agent runs there, and the two cannot form a cluster. Replace all agents, and restore a \
     snapshot of Consul: docs/guides/migrating.md has the steps";
 
-/// Consul's gossip answers an encrypted message that it cannot read: with an error (13), which may be compressed (9) or
-/// encrypted (10).
+/// Consul's gossip responds to an encrypted message that it cannot read: with an error (13), which may be compressed
+/// (9) or encrypted (10).
 pub(super) async fn is_consul(world: &World, address: SocketAddr) -> bool {
     let first_byte = async {
         let mut stream = world.net.connect(address).await?;

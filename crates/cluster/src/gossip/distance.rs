@@ -1,7 +1,7 @@
 //! Measures round-trip times to other nodes, and computes the coordinate of this node from them.
 //!
 //! The datagrams are our own. They begin with a zero byte. Datagrams of foca begin with the length of a member's info,
-//! which is never zero. A question is as long as its answer, so an attacker cannot use nodes to amplify traffic.
+//! which is never zero. A question is as long as its response, so an attacker cannot use nodes to amplify traffic.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,15 +19,15 @@ use crate::world::Instant;
 /// The first byte of these datagrams.
 pub(super) const MARK: u8 = 0;
 
-/// A question or an answer.
+/// A question or a response.
 #[derive(Debug, Serialize, Deserialize)]
 struct PingMessage {
-    answers: bool,
-    /// Random for each question, so that nobody else can answer it.
+    is_response: bool,
+    /// Random for each question, so that nobody else can respond to it.
     number: u64,
     /// The coordinate of the sender.
     at: Coordinate,
-    /// The `run_id` of the sender's info, for the encryption of the answer.
+    /// The `run_id` of the sender's info, for the encryption of the response.
     run_id: u64,
 }
 
@@ -40,7 +40,7 @@ pub(super) struct Place {
     pause: Duration,
     /// Whether this is a server that knows no other node. Then it has nothing to measure, and stays at the origin.
     is_alone: bool,
-    /// The number of the question that waits for an answer.
+    /// The number of the question that waits for a response.
     open: Option<(u64, oneshot::Sender<(Instant, Coordinate)>)>,
 }
 
@@ -79,11 +79,11 @@ pub(super) async fn measure(inner: Opaque<Inner>) {
         let others: Vec<SocketAddr> =
             members.iter().filter(|one| one.life == Life::Alive && one.id != own).map(|one| one.address).collect();
         let Some(other) = others.get(inner.world.entropy.below(others.len() as u64) as usize) else { continue };
-        // The fastest of a few answers has waited least in queues.
+        // The fastest of a few responses has waited least in queues.
         let mut fastest: Option<(Duration, Coordinate)> = None;
         for _ in 0..limits::MEASURED_IN_A_ROW {
-            let answer = inner.ask(*other).await;
-            fastest = fastest.into_iter().chain(answer).min_by_key(|(took, _)| *took);
+            let response = inner.ask(*other).await;
+            fastest = fastest.into_iter().chain(response).min_by_key(|(took, _)| *took);
         }
         if let Some((took, at)) = fastest {
             inner.place().learn(&at, took);
@@ -94,7 +94,7 @@ pub(super) async fn measure(inner: Opaque<Inner>) {
 impl Inner {
     /// The round-trip time to a node, and its coordinate.
     async fn ask(&self, other: SocketAddr) -> Option<(Duration, Coordinate)> {
-        let (number, (sender, answer)) = (self.world.entropy.u64(), oneshot::channel());
+        let (number, (sender, response)) = (self.world.entropy.u64(), oneshot::channel());
         let at = {
             let mut place = self.place();
             place.open = Some((number, sender));
@@ -102,19 +102,20 @@ impl Inner {
         };
         let asked = self.world.clock.now();
         let run_id = swim::run_id(&self.core().swim, other)?;
-        self.say(&PingMessage { answers: false, number, at, run_id: self.run_id() }, other, run_id).await;
-        let (answered, at) = self.world.timeout(limits::ROUND_TRIP_WAIT, answer).await?.ok()?;
-        Some((answered.since(asked), at))
+        self.say(&PingMessage { is_response: false, number, at, run_id: self.run_id() }, other, run_id).await;
+        let (responded_at, at) = self.world.timeout(limits::ROUND_TRIP_WAIT, response).await?.ok()?;
+        Some((responded_at.since(asked), at))
     }
 
     /// Handles a datagram that began with [`MARK`].
     pub(super) async fn hear_distance(&self, datagram: &[u8], from: SocketAddr) {
         let now = self.world.clock.now();
-        let Ok((PingMessage { answers, number, at, run_id }, _)) = postcard::take_from_bytes::<PingMessage>(datagram)
+        let Ok((PingMessage { is_response, number, at, run_id }, _)) =
+            postcard::take_from_bytes::<PingMessage>(datagram)
         else {
             return;
         };
-        if answers {
+        if is_response {
             let open = self.place().open.take_if(|(asked, _)| *asked == number);
             if let Some((_, waiting)) = open {
                 // The question may have timed out.
@@ -122,7 +123,7 @@ impl Inner {
             }
         } else if self.settings.coordinates {
             let at = self.place().vivaldi.own();
-            self.say(&PingMessage { answers: true, number, at, run_id: self.run_id() }, from, run_id).await;
+            self.say(&PingMessage { is_response: true, number, at, run_id: self.run_id() }, from, run_id).await;
         }
     }
 

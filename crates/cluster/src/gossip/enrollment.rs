@@ -44,7 +44,7 @@ impl Gossip {
     /// is `false` if it has not enrolled.
     ///
     /// # Errors
-    /// It does not answer, or has not enrolled in time.
+    /// It does not respond, or has not enrolled in time.
     pub fn notify<'a>(&'a self, member: &'a Member, version: u64) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let inner = &self.inner;
@@ -53,8 +53,8 @@ impl Gossip {
             }
             let client = Client::new(&inner.world, &inner.identity, member.address, Some(member.id));
             match client.call(NOTICE, write(&version), limits::NOTICE_WAIT + limits::RPC_CONNECT).await {
-                Err(RpcError::Answered(error)) if error == unknown_exchange(NOTICE) => Ok(false),
-                answer => Ok(answer.map(|_| true)?),
+                Err(RpcError::Remote(error)) if error == unknown_exchange(NOTICE) => Ok(false),
+                response => Ok(response.map(|_| true)?),
             }
         })
     }

@@ -229,19 +229,19 @@ impl Inner {
         let request = PushPullMessage { own, cluster: None, members, events, keys: None, departed, is_declared: false };
         let client = Client::new(&self.world, &self.identity.in_cluster(cluster), at, None);
         let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
-        PushPullMessage::decode(&response).map_err(RpcError::Answered)
+        PushPullMessage::decode(&response).map_err(RpcError::Remote)
     }
 
     /// Exchanges everything with the node at an address.
     ///
     /// # Errors
-    /// Nobody answers there, the node belongs to another datacenter or cluster, or a member has the id of this node.
+    /// Nobody responds there, the node belongs to another datacenter or cluster, or a member has the id of this node.
     pub(super) async fn exchange(&self, with: SocketAddr) -> Result<(), RpcError> {
         // A newcomer reads before it shows its info. So it displaces no host with its id, and enters only one cluster.
         if !matches!(self.core().rank, ClaimRank::Joined(_)) || !(self.server || self.identity.cluster().is_some()) {
             let known = self.peek(with, self.identity.cluster()).await?;
-            self.adopt(known.cluster, &known.members).map_err(RpcError::Answered)?;
-            self.check_id(&known.members).await.map_err(RpcError::Answered)?;
+            self.adopt(known.cluster, &known.members).map_err(RpcError::Remote)?;
+            self.check_id(&known.members).await.map_err(RpcError::Remote)?;
         }
         // If the other node thinks that this one has failed, this node learns so in the first exchange. It issues a new
         // info, and sends it in a second exchange.
@@ -250,8 +250,8 @@ impl Inner {
             // The connection is not kept, because a node talks to too many others.
             let client = Client::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
             let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
-            let response = PushPullMessage::decode(&response).map_err(RpcError::Answered)?;
-            self.learn(response).await.map_err(RpcError::Answered)?;
+            let response = PushPullMessage::decode(&response).map_err(RpcError::Remote)?;
+            self.learn(response).await.map_err(RpcError::Remote)?;
             if *self.core().swim.identity() == request.own {
                 break;
             }
@@ -276,7 +276,7 @@ fn withdrawn() -> Error {
     Error::Operator("node id conflict: this node takes no part, because another host has its id".into())
 }
 
-/// Answers the calls of other nodes.
+/// Handles the calls of other nodes.
 pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<WeakOpaque<Inner>>>);
 
 #[async_trait]
@@ -315,7 +315,7 @@ impl rpc::Service for Service {
                 inner.learn(request).await?;
                 Ok(write(&inner.knowledge(|info| info.id == from)))
             }
-            PROBE => Ok(write(&inner.answer_probe(read(&body)?).await)),
+            PROBE => Ok(write(&inner.handle_probe(read(&body)?).await)),
             PROBLEMS => inner.problems_response(&peer, &body),
             LOCATE => locate_response(Some(inner.core().swim.identity().address.port())),
             NOTICE => inner.notice_response(&peer, &body).await,

@@ -20,8 +20,9 @@ use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind};
 use crate::{identity, limits};
 
-/// The call that asks for the gossip port of a node. Both of its ports answer it. It comes before the first exchange
-/// with a configured address, because the numbers of gossip's other calls are those of raft on the port for servers.
+/// The call that asks for the gossip port of a node. Both of its ports respond to it. It comes before the first
+/// exchange with a configured address, because the numbers of gossip's other calls are those of raft on the port for
+/// servers.
 pub const LOCATE: u8 = rpc::CallType::Locate.number();
 
 /// The response to [`LOCATE`].
@@ -49,7 +50,7 @@ pub(super) async fn run(inner: Opaque<Inner>) {
     future::join(configured, search(&inner, &known)).await;
 }
 
-/// Tries to join other nodes until one of the configured addresses answers. The nodes that this node knew before its
+/// Tries to join other nodes until one of the configured addresses responds. The nodes that this node knew before its
 /// restart are not enough, because after a power failure all of them may still be looking for the others.
 async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
     let settings = &inner.settings;
@@ -234,7 +235,7 @@ impl Inner {
     }
 
     /// Joins the nodes at addresses that the operator has named, except this node itself. Returns the number of those
-    /// that answered, and the errors of the others.
+    /// that responded, and the errors of the others.
     pub(super) async fn join(&self, addresses: &[String]) -> (usize, Vec<String>) {
         let (mut resolved, mut failed) = (Vec::new(), Vec::new());
         for text in addresses {
@@ -308,16 +309,16 @@ impl Inner {
         // The port for servers can require certificates that gossip does not use.
         if matches!(response, Err(RpcError::NotSent { .. } | RpcError::Refused { .. }))
             && self.world.clock.now().since(began) < limits::RPC_CONNECT
-            && let second @ (Ok(_) | Err(RpcError::Answered(_))) = self.call_locate(&self.rpc_identity, address).await
+            && let second @ (Ok(_) | Err(RpcError::Remote(_))) = self.call_locate(&self.rpc_identity, address).await
         {
             response = second;
         }
         match response {
-            Ok(port) => Ok(SocketAddr::new(address.ip(), read(&port).map_err(RpcError::Answered)?)),
+            Ok(port) => Ok(SocketAddr::new(address.ip(), read(&port).map_err(RpcError::Remote)?)),
             // The gossip port of an outdated node. A host must reach it to learn that it cannot start there.
-            Err(RpcError::Answered(error)) if error == unknown_exchange(LOCATE) => Ok(address),
-            Err(RpcError::Answered(error)) => {
-                Err(RpcError::Answered(Error::Retry(format!("cannot find its gossip port (ports.serf_lan): {error}"))))
+            Err(RpcError::Remote(error)) if error == unknown_exchange(LOCATE) => Ok(address),
+            Err(RpcError::Remote(error)) => {
+                Err(RpcError::Remote(Error::Retry(format!("cannot find its gossip port (ports.serf_lan): {error}"))))
             }
             Err(error) => Err(error),
         }
@@ -339,7 +340,7 @@ impl Inner {
                 (_, second) => second,
             };
         }
-        Ok(read::<Option<SocketAddr>>(&response?).map_err(RpcError::Answered)?.unwrap_or(address))
+        Ok(read::<Option<SocketAddr>>(&response?).map_err(RpcError::Remote)?.unwrap_or(address))
     }
 
     async fn call_locate(&self, identity: &rpc::Identity, address: SocketAddr) -> Result<Bytes, RpcError> {

@@ -33,7 +33,7 @@ pub struct MemberInfo {
 /// Whether a node has left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Gone {
-    /// No. If it does not answer, it has failed.
+    /// No. If it does not respond, it has failed.
     No,
     Left,
     /// It has left, and no longer appears in lists.

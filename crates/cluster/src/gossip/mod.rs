@@ -114,11 +114,11 @@ impl Member {
 pub enum Life {
     /// Unknown, because neither gossip nor a leader can tell.
     Unknown,
-    /// It answers.
+    /// It responds.
     Alive,
     /// It has left on purpose, or an operator has removed it.
     Left,
-    /// It does not answer.
+    /// It does not respond.
     Failed,
 }
 
@@ -179,7 +179,7 @@ impl Dismissals {
         inner.probe_leaver(id).await
     }
 
-    /// Whether a member that is listed as alive answers this node.
+    /// Whether a member that is listed as alive responds to this node.
     pub(crate) async fn confirm_alive(&self, id: Uuid) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
         inner.probe_member(id).await.is_some()
@@ -319,7 +319,7 @@ impl Gossip {
     }
 
     /// Starts this server as a member of the WAN pool, under the name `NODE.DATACENTER`. The guard of `identity`
-    /// protects its port, and `service` answers what other servers send there besides gossip.
+    /// protects its port, and `service` responds to what other servers send there besides gossip.
     pub fn start_wan<'a>(
         world: &'a World,
         own: &Identity,
@@ -436,10 +436,10 @@ impl Gossip {
         self.inner.place().known()
     }
 
-    /// Joins the nodes at these addresses, and returns the number of those that answered.
+    /// Joins the nodes at these addresses, and returns the number of those that responded.
     ///
     /// # Errors
-    /// None answered. The error has the reason for each address.
+    /// None responded. The error has the reason for each address.
     pub async fn join(&self, addresses: &[String]) -> Result<usize> {
         let (joined, failed) = self.inner.join(addresses).await;
         match joined {
@@ -669,7 +669,7 @@ impl Inner {
         let selected = |known: &&swim::Known| is(known.id()) && known.id().gone <= gone;
         let all: Vec<swim::Known> = self.core().swim.iter_membership_state().filter(selected).cloned().collect();
         for known in &all {
-            // A host that was rebuilt has the name of its dead predecessors. It stays if it answers.
+            // A host that was rebuilt has the name of its dead predecessors. It stays if it responds.
             if all.len() > 1 && swim::lives(known) && !self.probe_leaver(known.id().id).await {
                 continue;
             }

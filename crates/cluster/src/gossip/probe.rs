@@ -34,7 +34,7 @@ pub(super) struct ProbeRequest {
 
 pub(super) enum Outcome {
     /// A node with this id runs there. One that is busy sends no claim.
-    Answered(Option<Claim>),
+    Responded(Option<Claim>),
     /// The address belongs to another cluster.
     Foreign(Uuid),
     Silent,
@@ -74,9 +74,9 @@ impl Inner {
             (timeout.max(limits::TCP_PROBE_TIMEOUT), core.claim())
         };
         let foreign = match self.probe(info, &ProbeRequest { sender, challenger: None }, timeout).await {
-            Outcome::Answered(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | Outcome::Silent => None,
+            Outcome::Responded(Some(Claim { rank: ClaimRank::Withdrawn, .. })) | Outcome::Silent => None,
             Outcome::Foreign(cluster) => Some(cluster),
-            Outcome::Answered(claim) => {
+            Outcome::Responded(claim) => {
                 probe!("a suspected member answers over TCP");
                 let current = {
                     let mut core = self.core();
@@ -96,7 +96,7 @@ impl Inner {
                 return;
             }
         };
-        // If this process has stood still, the answer may be waiting unread. Then the probe is repeated.
+        // If this process has stood still, the response may be waiting unread. Then the probe is repeated.
         if is_final && self.world.clock.now().since(began) < timeout + timeout / 2 {
             self.update(|core, now, output| core.convict(member, began, now, output)).await;
         }
@@ -115,7 +115,7 @@ impl Inner {
         false
     }
 
-    /// The info of a member, if it answers and does not leave.
+    /// The info of a member, if it responds and does not leave.
     pub(super) async fn probe_member(&self, id: Uuid) -> Option<MemberInfo> {
         let (info, sender) = {
             let core = self.core();
@@ -123,9 +123,9 @@ impl Inner {
         };
         let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
-            Outcome::Answered(Some(claim)) => claim.info.gone == Gone::No && claim.rank != ClaimRank::Withdrawn,
+            Outcome::Responded(Some(claim)) => claim.info.gone == Gone::No && claim.rank != ClaimRank::Withdrawn,
             // If it leaves, it will be silent soon.
-            Outcome::Answered(None) => true,
+            Outcome::Responded(None) => true,
             Outcome::Foreign(_) | Outcome::Silent => false,
         };
         stays.then_some(info)
@@ -145,11 +145,11 @@ impl Inner {
     pub(super) async fn probe(&self, info: &MemberInfo, request: &ProbeRequest, timeout: Duration) -> Outcome {
         let client = Client::new(&self.world, &self.identity, info.address, Some(info.id));
         match client.call(self.area.number(PROBE), write(request), timeout).await {
-            Ok(response) => Outcome::Answered(read(&response).ok()),
-            Err(RpcError::Answered(_)) if Box::pin(self.has_no_gossip(info)).await => Outcome::Silent,
+            Ok(response) => Outcome::Responded(read(&response).ok()),
+            Err(RpcError::Remote(_)) if Box::pin(self.has_no_gossip(info)).await => Outcome::Silent,
             // The handshake has checked the id. So even an error is a sign of life.
-            Err(RpcError::Answered(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
-                Outcome::Answered(None)
+            Err(RpcError::Remote(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
+                Outcome::Responded(None)
             }
             Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => Outcome::Foreign(server),
             Err(_) => Outcome::Silent,
@@ -159,6 +159,6 @@ impl Inner {
     /// A host that has swapped its ports has its id at the address of its old info, but no gossip.
     async fn has_no_gossip(&self, info: &MemberInfo) -> bool {
         let known = self.peek(info.address, self.identity.cluster()).await;
-        matches!(known, Err(RpcError::Answered(error)) if !matches!(error, Error::Retry(_) | Error::Busy(_)))
+        matches!(known, Err(RpcError::Remote(error)) if !matches!(error, Error::Retry(_) | Error::Busy(_)))
     }
 }

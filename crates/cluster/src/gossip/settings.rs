@@ -51,7 +51,7 @@ impl Default for GossipLan {
             gossip_interval: limits::GOSSIP_PERIOD,
             gossip_nodes: limits::GOSSIP_FANOUT,
             probe_interval: limits::PROBE_PERIOD,
-            probe_timeout: limits::ALIVE_ANSWER,
+            probe_timeout: limits::ALIVE_RESPONSE,
             retransmit_mult: None,
             suspicion_mult: limits::SUSPICION_MULT,
         }

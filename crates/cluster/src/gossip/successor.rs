@@ -29,7 +29,7 @@ pub(super) struct Servers {
     /// The live ones that have shown the cluster id of this node. A new server can be a member and then found another
     /// cluster.
     pub(super) verified: BTreeSet<Uuid>,
-    /// Clusters that were seen while a server of this one answered.
+    /// Clusters that were seen while a server of this one responded.
     neighbours: VecDeque<Uuid>,
 }
 
@@ -255,7 +255,7 @@ impl Inner {
             && self.core().servers.verified.is_empty()
     }
 
-    /// Whether a server of this cluster answers at one of the addresses.
+    /// Whether a server of this cluster responds at one of the addresses.
     async fn any_serves(&self, addresses: &[SocketAddr], cluster: Uuid) -> bool {
         let responses = join_all(addresses.iter().map(|address| self.peek(*address, Some(cluster)))).await;
         responses.iter().flatten().any(|known| known.cluster == Some(cluster) && known.own.server_port.is_some())

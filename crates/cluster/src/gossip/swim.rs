@@ -1,6 +1,6 @@
 //! The SWIM protocol, by foca.
 //!
-//! Each node checks one other node after the other. If there is no answer, it asks a few others to check too. These
+//! Each node checks one other node after the other. If there is no response, it asks a few others to check too. These
 //! messages also carry the changes of members. foca has no sockets, clocks or randomness of its own, so it runs in any
 //! world. Its requests are collected in [`SwimOutput`] and executed by the caller.
 

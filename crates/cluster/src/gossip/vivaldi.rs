@@ -108,7 +108,7 @@ mod tests {
             (SITES[one % 3][other % 3] + own(one) + own(other)) / 1000.0
         }
 
-        /// Each node asks another one, and is sometimes answered late.
+        /// Each node asks another one, and is sometimes acknowledged late.
         fn round(&mut self) {
             for one in 0..self.nodes.len() {
                 let other = (one + self.luck.random_range(1..self.nodes.len())) % self.nodes.len();

@@ -2,7 +2,7 @@
 //! network. It gets the time and the state of the sessions, and returns the expiries to propose.
 //!
 //! A session with a TTL lives until its lease has run out on the leader's clock, and then until an entry of the log
-//! ends it. The leader extends a lease with each renewal that it answers. A new leader does not know the old renewals,
+//! ends it. The leader extends a lease with each renewal that it serves. A new leader does not know the old renewals,
 //! so it gives every session its whole TTL again. It loads the sessions in steps, and each TTL begins with its step.
 //! That is safe: a session that is not loaded yet cannot expire, and its renewal loads it.
 //!

@@ -1,4 +1,4 @@
-//! Runs the leases on a server: follows the leadership and the log, answers renewals, and proposes the end of expired
+//! Runs the leases on a server: follows the leadership and the log, handles renewals, and proposes the end of expired
 //! sessions. [`leases`](super::leases) has the decisions and their reasons.
 //!
 //! One task and one timer serve all sessions. A renewal costs a shared read-index round and two lookups in ordered
@@ -123,7 +123,7 @@ pub(super) struct Lessor<R = SessionRow> {
     replaced: Notify,
 }
 
-/// The leader's answer to a renewal.
+/// The leader's response to a renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RenewResponse<R = SessionRow> {
     /// The session is alive.

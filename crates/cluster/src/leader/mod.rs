@@ -1,6 +1,6 @@
 //! The duties of the leader, one file for each. The leader keeps the leases of sessions, lets time pass in the queues
 //! of locks, registers nodes in the catalog, writes their coordinates, decides which servers vote, keeps the root
-//! certificate, and answers questions of the other servers.
+//! certificate, and handles questions of the other servers.
 //!
 //! Every server runs these tasks. They wait until the server is the leader. Every decision is a proposal in the
 //! leader's own term, so a replaced leader cannot change anything.

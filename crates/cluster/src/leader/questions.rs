@@ -1,4 +1,4 @@
-//! The questions that servers ask the leader about sessions, servers and nodes, and its answers.
+//! The questions that servers ask the leader about sessions, servers and nodes, and its responses.
 //!
 //! A question can be repeated safely, also after an election, because it does not change the replicated state.
 
@@ -21,7 +21,7 @@ use crate::raft::{Duties, Raft};
 /// A question to the leader. New questions are added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaderRequest {
-    /// Which servers have answered the leader recently? [`LiveServersResponse`].
+    /// Which servers have responded to the leader recently? [`LiveServersResponse`].
     Alive,
     /// Renews a session. [`RenewResponse`](super::lessor::Renewed).
     Renew(Uuid),
@@ -41,7 +41,7 @@ pub enum LeaderRequest {
 
 stored!(LeaderRequest, "question", version 1);
 
-/// The servers that answer the leader, itself included.
+/// The servers that respond to the leader, itself included.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveServersResponse(pub BTreeSet<Uuid>);
 
@@ -67,7 +67,7 @@ stored!(Ack, "note of the leader", version 1);
 
 #[async_trait]
 impl Duties for Inner {
-    async fn answer(&self, question: Bytes) -> Result<Bytes> {
+    async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
         self.execute_unless_revoked(codec::decode(&question).map_err(unknown)?).await
     }

@@ -36,10 +36,10 @@ const RAFT_VERSION: &str = "raft_version";
 /// What a leader remembers of the servers.
 #[derive(Default)]
 pub(super) struct Registrar {
-    /// The servers that do not answer, and since when.
+    /// The servers that do not respond, and since when.
     silent: BTreeMap<Uuid, Instant>,
-    /// The refused registrations, with the catalog's index at that time. Before the index changes, the answer would be
-    /// the same.
+    /// The refused registrations, with the catalog's index at that time. Before the index changes, the response would
+    /// be the same.
     refused: BTreeMap<Uuid, (Registration, u64)>,
     /// The last instance of [`SERVICE`] that was compared with the servers. Programs can register any number of them.
     last_instance: Key,
@@ -56,8 +56,8 @@ impl Registrar {
         Registrar { hosts, gossip, elected, ..Registrar::default() }
     }
 
-    /// Whether a server that does not answer still counts as alive. A critical check ends sessions, so it needs a long
-    /// silence. Only an answer ends a failure, also one that an earlier leader has found.
+    /// Whether a server that does not respond still counts as alive. A critical check ends sessions, so it needs a long
+    /// silence. Only a response ends a failure, also one that an earlier leader has found.
     fn tolerates_silence(&mut self, id: Uuid, members: &[gossip::Member], catalog: &Catalog, now: Instant) -> bool {
         // One dead connection explains a silence, unless gossip misses the server too. Gossip lists no server without it.
         let mut lives = members.iter().filter(|member| member.id == id).map(|member| member.life).peekable();
@@ -235,7 +235,7 @@ impl Registrar {
         ids.into_iter().zip(left).filter_map(|(id, left)| left.then_some(id)).collect()
     }
 
-    /// Probes the failed hosts that are listed as alive, and returns those without an answer. A new leader's list can
+    /// Probes the failed hosts that are listed as alive, and returns those without a response. A new leader's list can
     /// lack a failure that the last leader has found. Later it suffices, because the others may relay for a host.
     async fn unconfirmed_recoveries(&self, members: &[gossip::Member], raft: &Raft) -> BTreeSet<Uuid> {
         let Some(gossip) = self.gossip.as_ref().filter(|gossip| gossip.may_lag(self.elected)) else {
@@ -418,7 +418,7 @@ mod tests {
         let servers = [server(1, "one"), server(2, "two"), server(3, "two")];
         let mut rounds = |servers: &[Server], now| round(&mut registrar, &mut state, servers, &[1, 2, 3], now);
         assert_eq!(rounds(&servers, 0), 3, "two are taken, and one is refused");
-        // One more attempt, because the accepted registrations of the same round might have changed the answer.
+        // One more attempt, because the accepted registrations of the same round might have changed the response.
         assert_eq!([rounds(&servers, 1), rounds(&servers, 2), rounds(&servers, 3)], [1, 0, 0]);
         let left = [server(1, "one"), server(3, "two")];
         let told = [rounds(&left, 4), rounds(&left, 5), rounds(&left, 6)];

@@ -1,4 +1,4 @@
-//! Answers that the leader has got from the servers. New servers are asked at once. All are asked again after
+//! Responses that the leader has got from the servers. New servers are asked at once. All are asked again after
 //! [`limits::VERSION_POLL`], because a restarted server can have another version and configuration.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use crate::limits;
 use crate::raft::Server;
 use crate::world::Instant;
 
-/// The answers of the servers to one question.
+/// The responses of the servers to one question.
 #[derive(Debug)]
 pub(super) struct Told<T> {
     told: BTreeMap<Uuid, T>,
@@ -39,13 +39,13 @@ impl<T> Told<T> {
         servers.filter(|server| asks(&server.id)).collect()
     }
 
-    /// Stores answers, and removes those of servers that are gone.
-    pub(super) fn learn(&mut self, answers: Vec<(Uuid, T)>, there: impl Fn(&Uuid) -> bool) {
-        self.told.extend(answers);
+    /// Stores responses, and removes those of servers that are gone.
+    pub(super) fn learn(&mut self, responses: Vec<(Uuid, T)>, there: impl Fn(&Uuid) -> bool) {
+        self.told.extend(responses);
         self.told.retain(|id, _| there(id));
     }
 
-    /// The answer of a server.
+    /// The response of a server.
     pub(super) fn of(&self, id: Uuid) -> Option<&T> {
         self.told.get(&id)
     }

@@ -1,7 +1,7 @@
 //! The version of quorate that each server runs.
 //!
-//! The leader asks the servers from time to time, and registers the answers in the catalog. So every server knows them,
-//! also those of a server that is down.
+//! The leader asks the servers from time to time, and registers the responses in the catalog. So every server knows
+//! them, also those of a server that is down.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::raft::{Raft, Server};
 use crate::state::Catalog;
 use crate::world::Instant;
 
-/// The answers of the servers.
+/// The responses of the servers.
 #[derive(Debug, Default)]
 pub(super) struct Versions(Told<Option<String>>);
 
@@ -21,11 +21,11 @@ impl Versions {
     /// Asks the servers that are due.
     pub(super) async fn look(&mut self, raft: &Raft, servers: &[Server], alive: &BTreeSet<Uuid>, now: Instant) {
         let due = self.0.due(servers.iter().filter(|server| !server.leader), alive, now);
-        let answers = if due.is_empty() { Vec::new() } else { raft.versions(&due).await };
-        self.0.learn(answers, |id| servers.iter().any(|server| server.id == *id));
+        let responses = if due.is_empty() { Vec::new() } else { raft.versions(&due).await };
+        self.0.learn(responses, |id| servers.iter().any(|server| server.id == *id));
     }
 
-    /// The version of a server: its answer, or else the one in the catalog.
+    /// The version of a server: its response, or else the one in the catalog.
     pub(super) fn of(&self, server: &Server, catalog: &Catalog) -> Option<String> {
         self.0.of(server.id).cloned().flatten().or_else(|| version(server, catalog).map(String::from))
     }

@@ -15,7 +15,7 @@ pub const RECONNECT: Duration = Duration::from_secs(72 * 60 * 60);
 /// How often a node probes another node. The other gossip times depend on this interval.
 pub const PROBE_PERIOD: Duration = Duration::from_secs(1);
 /// Timeout of a direct probe, after which other nodes probe indirectly. Far above a round trip in a datacenter.
-pub const ALIVE_ANSWER: Duration = Duration::from_millis(400);
+pub const ALIVE_RESPONSE: Duration = Duration::from_millis(400);
 /// How long a suspected node has to respond before it counts as failed, among up to ten nodes. So a machine must not
 /// pause for longer.
 pub const SUSPICION: Duration = Duration::from_secs(4);

@@ -27,7 +27,7 @@ pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
 
 #[derive(Default)]
 pub(super) struct Campaign {
-    /// The pre-votes of this server that have no answer yet, by their receivers.
+    /// The pre-votes of this server that have no response yet, by their receivers.
     open: Mutex<BTreeMap<Uuid, Open>>,
     /// The last leader that has announced its successor, and when.
     transfer: Mutex<Option<(Vote, Instant)>>,
@@ -37,7 +37,7 @@ pub(super) struct Campaign {
 struct Open {
     term: u64,
     rank: Rank,
-    /// A receiver that never answers must not be refused for ever.
+    /// A receiver that never responds must not be refused for ever.
     until: Instant,
 }
 

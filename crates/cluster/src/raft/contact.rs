@@ -2,7 +2,7 @@
 //!
 //! The time since the last message from a leader is not enough:
 //!
-//! - A message can be on its way for seconds. So a follower sends the time of its own clock with each answer, and the
+//! - A message can be on its way for seconds. So a follower sends the time of its own clock with each response, and the
 //!   leader's next message repeats it. The leader made this message later than that.
 //! - The message can contain or announce entries that the follower has not applied yet. So it also says what the leader
 //!   has applied. The leader has acknowledged nothing else. The state is as new as the message when it contains that.
@@ -49,9 +49,9 @@ pub(super) struct Contact {
 pub(super) struct News {
     /// How long ago a majority followed the leader, in milliseconds.
     pub silence: u64,
-    /// The follower's clock in the last answer that the leader has. 0 means none.
+    /// The follower's clock in the last response that the leader has. 0 means none.
     #[serde(default)]
-    pub answered: u64,
+    pub follower_clock: u64,
     /// Term and index of the last entry that the leader has applied.
     #[serde(default)]
     pub applied: Option<(u64, u64)>,
@@ -90,7 +90,7 @@ impl Contact {
         let _ = self.own.set(metrics);
     }
 
-    /// A leader's message has arrived. Its answer can wait for a sync, and the leader is not silent meanwhile.
+    /// A leader's message has arrived. Its response can wait for a sync, and the leader is not silent meanwhile.
     pub(super) fn receive(&self) {
         self.heard.fetch_max(self.world.clock.now().0.max(1), Ordering::Relaxed);
     }
@@ -103,12 +103,12 @@ impl Contact {
         // Before a new leader has applied an entry of its own term, it does not know everything that was acknowledged.
         // And a time before a restart of this machine can be later than now.
         if let Some((_, index)) = news.applied.filter(|(applied, _)| *applied == term)
-            && (1..=now.0).contains(&news.answered)
+            && (1..=now.0).contains(&news.follower_clock)
         {
             let mut fresh = self.fresh.locked();
             // Otherwise a follower that is always a little behind would never reach the newest entry.
             if fresh.next.is_none_or(|(next, _)| next >= index) {
-                fresh.next = Some((index, Instant(news.answered) - silence));
+                fresh.next = Some((index, Instant(news.follower_clock) - silence));
             }
             fresh.applied(self.applied().map(|(_, index)| index));
             debug_assert!(
@@ -172,21 +172,23 @@ impl Contact {
         if self.own.get()?.borrow_watched().current_term <= term { silence } else { self.age() }
     }
 
-    /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has answered.
+    /// On a leader that has not handed over: its term, and when it sent the last messages that a majority has
+    /// responded.
     pub(super) fn majority(&self) -> Option<(u64, Instant)> {
         let metrics = self.own.get()?.borrow_watched();
         let leads = metrics.state.is_leader() && self.handed_over.load(Ordering::SeqCst) < metrics.current_term;
         Some((metrics.current_term, metrics.last_quorum_acked.filter(|_| leads)?.into_inner().0))
     }
 
-    /// What a leader says in a message with this commit index. `answered` is from the last answer of the follower.
-    pub(super) fn news(&self, answered: u64, commit: Option<LogId>) -> News {
+    /// What a leader says in a message with this commit index. `last_response` is from the last response of the
+    /// follower.
+    pub(super) fn news(&self, follower_clock: u64, commit: Option<LogId>) -> News {
         let silence = self.as_leader().unwrap_or_default().as_millis();
         let lease = self.lease.request(commit, self.world.clock.now());
-        News { silence: u64::try_from(silence).unwrap_or(u64::MAX), answered, applied: self.applied(), lease }
+        News { silence: u64::try_from(silence).unwrap_or(u64::MAX), follower_clock, applied: self.applied(), lease }
     }
 
-    /// What a follower puts into its answers.
+    /// What a follower puts into its responses.
     pub(super) fn clock(&self) -> u64 {
         self.world.clock.now().0
     }
@@ -227,13 +229,13 @@ mod tests {
         test(|contact, published, world| {
             published.publish(View::after(5), None);
             let then = world.clock.now() - Duration::from_millis(20);
-            contact.hear(1, News { silence: 0, answered: then.0, applied: Some((1, 5)), lease: false });
+            contact.hear(1, News { silence: 0, follower_clock: then.0, applied: Some((1, 5)), lease: false });
             let age = contact.age().unwrap();
             assert!(age >= Duration::from_millis(20), "{age:?}");
-            contact.hear(1, News { silence: 0, answered: contact.clock(), applied: Some((1, 5)), lease: false });
+            contact.hear(1, News { silence: 0, follower_clock: contact.clock(), applied: Some((1, 5)), lease: false });
             assert!(contact.age().unwrap() < age);
             let later = world.clock.now() + Duration::from_secs(60);
-            contact.hear(1, News { silence: 0, answered: later.0, applied: Some((1, 5)), lease: false });
+            contact.hear(1, News { silence: 0, follower_clock: later.0, applied: Some((1, 5)), lease: false });
             assert!(contact.age().unwrap() > Duration::ZERO, "this clock has not been there yet");
         });
     }
@@ -241,7 +243,8 @@ mod tests {
     #[test]
     fn a_state_is_new_only_when_it_has_what_the_leader_had() {
         test(|contact, published, _| {
-            let at = |index| News { silence: 0, answered: contact.clock(), applied: Some((2, index)), lease: false };
+            let at =
+                |index| News { silence: 0, follower_clock: contact.clock(), applied: Some((2, index)), lease: false };
             contact.hear(3, at(0));
             assert_eq!(contact.age(), None, "the leader of term 3 does not know yet what the one before acknowledged");
             contact.hear(2, at(4));

@@ -1,4 +1,4 @@
-//! What a leader does besides keeping the log. It answers questions that only a leader can answer, and proposes
+//! What a leader does besides keeping the log. It handles questions that only a leader can handle, and proposes
 //! commands that are valid only in its own term.
 //!
 //! A question is just bytes here. It is sent to the leader, and repeated after an election, like a read. So it must be
@@ -20,18 +20,18 @@ use crate::limits;
 use crate::state::{Command, LogTime, Response};
 use crate::world::FaultPoint;
 
-/// Answers questions on the leader.
+/// Handles questions on the leader.
 #[async_trait]
 pub trait Duties: Send + Sync {
-    /// Answers a question from any server of the cluster.
+    /// Handles a question from any server of the cluster.
     ///
     /// # Errors
     /// Any error for the caller. If the error says that there is no leader here, the question is repeated.
-    async fn answer(&self, question: Bytes) -> Result<Bytes>;
+    async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes>;
 }
 
 impl Raft {
-    /// Sets who answers questions. This handle does not keep `duties` alive, because `duties` has a handle of its own.
+    /// Sets who handles questions. This handle does not keep `duties` alive, because `duties` has a handle of its own.
     pub fn serve(&self, duties: &Arc<dyn Duties>) {
         let _ = self.inner.duties.set(Arc::downgrade(duties));
     }
@@ -39,25 +39,25 @@ impl Raft {
     /// Asks the leader, wherever it is.
     ///
     /// # Errors
-    /// [`Error::Retry`] if no leader answers in time. Otherwise the leader's error.
+    /// [`Error::Retry`] if no leader responds in time. Otherwise the leader's error.
     pub async fn ask(&self, question: Bytes) -> Result<Bytes> {
         let start = self.inner.world.clock.now();
         loop {
             let asked = match self.whereabouts() {
-                Some(Leader::Here) => self.answer(question.clone()).await.map_err(Failed::answered),
+                Some(Leader::Here) => self.handle_leader_request(question.clone()).await.map_err(Failed::remote),
                 Some(Leader::There(id, member)) => {
                     let asked =
                         self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(question.clone())).await;
-                    asked.map(|LeaderPayload(answer)| answer)
+                    asked.map(|LeaderPayload(response)| response)
                 }
                 None => Err(no_leader().into()),
             };
             let arrived = self.inner.world.fault_point(FaultPoint::LeaderResponse).await;
             let failed = match arrived.map_err(Failed::lost).and(asked) {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(failed) => failed,
             };
-            // A leader that is busy, or has missed its majority for a moment, may answer the next time.
+            // A leader that is busy, or has missed its majority for a moment, may respond the next time.
             let is_final = failed.refused && !matches!(failed.error, Error::Retry(_) | Error::Busy(_));
             if is_final || self.inner.world.clock.now().since(start) >= self.leader_wait() {
                 return Err(failed.harmless());
@@ -67,10 +67,10 @@ impl Raft {
         }
     }
 
-    /// Answers a question on this server, if it leads.
-    pub(super) async fn answer(&self, question: Bytes) -> Result<Bytes> {
+    /// Handles a question on this server, if it leads.
+    pub(super) async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes> {
         let duties = self.inner.duties.get().and_then(Weak::upgrade).ok_or_else(no_leader)?;
-        duties.answer(question).await
+        duties.handle_leader_request(question).await
     }
 
     /// A state with all writes that were acknowledged before, confirmed while this server was the leader. A renewal of
@@ -118,11 +118,11 @@ impl Raft {
         inner.world.fault_point(FaultPoint::LeaderProposal).await?;
         let clock = inner.leadership.borrow().filter(|clock| clock.term == term).ok_or_else(no_leader)?;
         let proposal = inner.encode_entry(clock, None.into(), command)?;
-        let (responder, answer) = ProgressResponder::complete_only();
+        let (responder, response) = ProgressResponder::complete_only();
         let write = inner.raft.write(proposal).with_leader(term).responder(responder);
         write.await.map_err(|fatal| stopped(&inner.wal, &fatal))?;
         inner.world.fault_point(FaultPoint::LeaderProposalResult).await?;
-        match answer.await {
+        match response.await {
             Ok(Ok(written)) => Ok(written.data),
             Ok(Err(_)) => Err(unknown("the leader has changed")),
             Err(_) => Err(Error::Unknown("this server has stopped".into())),

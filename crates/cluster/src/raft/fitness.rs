@@ -2,7 +2,7 @@
 //!
 //! Raft replaces only a leader that is silent. One with a full, stuck or slow disk, a full memory or a slow network still sends
 //! heartbeats. So it hands over, if the other servers can work without it. Otherwise it stays, because it can still
-//! answer reads and tell writers the cause. A server with such a disk also lets the others begin elections first.
+//! serve reads and tell writers the cause. A server with such a disk also lets the others begin elections first.
 //!
 //! Overload makes a leader slow too, but would do the same to the next one. So a successor must be clearly fitter.
 
@@ -167,8 +167,8 @@ impl Raft {
     pub(super) async fn forwarded<T>(&self, leader: Uuid, mut write: Pin<&mut impl Future<Output = T>>) -> T {
         let Inner { world, offload, fitness, .. } = &*self.inner;
         let busy = offload.busy_time();
-        if let Some(answer) = world.timeout(limits::FORWARD_STALL, &mut write).await {
-            return answer;
+        if let Some(response) = world.timeout(limits::FORWARD_STALL, &mut write).await {
+            return response;
         }
         // The leader applies the same heavy entries, and a write waits for them at any server.
         if offload.busy_time().saturating_sub(busy) < limits::FORWARD_STALL / 4 {
@@ -213,10 +213,10 @@ impl Raft {
             let role = self.inner.links.ask::<call::Role>(to, &RoleRequest { leader }, timeout).await;
             Some((server, role.ok()?))
         };
-        Survey { majority, answers: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect() }
+        Survey { majority, responses: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect() }
     }
 
-    /// Asks the voters that answer this leader's heartbeats.
+    /// Asks the voters that respond to this leader's heartbeats.
     async fn survey_followers(&self, leader: Option<Uuid>) -> Survey {
         let alive = self.alive();
         self.survey(|id| alive.contains(&id), leader).await
@@ -263,18 +263,18 @@ impl Raft {
 /// What the other voters say about themselves.
 struct Survey {
     majority: usize,
-    answers: Vec<(Server, RoleResponse)>,
+    responses: Vec<(Server, RoleResponse)>,
 }
 
 impl Survey {
     /// Leaves out the servers that have had a slower write lately.
     fn within(mut self, latency: Duration) -> Survey {
-        self.answers.retain(|(_, role)| Duration::from_millis(role.peak_sync) <= latency);
+        self.responses.retain(|(_, role)| Duration::from_millis(role.peak_sync) <= latency);
         self
     }
 
     fn fit(&self) -> impl Iterator<Item = &(Server, RoleResponse)> {
-        self.answers.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
+        self.responses.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
     }
 
     /// The one with most of the log, of those that belong to a majority of servers that are fit to lead.
@@ -286,7 +286,7 @@ impl Survey {
 
     /// One server with stalled writes may have a slow network itself.
     fn blames_the_leader(&self) -> bool {
-        self.answers.iter().filter(|(_, role)| role.stalled).count() >= self.majority
+        self.responses.iter().filter(|(_, role)| role.stalled).count() >= self.majority
     }
 }
 
@@ -437,12 +437,12 @@ mod tests {
     #[test]
     fn it_takes_a_majority_of_other_voters_to_succeed_a_leader_or_to_blame_it() {
         let survey = |roles: &[(bool, bool)]| {
-            let answer = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
+            let response = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
                 let (id, member) = (Uuid::from_u128(number.into()), Default::default());
                 let server = Server { id, member, leader: false, voter: true, last_index: number };
                 (server, RoleResponse { read_replica: false, unfit, stalled, fit_peers: 0, peak_sync: 0 })
             };
-            let survey = Survey { majority: 3, answers: (1..).zip(roles).map(answer).collect() };
+            let survey = Survey { majority: 3, responses: (1..).zip(roles).map(response).collect() };
             (survey.successor().map(|id| id.as_u128()), survey.blames_the_leader())
         };
         let [well, unfit, stalled] = [(false, false), (true, false), (false, true)];
@@ -457,7 +457,7 @@ mod tests {
             let server =
                 Server { id: Uuid::nil(), member: Default::default(), leader: false, voter: true, last_index: 1 };
             let role = RoleResponse { read_replica: false, unfit: false, stalled: false, fit_peers, peak_sync: 0 };
-            Survey { majority: 3, answers: vec![(server, role)] }.successor()
+            Survey { majority: 3, responses: vec![(server, role)] }.successor()
         };
         assert_eq!([1, 2].map(successor), [None, Some(Uuid::nil())]);
     }

@@ -166,7 +166,7 @@ impl Raft {
         }
     }
 
-    /// Asks a leader on another server, until it answers or another server leads.
+    /// Asks a leader on another server, until it responds or another server leads.
     pub(super) async fn ask_leader<C: TypedCall>(
         &self,
         leader: (Uuid, &Member),
@@ -176,7 +176,7 @@ impl Raft {
         let from = Leader::There(leader.0, leader.1.clone());
         tokio::select! {
             biased;
-            answer = asking => answer,
+            response = asking => response,
             () = self.moved(&from) => {
                 probe!("the leader changes while a forwarded request waits");
                 Err(Failed { error: unknown("its leader was replaced"), nothing_was_done: false, refused: false })
@@ -298,7 +298,7 @@ impl Carrying<'_> {
         let response = match leader {
             Leader::Here => {
                 let origin = Origin { request: id, ..self.origin };
-                self.raft.propose_here(self.client, origin, command).await.map_err(Failed::answered)
+                self.raft.propose_here(self.client, origin, command).await.map_err(Failed::remote)
             }
             Leader::There(node, member) => {
                 // Its client may read this server's state next.

@@ -119,7 +119,7 @@ impl Follow {
         }
     }
 
-    /// Only a leader that has committed its first entry can answer a read-index round. Then this waits until the entry
+    /// Only a leader that has committed its first entry can serve a read-index round. Then this waits until the entry
     /// is applied.
     async fn started(&self, term: u64, cause: TimelineCause) -> Option<LogClock> {
         loop {

@@ -1,8 +1,9 @@
-//! Lease reads: with `performance.lease_reads`, the leader answers default reads alone (section 6.4.1 of Ongaro's thesis).
+//! Lease reads: with `performance.lease_reads`, the leader serves default reads alone (section 6.4.1 of Ongaro's
+//! thesis).
 //!
 //! Each message of such a leader requests a lease. A follower grants it by accepting the message: for
 //! [`limits::READ_LEASE`] it votes for nobody, whatever its own settings are. So no other server can lead for that long after
-//! the leader sent the last message that a majority has answered. The leader counts less, because clocks drift.
+//! the leader sent the last message that a majority has responded. The leader counts less, because clocks drift.
 //!
 //! openraft has a longer lease of its own, but `failover.rs` ends it early. Only a transfer
 //! ends this one, because the leader stops using it first.
@@ -31,9 +32,10 @@ fn usable() -> Duration {
 #[derive(Default)]
 pub(super) struct Lease {
     is_enabled: AtomicBool,
-    /// Since when the messages of this server request a lease. Answers to earlier ones grant none.
+    /// Since when the messages of this server request a lease. Responses to earlier ones grant none.
     requested: OnceLock<Instant>,
-    /// The highest commit index that this server has sent. A follower can apply it before the leader does, and answer a read.
+    /// The highest commit index that this server has sent. A follower can apply it before the leader does, and serve a
+    /// read.
     announced: AtomicU64,
 }
 
@@ -47,7 +49,7 @@ impl Lease {
         self.requested.get().is_some()
     }
 
-    /// Whether the lease lasts, if a majority has answered messages that were sent at `acked`.
+    /// Whether the lease lasts, if a majority has responded to messages that were sent at `acked`.
     fn lasts(&self, acked: Instant, now: Instant) -> bool {
         self.requested.get().is_some_and(|since| *since < acked) && now.since(acked) < usable()
     }
@@ -132,7 +134,7 @@ impl Inner {
 }
 
 impl Raft {
-    /// Lets this server answer default reads alone while it leads.
+    /// Lets this server serve default reads alone while it leads.
     pub fn enable_lease_reads(&self) {
         self.inner.links.contact.lease.is_enabled.store(true, Ordering::Relaxed);
     }

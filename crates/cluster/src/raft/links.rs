@@ -39,8 +39,8 @@ pub(super) struct Links {
     members: ArcSwap<BTreeMap<Uuid, Member>>,
     /// The members that have announced another address.
     moved: ArcSwap<BTreeMap<Uuid, Member>>,
-    /// When each member last answered a heartbeat of this server.
-    answered: Mutex<BTreeMap<Uuid, Instant>>,
+    /// When each member last responded to a heartbeat of this server.
+    last_responses: Mutex<BTreeMap<Uuid, Instant>>,
     pub(super) outdated: Outdated,
     pub(super) contact: Contact,
     pub(super) campaign: Campaign,
@@ -65,15 +65,15 @@ impl Failed {
     }
 
     /// An error that the other server returned.
-    pub(super) fn answered(error: Error) -> Self {
+    pub(super) fn remote(error: Error) -> Self {
         let nothing_was_done = !matches!(error, Error::Unknown(_) | Error::Bug(_));
         Failed { nothing_was_done, refused: error != super::no_leader(), error }
     }
 }
 
 impl Failed {
-    /// The error of a call that changes nothing, and is always safe to repeat. If a leader does not answer, the message
-    /// is "no leader", because clients look for these words.
+    /// The error of a call that changes nothing, and is always safe to repeat. If a leader does not respond, the
+    /// message is "no leader", because clients look for these words.
     pub(super) fn harmless(self) -> Error {
         match self.error {
             error @ (Error::Unknown(_) | Error::Retry(_)) if !self.refused && error != super::no_leader() => {
@@ -88,7 +88,7 @@ impl Failed {
 impl From<RpcError> for Failed {
     fn from(error: RpcError) -> Self {
         match error {
-            RpcError::Answered(error) => Failed::answered(error),
+            RpcError::Remote(error) => Failed::remote(error),
             error => Failed { nothing_was_done: error.nothing_was_done(), refused: false, error: error.into() },
         }
     }
@@ -113,7 +113,7 @@ impl From<Error> for Failed {
 impl Links {
     pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
         let [pool, writes] = [(); 2].map(|()| Pool::new(world, cluster.identity()));
-        let (members, moved, answered, campaign, deferrals, rounds) = Default::default();
+        let (members, moved, last_responses, campaign, deferrals, rounds) = Default::default();
         let (contact, retention) = (Contact::new(world, cluster.identity().node, published), Retention::new(world));
         Links {
             world: world.clone(),
@@ -123,7 +123,7 @@ impl Links {
             writes,
             members,
             moved,
-            answered,
+            last_responses,
             outdated: Outdated::default(),
             contact,
             campaign,
@@ -133,17 +133,17 @@ impl Links {
         }
     }
 
-    fn answers(&self) -> MutexGuard<'_, BTreeMap<Uuid, Instant>> {
-        self.answered.locked()
+    fn last_responses(&self) -> MutexGuard<'_, BTreeMap<Uuid, Instant>> {
+        self.last_responses.locked()
     }
 
-    pub(super) fn note_answer(&self, from: Uuid) {
-        self.answers().insert(from, self.world.clock.now());
+    pub(super) fn note_response(&self, from: Uuid) {
+        self.last_responses().insert(from, self.world.clock.now());
     }
 
-    /// When a member last answered a heartbeat. The beginning of time if it never did.
-    pub(super) fn answered(&self, id: &Uuid) -> Instant {
-        self.answers().get(id).copied().unwrap_or_default()
+    /// When a member last responded to a heartbeat. The beginning of time if it never did.
+    pub(super) fn last_response(&self, id: &Uuid) -> Instant {
+        self.last_responses().get(id).copied().unwrap_or_default()
     }
 
     /// Whether the newest membership contains this server.
@@ -154,7 +154,7 @@ impl Links {
     /// Reads the addresses in a membership. They replace announced addresses.
     pub(super) fn learn(&self, membership: &Membership) {
         let members: BTreeMap<Uuid, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
-        self.answers().retain(|id, _| members.contains_key(id));
+        self.last_responses().retain(|id, _| members.contains_key(id));
         self.outdated.retain(&members);
         let before = self.members.swap(Arc::new(members.clone()));
         self.moved.rcu(|moved| {

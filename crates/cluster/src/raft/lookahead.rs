@@ -1,4 +1,4 @@
-//! Lets the leader answer renewals while committed entries wait to be applied (G1.1).
+//! Lets the leader serve renewals while committed entries wait to be applied (G1.1).
 //!
 //! A renewal counts at the index of its read-index round. If the state is slow to get there, the leader reads the entries
 //! in between from its log. A lease that none of them can end has the same status before and after them. All other

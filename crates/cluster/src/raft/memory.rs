@@ -32,7 +32,7 @@ impl Raft {
         }
         let request = async |Server { id, member, .. }: &Server| {
             let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Empty, limits::PROFILE_WAIT);
-            // A server that does not answer may be the smallest.
+            // A server that does not respond may be the smallest.
             response.await.map_or(stored, |response| response.0)
         };
         let servers = self.servers_here();

@@ -231,12 +231,12 @@ impl AppendRequest {
     }
 }
 
-/// The answer to an [`AppendRequest`].
+/// The response to an [`AppendRequest`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Answered")]
 pub(super) struct AppendResponse {
     pub appended: AppendOutcome,
-    /// The follower's clock. See [`News::answered`].
+    /// The follower's clock. See [`News::last_response`].
     #[serde(default)]
     pub clock: u64,
     /// Whether the news of a commit may wait for the next entries. See `piggyback.rs`.
@@ -270,7 +270,7 @@ impl AppendOutcome {
         }
     }
 
-    /// Converts the answer, if it fits a request with the entries after `prev` and up to `last`. The leader commits
+    /// Converts the response, if it fits a request with the entries after `prev` and up to `last`. The leader commits
     /// entries because of it.
     pub fn check(self, prev: Option<LogId>, last: Option<LogId>) -> Result<AppendResult<TypeConfig>> {
         match self {
@@ -435,7 +435,7 @@ pub(super) struct SnapshotResponse {
     pub vote: WireVote,
 }
 
-/// A write for the leader. The answer is a [`crate::state::EncodedResponse`].
+/// A write for the leader. The response is a [`crate::state::EncodedResponse`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename = "Write")]
 pub(super) struct WriteRequest {
@@ -456,12 +456,12 @@ impl Stored for WriteRequest {
         &[Grown { name: "Write", until: 9, fields: 3 }, Grown { name: "Write", until: 10, fields: 4 }];
 }
 
-/// The answer to a request for a read index. A server must have applied this index before it answers reads that were
+/// The response to a request for a read index. A server must have applied this index before it serves reads that were
 /// waiting (R1).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ReadIndexResponse(pub u64);
 
-/// A server without a cluster introduces itself to another. The answer is the hello of the other server.
+/// A server without a cluster introduces itself to another. The response is the hello of the other server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BootstrapHello {
     pub id: Uuid,
@@ -518,7 +518,7 @@ pub(super) struct TargetServer(pub Option<Uuid>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ServersResponse(pub Vec<super::Server>);
 
-/// A question of the layer above to the leader, or its answer.
+/// A question of the layer above to the leader, or its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LeaderPayload(pub Bytes);
 
@@ -607,7 +607,7 @@ mod tests {
     use crate::raft::types::{Membership, Proposal, RaftEntry, StoredMembership};
 
     const LEADER: Uuid = Uuid::from_u128(7);
-    const NEWS: News = News { silence: 7, answered: 8, applied: Some((3, 7)), lease: false };
+    const NEWS: News = News { silence: 7, follower_clock: 8, applied: Some((3, 7)), lease: false };
 
     fn command(term: u64, index: u64) -> RaftEntry {
         let payload = openraft::EntryPayload::Normal(Proposal(Bytes::from_static(b"sealed")));
@@ -651,8 +651,8 @@ mod tests {
 
     #[test]
     fn the_short_forms_of_the_previous_release_are_read() {
-        let answer = AppendResponse { appended: AppendOutcome::Through(None), clock: 7, defers_commit: false };
-        assert_eq!(decode(&of_previous_release::<2>((AppendOutcome::Through(None), 7_u64))), Ok(answer));
+        let response = AppendResponse { appended: AppendOutcome::Through(None), clock: 7, defers_commit: false };
+        assert_eq!(decode(&of_previous_release::<2>((AppendOutcome::Through(None), 7_u64))), Ok(response));
         let write = WriteRequest {
             request: None,
             command: Command::LockPass,

@@ -3,7 +3,7 @@
 //! **A write.** `Raft::submit` sends a command to the leader (`forward.rs`). There the command waits for its
 //! client's turn (`admission.rs`). The leader adds log time and encodes the entry once (`propose.rs`). openraft combines
 //! queued entries into batches, and our log syncs each batch. When a majority has the entry, the state machine applies
-//! it and publishes the new state, and the writer gets its answer.
+//! it and publishes the new state, and the writer gets its response.
 //!
 //! **A read.** [`Raft::linearizable`] waits for the next read-index round, on any server, and returns the published
 //! [`View`]. [`Raft::view`] returns this server's newest view without asking anybody.
@@ -12,7 +12,7 @@
 //! only if a request id makes that safe.
 //!
 //! Start with [`Raft`]. Then read `state_machine.rs`, `log_store.rs`, `reads.rs` and `checkpointer.rs`. Between
-//! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` answers them. `membership`
+//! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` handles them. `membership`
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` keeps the log for a slow one.
 //! `room.rs` makes writers wait for checkpoints, and `compaction.rs` keeps room for those on the disk.
@@ -20,7 +20,7 @@
 //! without a majority. `profiles.rs` compares the settings and the clocks of the servers.
 //! `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
 //! read alone. `lag.rs` says whether this server is current. `offload.rs` runs heavy entries on another thread, and
-//! `lookahead.rs` answers renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit, and
+//! `lookahead.rs` serves renewals meanwhile. `piggyback.rs` saves the messages that only announce a commit, and
 //! `spare.rs` those to followers that the majority does not need.
 
 mod admission;
@@ -412,7 +412,7 @@ impl Raft {
         let mut all: BTreeMap<Uuid, Member> =
             self.servers_here().into_iter().map(|server| (server.id, server.member)).collect();
         if self.cluster().is_some() {
-            all.extend(joining.answered());
+            all.extend(joining.responsive());
         }
         all.remove(&joining.id);
         all.iter().filter_map(|(id, member)| Some((links::address(member).ok()?, *id))).collect()

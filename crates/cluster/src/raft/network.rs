@@ -3,7 +3,7 @@
 //! Votes and heartbeats are single calls. So is the first request with entries if it is small, because a new leader
 //! sends a dozen of them to find the end of a follower's log. The next one opens a stream, which then carries all
 //! requests of the leader in order, until openraft ends it. A snapshot has its own stream. If a follower does not
-//! answer within [`limits::APPEND_WAIT`], the stream ends, and openraft opens another one.
+//! respond within [`limits::APPEND_WAIT`], the stream ends, and openraft opens another one.
 //!
 //! All timeouts are set here. openraft waits until a call ends, even after its own deadline.
 
@@ -58,12 +58,12 @@ pub(super) struct Connection {
     multiplier: u32,
     /// When the leader began to send heartbeats over it. `None` if it is for other messages.
     heartbeats: Option<(Instant, Heartbeats)>,
-    /// See [`News::answered`](super::contact::News).
-    answered: AtomicU64,
+    /// See [`News::last_response`](super::contact::News).
+    follower_clock: AtomicU64,
 }
 
 type Fault = RPCError<TypeConfig>;
-type Answers<'a> = futures_util::stream::BoxStream<'a, Result<AppendResult<TypeConfig>, Fault>>;
+type ResponseStream<'a> = futures_util::stream::BoxStream<'a, Result<AppendResult<TypeConfig>, Fault>>;
 
 impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
@@ -77,7 +77,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             member: member.clone(),
             multiplier,
             heartbeats: None,
-            answered: 0.into(),
+            follower_clock: 0.into(),
         }
     }
 
@@ -105,8 +105,8 @@ impl Connection {
 
     async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {
         self.introduce().await?;
-        let answer = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
-        answer.map_err(|failed| fault(failed.error))
+        let response = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
+        response.map_err(|failed| fault(failed.error))
     }
 
     /// Sends one request as a call. The heartbeat of a spare waits first.
@@ -120,7 +120,7 @@ impl Connection {
 
     async fn append_now(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
         let deadline = match self.heartbeats {
-            // Followers that hear this leader would elect no other, although their answers come too late.
+            // Followers that hear this leader would elect no other, although their responses come too late.
             Some((began, _)) if campaign::is_paused(self.alone(began), self.multiplier) => {
                 probe!("a leader without a majority pauses its heartbeats");
                 return Err(fault("no majority answers this leader"));
@@ -129,15 +129,15 @@ impl Connection {
             None => limits::APPEND_WAIT,
         };
         let (prev, last) = range(&request);
-        // Without an answer, the follower can be another process the next time, with another clock.
-        let news = self.links.contact.news(self.answered.swap(0, Ordering::Relaxed), request.leader_commit);
+        // Without a response, the follower can be another process the next time, with another clock.
+        let news = self.links.contact.news(self.follower_clock.swap(0, Ordering::Relaxed), request.leader_commit);
         let request = AppendRequest::of(request, news).map_err(fault)?;
-        let answer: AppendResponse = self.ask::<call::Append>(&request, deadline).await?;
-        self.answered.store(answer.clock, Ordering::Relaxed);
+        let response: AppendResponse = self.ask::<call::Append>(&request, deadline).await?;
+        self.follower_clock.store(response.clock, Ordering::Relaxed);
         if self.heartbeats.is_some() {
-            self.links.note_answer(self.target);
+            self.links.note_response(self.target);
         }
-        answer.appended.check(prev, last).map_err(fault)
+        response.appended.check(prev, last).map_err(fault)
     }
 
     /// How long this leader has been without a majority, at most since `began`.
@@ -145,9 +145,9 @@ impl Connection {
         self.links.contact.as_leader().unwrap_or(Duration::MAX).min(self.links.world.clock.now().since(began))
     }
 
-    /// Refuses an answer with an impossible term, and ends a stream that holds up a purge of the log.
-    fn believe(&self, answer: AppendResult<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
-        match &answer {
+    /// Refuses a response with an impossible term, and ends a stream that holds up a purge of the log.
+    fn believe(&self, response: AppendResult<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
+        match &response {
             Err(AppendError::HigherVote(vote)) => self.links.terms.believe(vote).map_err(fault)?,
             Ok(matched) if self.heartbeats.is_none() && self.links.retention.has_passed(*matched) => {
                 probe!("a leader ends a stream that holds up a purge");
@@ -155,7 +155,7 @@ impl Connection {
             }
             _ => {}
         }
-        Ok(answer)
+        Ok(response)
     }
 
     async fn ask_to_vote<C: TypedCall<Request = message::VoteRequest, Response = message::VoteResponse>>(
@@ -177,7 +177,7 @@ impl Connection {
     }
 }
 
-/// The entries that the answer to a request can name.
+/// The entries that the response to a request can name.
 fn range(request: &AppendEntriesRequest<TypeConfig>) -> (Option<LogId>, Option<LogId>) {
     (request.prev_log_id, request.last_log_id())
 }
@@ -190,21 +190,21 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, Fault> {
-        let answer = self.append(rpc).await?;
-        self.believe(answer)
+        let response = self.append(rpc).await?;
+        self.believe(response)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
         _option: RPCOption,
-    ) -> futures_util::future::BoxFuture<'s, Result<Answers<'s>, Fault>>
+    ) -> futures_util::future::BoxFuture<'s, Result<ResponseStream<'s>, Fault>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let connection = &*self;
         async move {
-            let (send, answers) = mpsc::channel(1);
+            let (send, responses) = mpsc::channel(1);
             let appending = async move {
                 let Some(first) = first_calls(&mut input, &send, |request| connection.append(request)).await? else {
                     return Ok(());
@@ -214,8 +214,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 let Links { world, contact, deferrals, .. } = &*connection.links;
                 pipeline(world, contact, deferrals.of(connection.target), sender, receiver, input, send).await
             };
-            let answers = driven(appending.boxed(), answers);
-            Ok(answers.map(|answer| connection.believe(answer?)).boxed())
+            let responses = driven(appending.boxed(), responses);
+            Ok(responses.map(|response| connection.believe(response?)).boxed())
         }
         .boxed()
     }
@@ -282,24 +282,25 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     }
 }
 
-/// Returns the answers, and sends the requests at the same time. So nothing continues after the stream is dropped.
+/// Returns the responses, and sends the requests at the same time. So nothing continues after the stream is dropped.
 fn driven<'a>(
     appending: Pin<Box<dyn Future<Output = Result<(), Fault>> + Send + 'a>>,
-    answers: mpsc::Receiver<AppendResult<TypeConfig>>,
+    responses: mpsc::Receiver<AppendResult<TypeConfig>>,
 ) -> impl Stream<Item = Result<AppendResult<TypeConfig>, Fault>> + Send + 'a {
-    futures_util::stream::unfold((Some(appending), answers), |(mut appending, mut answers)| async move {
+    futures_util::stream::unfold((Some(appending), responses), |(mut appending, mut responses)| async move {
         let ended = match &mut appending {
             Some(running) => tokio::select! {
                 biased;
-                answer = answers.recv() => return answer.map(|answer| (Ok(answer), (appending, answers))),
+                response = responses.recv() => return response.map(|response| (Ok(response), (appending, responses))),
                 ended = running => ended,
             },
             None => Ok(()),
         };
-        match (ended, answers.recv().await) {
-            // First return the answers that came before the end. If there was an error, the next stream finds it again.
-            (_, Some(answer)) => Some((Ok(answer), (None, answers))),
-            (Err(fault), None) => Some((Err(fault), (None, answers))),
+        match (ended, responses.recv().await) {
+            // First return the responses that came before the end. If there was an error, the next stream finds it
+            // again.
+            (_, Some(response)) => Some((Ok(response), (None, responses))),
+            (Err(fault), None) => Some((Err(fault), (None, responses))),
             (Ok(()), None) => None,
         }
     })
@@ -308,7 +309,7 @@ fn driven<'a>(
 /// Sends the first requests one by one, as long as they need no stream. Returns the first one that does.
 async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>>(
     input: &mut (impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin),
-    answers: &mpsc::Sender<AppendResult<TypeConfig>>,
+    responses: &mpsc::Sender<AppendResult<TypeConfig>>,
     call: impl Fn(AppendEntriesRequest<TypeConfig>) -> F,
 ) -> Result<Option<AppendEntriesRequest<TypeConfig>>, Fault> {
     let mut has_entries = false;
@@ -316,16 +317,16 @@ async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>
         if !request.entries.is_empty() && (std::mem::replace(&mut has_entries, true) || !is_small(&request)) {
             return Ok(Some(request));
         }
-        let answer = call(request).await?;
-        let is_last = answer.is_err();
-        if answers.send(answer).await.is_err() || is_last {
+        let response = call(request).await?;
+        let is_last = response.is_err();
+        if responses.send(response).await.is_err() || is_last {
             break;
         }
     }
     Ok(None)
 }
 
-/// Sends requests on a stream and returns their answers, in order, until one side ends the stream.
+/// Sends requests on a stream and returns their responses, in order, until one side ends the stream.
 async fn pipeline(
     world: &World,
     contact: &Contact,
@@ -333,15 +334,15 @@ async fn pipeline(
     sender: Sender,
     mut receiver: Receiver,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
-    answers: mpsc::Sender<AppendResult<TypeConfig>>,
+    responses: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), Fault> {
-    let (open, mut unanswered) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
-    let (answered, race) = (&AtomicU64::default(), &Race::default());
+    let (open, mut pending) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
+    let (follower_clock, race) = (&AtomicU64::default(), &Race::default());
     let mut input = Requests::new(world, input, defers_commit.subscribe(), race);
     let sending = async move {
         while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
-            let news = contact.news(answered.load(Ordering::Relaxed), request.leader_commit);
+            let news = contact.news(follower_clock.load(Ordering::Relaxed), request.leader_commit);
             let body = message::encode(&AppendRequest::of(request, news).map_err(fault)?).map_err(fault)?;
             if open.send((between, Sent { at: world.clock.now(), was_held })).await.is_err() {
                 return Ok(());
@@ -355,20 +356,21 @@ async fn pipeline(
     let receiving = async move {
         let mut silence = Watchdog::new(limits::APPEND_WAIT);
         loop {
-            let Some(((prev, last), sent)) = unanswered.recv().await else { return Ok(()) };
-            let answer = silence.guard(world, receiver.receive()).await;
-            probe!(answer.is_none(), "a follower does not answer a stream of entries in time");
-            let answer = answer.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
-            let answer = answer.ok_or_else(|| fault("the server ended the stream"))?;
-            let answer: AppendResponse = message::decode(&answer).map_err(fault)?;
-            answered.store(answer.clock, Ordering::Relaxed);
-            defers_commit.send_if_modified(|old| std::mem::replace(old, answer.defers_commit) != answer.defers_commit);
-            let answer = answer.appended.check(prev, last).map_err(fault)?;
-            let over = answer.is_err();
+            let Some(((prev, last), sent)) = pending.recv().await else { return Ok(()) };
+            let response = silence.guard(world, receiver.receive()).await;
+            probe!(response.is_none(), "a follower does not answer a stream of entries in time");
+            let response = response.ok_or_else(|| fault("the server does not answer"))?.map_err(fault)?;
+            let response = response.ok_or_else(|| fault("the server ended the stream"))?;
+            let response: AppendResponse = message::decode(&response).map_err(fault)?;
+            follower_clock.store(response.clock, Ordering::Relaxed);
+            defers_commit
+                .send_if_modified(|old| std::mem::replace(old, response.defers_commit) != response.defers_commit);
+            let response = response.appended.check(prev, last).map_err(fault)?;
+            let over = response.is_err();
             if prev != last {
-                race.note_answer(sent, last, world.clock.now());
+                race.note_response(sent, last, world.clock.now());
             }
-            if answers.send(answer).await.is_err() || over {
+            if responses.send(response).await.is_err() || over {
                 return Ok(());
             }
         }
@@ -379,7 +381,7 @@ async fn pipeline(
         biased;
         received = &mut receiving => received,
         sent = &mut sending => match sent {
-            // Everything is sent. The remaining answers are on their way.
+            // Everything is sent. The remaining responses are on their way.
             Ok(()) => receiving.await,
             Err(fault) => Err(fault),
         },

@@ -62,7 +62,7 @@ impl Links {
     /// Checks that a server is not outdated, before a message of Raft.
     ///
     /// # Errors
-    /// It is outdated, or has yet to say and does not answer.
+    /// It is outdated, or has yet to say and does not respond.
     pub(super) async fn require_supported(&self, id: Uuid, member: &Member) -> Result<()> {
         if self.outdated.of(id) == Some(false) {
             return Ok(());
@@ -73,7 +73,8 @@ impl Links {
         if is_outdated { Err(refusal(member)) } else { Ok(()) }
     }
 
-    /// Refuses to start while the cluster may still run on outdated servers. A server that does not answer is no obstacle.
+    /// Refuses to start while the cluster may still run on outdated servers. A server that does not respond is no
+    /// obstacle.
     ///
     /// # Errors
     /// [`Error::Operator`], with the way through the previous release.
@@ -107,7 +108,7 @@ impl Links {
         Err(identity::refuse_start(&outdated.name, &outdated.address))
     }
 
-    /// The cluster version in the state of a server. `None` unless it answers, and is newer than 0.5.0.
+    /// The cluster version in the state of a server. `None` unless it responds, and is newer than 0.5.0.
     async fn state_version(&self, id: Uuid, member: &Member) -> Option<u8> {
         let response = self.ask::<call::StateVersion>((id, member), &Empty, limits::HELLO_TIMEOUT).await;
         response.ok().map(|ClusterVersionResponse(version)| version)

@@ -1,12 +1,12 @@
 //! While writes flow, a commit needs no messages of its own.
 //!
-//! After each commit, openraft sends every follower a *notice*, a message without entries, and the follower answers it.
-//! So a lone write takes two rounds of messages. While entries follow each other within [`limits::COMMIT_DELAY`], the
-//! second round waits for the next write instead, and at most for that time:
+//! After each commit, openraft sends every follower a *notice*, a message without entries, and the follower responds to
+//! it. So a lone write takes two rounds of messages. While entries follow each other within [`limits::COMMIT_DELAY`],
+//! the second round waits for the next write instead, and at most for that time:
 //!
 //! - The leader drops the notice, because the next entries carry the commit too. It does that only for a follower
 //!   that *defers commits*, because no client has lately waited for an entry there.
-//! - A follower that gets a notice applies the entries at once, and sends its answer together with the next one.
+//! - A follower that gets a notice applies the entries at once, and sends its response together with the next one.
 //!
 //! If such a follower is also a [spare](super::spare), its entries wait as well, and those of several writes become one
 //! message and one sync.
@@ -71,7 +71,7 @@ impl Pace {
     }
 }
 
-/// Which followers defer commits, by their last answers.
+/// Which followers defer commits, by their last responses.
 #[derive(Default)]
 pub(super) struct CommitDeferrals(Mutex<BTreeMap<Uuid, watch::Sender<bool>>>);
 
@@ -101,8 +101,8 @@ pub(super) struct Race {
 
 impl Race {
     /// The follower has stored a message whose entries end with `last`.
-    pub(super) fn note_answer(&self, sent: Sent, last: Option<LogId>, now: Instant) {
-        self.spare.note_answer(sent, *self.committed.locked() < last, now);
+    pub(super) fn note_response(&self, sent: Sent, last: Option<LogId>, now: Instant) {
+        self.spare.note_response(sent, *self.committed.locked() < last, now);
     }
 }
 
@@ -201,7 +201,7 @@ pub(super) fn is_small(request: &Request) -> bool {
 }
 
 /// A follower's side of one stream of requests.
-pub(super) struct Answers<'a> {
+pub(super) struct ResponseBatcher<'a> {
     world: &'a World,
     demand: &'a Demand,
     pace: Pace,
@@ -211,10 +211,10 @@ pub(super) struct Answers<'a> {
     enough: usize,
 }
 
-impl<'a> Answers<'a> {
+impl<'a> ResponseBatcher<'a> {
     pub(super) fn new(world: &'a World, demand: &'a Demand) -> Self {
         let enough = world.entropy.portion(limits::UNAWAITED_APPENDS);
-        Answers { world, demand, pace: Pace::default(), unawaited: 0, enough }
+        ResponseBatcher { world, demand, pace: Pace::default(), unawaited: 0, enough }
     }
 
     /// Counts an accepted message, and returns whether the follower defers commits.
@@ -226,7 +226,7 @@ impl<'a> Answers<'a> {
         self.unawaited >= self.enough
     }
 
-    /// Delays the answer to a notice until the next answer is ready, so that both share a packet.
+    /// Delays the response to a notice until the next response is ready, so that both share a packet.
     pub(super) async fn await_company(&self, later: Pin<&mut Peekable<impl Stream>>) {
         if self.pace.is_flowing {
             self.world.timeout(limits::COMMIT_DELAY, async { _ = later.peek().await }).await;

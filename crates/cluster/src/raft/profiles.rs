@@ -35,7 +35,7 @@ pub(super) struct Profiles {
     others: ArcSwap<BTreeMap<Uuid, Sample>>,
 }
 
-/// The last answer of a server.
+/// The last response of a server.
 #[derive(Clone)]
 struct Sample {
     name: String,
@@ -107,7 +107,7 @@ impl Raft {
         Ok(expects)
     }
 
-    /// This server, and those that have answered lately.
+    /// This server, and those that have responded lately.
     pub(crate) fn profiles(&self) -> Vec<Described> {
         let (now, others, own) = (self.inner.world.clock.now(), self.inner.profiles.others.load(), self.profile());
         let others = others.values().filter(|sample| sample.is_current(now));
@@ -128,7 +128,7 @@ impl Raft {
         World { clock: Arc::new(ClusterClock(self.clone())), ..self.inner.world.clone() }
     }
 
-    /// Asks the other servers now. Returns whether a majority of the voters has answered, with this server.
+    /// Asks the other servers now. Returns whether a majority of the voters has responded, with this server.
     pub(crate) async fn compare_servers(&self) -> bool {
         let (inner, servers) = (&*self.inner, self.servers_here());
         let ask = async |Server { id, member, .. }: &Server| {
@@ -146,14 +146,14 @@ impl Raft {
             Some((*id, profile.map(|profile| Sample { name: member.name.clone(), received, profile })))
         };
         let others = servers.iter().filter(|server| server.id != inner.joining.id);
-        let answers: BTreeMap<Uuid, Option<Sample>> = join_all(others.map(ask)).await.into_iter().flatten().collect();
+        let responses: BTreeMap<Uuid, Option<Sample>> = join_all(others.map(ask)).await.into_iter().flatten().collect();
         inner.diagnostics.retain(&servers);
         let before = inner.profiles.others.load_full();
-        let last = |id: &Uuid| answers.get(id).map_or(before.get(id), Option::as_ref).cloned();
+        let last = |id: &Uuid| responses.get(id).map_or(before.get(id), Option::as_ref).cloned();
         inner.profiles.others.store(Arc::new(servers.iter().filter_map(|it| Some((it.id, last(&it.id)?))).collect()));
 
         let voters = Vec::from_iter(servers.iter().filter(|server| server.voter).map(|server| server.id));
-        voters.iter().filter(|id| **id == inner.joining.id || answers.contains_key(id)).count() > voters.len() / 2
+        voters.iter().filter(|id| **id == inner.joining.id || responses.contains_key(id)).count() > voters.len() / 2
     }
 }
 

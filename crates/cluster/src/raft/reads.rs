@@ -4,7 +4,7 @@
 //! round asks the leader for this index. A read never joins a round that began before the read, but waits for the next
 //! one. Then the read waits until this server has applied the index.
 //!
-//! A renewal that is in no hurry causes no round. It waits for the next heartbeat or write that a majority answers.
+//! A renewal that is in no hurry causes no round. It waits for the next heartbeat or write that a majority responds to.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -105,14 +105,14 @@ impl Reads {
 
     async fn queued(&self) -> Result<Round> {
         self.published.demand.note();
-        let (send, answer) = oneshot::channel();
+        let (send, response) = oneshot::channel();
         self.queue.send(send).await.map_err(|_| stopping())?;
-        answer.await.map_err(|_| stopping())?
+        response.await.map_err(|_| stopping())?
     }
 }
 
 impl Raft {
-    /// Waits until this server has applied a revision that the leader has answered.
+    /// Waits until this server has applied a revision that the leader has responded.
     pub(crate) async fn reach(&self, revision: u64) -> Result<()> {
         let Reads { world, published, .. } = &self.inner.reads;
         if published.view().state.revision() >= revision {

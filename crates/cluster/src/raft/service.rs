@@ -1,4 +1,4 @@
-//! Answers the other servers: openraft's messages, and requests for the leader.
+//! Responds to the other servers: openraft's messages, and requests for the leader.
 //!
 //! The port opens before raft has started, so that a used port is noticed early. Until raft has started, callers are
 //! told to try again. A request for the leader is never passed on to another server.
@@ -20,7 +20,7 @@ use super::message::{
     ReadIndexResponse, ServersResponse, TargetServer, TransferResponse, VersionResponse, VoteResponse, WriteRequest,
     call,
 };
-use super::piggyback::Answers;
+use super::piggyback::ResponseBatcher;
 use super::recovery::RecoveryResponse;
 use super::types::{Member, TypeConfig, Vote, to_vote};
 use super::{Inner, Raft, snapshot, upgrade};
@@ -36,7 +36,7 @@ pub struct Service {
 }
 
 impl Service {
-    /// Starts to answer with this server.
+    /// Starts to respond with this server.
     pub fn open(&self, raft: Raft) {
         let _ = self.raft.set(raft);
     }
@@ -93,7 +93,7 @@ impl rpc::Service for Service {
 
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::from_number(kind) {
-            Some(CallType::Append) => self.in_agreement(&peer).await?.answer_append(peer.node, &body).await,
+            Some(CallType::Append) => self.in_agreement(&peer).await?.handle_append(peer.node, &body).await,
             Some(CallType::Vote) => {
                 let inner = &self.in_agreement(&peer).await?.inner;
                 let request = call::Vote::decode_request(&body)?.check(peer.node, inner.wal.vote().map(to_vote))?;
@@ -170,7 +170,9 @@ impl rpc::Service for Service {
             }
             Some(CallType::LeaderRequest) => {
                 let LeaderPayload(question) = call::LeaderRequest::decode_request(&body)?;
-                call::LeaderRequest::encode_response(&LeaderPayload(self.raft()?.lead()?.answer(question).await?))
+                call::LeaderRequest::encode_response(&LeaderPayload(
+                    self.raft()?.lead()?.handle_leader_request(question).await?,
+                ))
             }
             Some(CallType::Version) => {
                 let wanted = call::Version::decode_request(&body)?.profile;
@@ -218,7 +220,7 @@ impl Inner {
 
 impl Raft {
     /// Receives entries that a leader has sent as a call.
-    pub(super) async fn answer_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
+    pub(super) async fn handle_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
         let message = call::Append::decode_request(body)?;
         let news = message.news();
         let request = message.check(peer)?;
@@ -228,27 +230,27 @@ impl Raft {
             self.accepts_entries(&request.vote)?;
         }
         self.inner.admit_message(&request.vote, news.1.lease)?;
-        let answer = self.inner.raft.append_entries(request).await.map_err(stopped)?;
-        call::Append::encode_response(&self.answered(AppendOutcome::of(&answer), news))
+        let response = self.inner.raft.append_entries(request).await.map_err(stopped)?;
+        call::Append::encode_response(&self.append_response(AppendOutcome::of(&response), news))
     }
 
-    /// Receives a leader's entries until the stream ends, and answers each message in order.
+    /// Receives a leader's entries until the stream ends, and responds to each message in order.
     async fn follow(&self, peer: Uuid, incoming: Receiver, outgoing: Sender) -> Result<()> {
-        // openraft answers each message in order. So the first one in the queue belongs to the next answer.
-        let unanswered = Arc::<Mutex<VecDeque<Unanswered>>>::default();
-        let requests = requests(peer, self.clone(), incoming, unanswered.clone());
+        // openraft responds to each message in order. So the first one in the queue belongs to the next response.
+        let pending = Arc::<Mutex<VecDeque<PendingAppend>>>::default();
+        let requests = requests(peer, self.clone(), incoming, pending.clone());
         let mut results = std::pin::pin!(self.inner.raft.stream_append(requests).peekable());
-        let mut answers = Answers::new(&self.inner.world, self.demand());
+        let mut batcher = ResponseBatcher::new(&self.inner.world, self.demand());
         while let Some(result) = results.next().await {
             let result = result.map_err(stopped)?;
-            debug_assert!(!unanswered.locked().is_empty(), "an answer to a leader has no request");
-            let Unanswered { news, has_entries } = unanswered.locked().pop_front().unwrap_or_default();
-            let mut answer = self.answered(AppendOutcome::of(&result), news);
-            answer.defers_commit = answers.note(has_entries);
+            debug_assert!(!pending.locked().is_empty(), "an answer to a leader has no request");
+            let PendingAppend { news, has_entries } = pending.locked().pop_front().unwrap_or_default();
+            let mut response = self.append_response(AppendOutcome::of(&result), news);
+            response.defers_commit = batcher.note(has_entries);
             if !has_entries && result.is_ok() {
-                answers.await_company(results.as_mut()).await;
+                batcher.await_company(results.as_mut()).await;
             }
-            outgoing.send(message::encode(&answer)?).await?;
+            outgoing.send(message::encode(&response)?).await?;
         }
         Ok(outgoing.end().await?)
     }
@@ -261,7 +263,7 @@ impl Raft {
         inner.appendable()
     }
 
-    fn answered(&self, appended: AppendOutcome, (term, news): (u64, News)) -> AppendResponse {
+    fn append_response(&self, appended: AppendOutcome, (term, news): (u64, News)) -> AppendResponse {
         let contact = &self.inner.links.contact;
         if !matches!(appended, AppendOutcome::HigherVote(_)) {
             contact.hear(term, news);
@@ -270,9 +272,9 @@ impl Raft {
     }
 }
 
-/// What the answer to a request depends on.
+/// What the response to a request depends on.
 #[derive(Default)]
-struct Unanswered {
+struct PendingAppend {
     /// With the leader's term.
     news: (u64, News),
     has_entries: bool,
@@ -283,15 +285,15 @@ fn requests(
     peer: Uuid,
     raft: Raft,
     incoming: Receiver,
-    unanswered: Arc<Mutex<VecDeque<Unanswered>>>,
+    pending: Arc<Mutex<VecDeque<PendingAppend>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
-    futures_util::stream::unfold((incoming, raft, unanswered), move |(mut incoming, raft, unanswered)| async move {
+    futures_util::stream::unfold((incoming, raft, pending), move |(mut incoming, raft, pending)| async move {
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
         let request = message::decode::<AppendRequest>(&body).and_then(|append| {
             let told = append.news();
             let request = append.check(peer)?;
-            unanswered.locked().push_back(Unanswered { news: told, has_entries: !request.entries.is_empty() });
+            pending.locked().push_back(PendingAppend { news: told, has_entries: !request.entries.is_empty() });
             raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1))
         });
         match request {
@@ -299,7 +301,7 @@ fn requests(
                 raft.check_leader(&request.vote, &news).ok()?;
                 raft.accepts_entries(&request.vote).ok()?;
                 raft.inner.admit_message(&request.vote, news.lease).ok()?;
-                Some((request, (incoming, raft, unanswered)))
+                Some((request, (incoming, raft, pending)))
             }
             Err(error) => {
                 tracing::error!(%peer, %error, "refused a leader's entries");

@@ -1,4 +1,4 @@
-//! Sends a whole state to another server: a head, then rows in chunks, then one answer.
+//! Sends a whole state to another server: a head, then rows in chunks, then one response.
 //!
 //! The state is immutable, so writes can continue. The receiver builds a new state next to its old one, and checks the
 //! digest (R6). openraft gets only a complete and correct state.
@@ -68,19 +68,19 @@ pub(super) async fn send(
             }
         }
     };
-    let answering = async {
-        let answer = receiver.receive().await?.ok_or_else(late)?;
-        Ok(message::decode::<SnapshotResponse>(&answer)?.vote.vote())
+    let receiving = async {
+        let response = receiver.receive().await?.ok_or_else(late)?;
+        Ok(message::decode::<SnapshotResponse>(&response)?.vote.vote())
     };
-    let mut answering = std::pin::pin!(answering);
+    let mut receiving = std::pin::pin!(receiving);
     tokio::select! {
         biased;
         // The receiver can refuse early, because it knows a newer leader.
-        answer = &mut answering => return answer,
+        response = &mut receiving => return response,
         sent = sending => sent?,
     }
     world.timeout(limits::SNAPSHOT_WAIT, sender.end()).await.ok_or_else(late)??;
-    world.timeout(limits::SNAPSHOT_INSTALL, answering).await.ok_or_else(late)?
+    world.timeout(limits::SNAPSHOT_INSTALL, receiving).await.ok_or_else(late)?
 }
 
 /// Some rows of a state, encoded.
@@ -156,7 +156,7 @@ impl Filling {
     }
 }
 
-/// Receives a snapshot from `peer`, has openraft install it, and sends the answer.
+/// Receives a snapshot from `peer`, has openraft install it, and sends the response.
 pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, outgoing: Sender) -> Result<()> {
     let (Inner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
     // A disk that is full or stuck can take days. Meanwhile no further state must pile up in memory.
@@ -195,7 +195,7 @@ pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, 
     probe!("a snapshot has arrived, and is not installed yet");
     world.fault_point(FaultPoint::SnapshotInstall).await?;
     let (turn, raft) = (installing.clone().lock_owned().await, raft.clone());
-    // The leader counts the answer like that to any message, and a snapshot does not say whether it wants a lease.
+    // The leader counts the response like that to any message, and a snapshot does not say whether it wants a lease.
     server.admit_message(&vote, true)?;
     // A snapshot has its own queue, and must not overtake a vote that was admitted before.
     raft.with_raft_state(|_| ()).await.map_err(|e| Error::Retry(e.to_string()))?;

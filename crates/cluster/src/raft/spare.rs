@@ -1,7 +1,7 @@
 //! Only the fastest followers that make a majority are asked at once. The others are *spares*, and get fewer messages.
 //!
-//! Nobody ranks the followers. They race, and one whose answer comes after the majority's becomes a spare. Entries and
-//! heartbeats have a race each, because only entries wait for a disk. A spare's messages wait for a moment, so that
+//! Nobody ranks the followers. They race, and one whose response comes after the majority's becomes a spare. Entries
+//! and heartbeats have a race each, because only entries wait for a disk. A spare's messages wait for a moment, so that
 //! several become one. If the majority takes longer than the spare itself would have, the spare is asked at once, and
 //! races again. So this works for every membership, and a non-voter is always a spare.
 //!
@@ -18,11 +18,11 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
-/// Whether a follower is a spare. If so, it has the time that its last answer took.
+/// Whether a follower is a spare. If so, it has the time that its last response took.
 #[derive(Default)]
 pub(super) struct Spare(Mutex<Option<Duration>>);
 
-/// A message that is not answered yet.
+/// A message that is not acknowledged yet.
 #[derive(Clone, Copy)]
 pub(super) struct Sent {
     pub(super) at: Instant,
@@ -41,8 +41,8 @@ impl Spare {
         *self.0.locked() = None;
     }
 
-    /// The follower has answered. It `was_needed` if the leader still lacked a majority for that message.
-    pub(super) fn note_answer(&self, sent: Sent, was_needed: bool, now: Instant) {
+    /// The follower has responded. It `was_needed` if the leader still lacked a majority for that message.
+    pub(super) fn note_response(&self, sent: Sent, was_needed: bool, now: Instant) {
         let mut latency = self.0.locked();
         let is_spare = !was_needed && (latency.is_some() || !sent.was_held);
         *latency = is_spare.then(|| now.since(sent.at));
@@ -53,7 +53,8 @@ impl Spare {
 #[derive(Default)]
 pub(super) struct Rounds {
     open: watch::Sender<Option<Instant>>,
-    /// The last one that was still open when a follower answered its heartbeat. Acknowledged entries can end a round too.
+    /// The last one that was still open when a follower responded to its heartbeat. Acknowledged entries can end a
+    /// round too.
     won: Mutex<Option<Instant>>,
 }
 
@@ -97,16 +98,16 @@ impl Heartbeats {
         let was_held = self.hold(world, rounds).await;
         let sent = Sent { at: world.clock.now(), was_held };
         self.last.store(sent.at.0, Relaxed);
-        let answer = call.await?;
+        let response = call.await?;
         // A round that is over has not needed this follower, if another one has won it.
         let mut won = rounds.won.locked();
         if round.is_some() && rounds.current() == round {
             *won = round;
-            self.spare.note_answer(sent, true, world.clock.now());
+            self.spare.note_response(sent, true, world.clock.now());
         } else if round.is_some() && *won >= round {
-            self.spare.note_answer(sent, false, world.clock.now());
+            self.spare.note_response(sent, false, world.clock.now());
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Returns whether the heartbeat has waited.
@@ -148,34 +149,34 @@ mod tests {
     #[test]
     fn a_follower_becomes_a_spare_only_by_losing_a_fair_race() {
         let spare = Spare::default();
-        let answer = |was_held, was_needed| {
-            spare.note_answer(Sent { at: Instant(0), was_held }, was_needed, Instant(0) + 4 * MILLI);
+        let response = |was_held, was_needed| {
+            spare.note_response(Sent { at: Instant(0), was_held }, was_needed, Instant(0) + 4 * MILLI);
             spare.hedge()
         };
         let hedge = Some(5 * MILLI + limits::HEDGE_MARGIN);
-        assert_eq!([answer(false, true), answer(true, false)], [None, None]);
-        assert_eq!([answer(false, false), answer(true, false)], [hedge, hedge]);
-        assert_eq!(answer(true, true), None, "the majority has waited even for a held message");
+        assert_eq!([response(false, true), response(true, false)], [None, None]);
+        assert_eq!([response(false, false), response(true, false)], [hedge, hedge]);
+        assert_eq!(response(true, true), None, "the majority has waited even for a held message");
     }
 
     #[test]
     fn a_spare_gets_a_heartbeat_when_it_is_due_or_when_a_round_is_late() {
         let (world, clock) = stepped_world();
         let (heartbeats, rounds) = (Heartbeats::default(), Rounds::default());
-        let answer = || ready(Ok::<(), ()>(()));
+        let response = || ready(Ok::<(), ()>(()));
         for has_rival in [false, true] {
             let round = rounds.open(clock.now());
             let too_late = async {
                 if has_rival {
-                    Heartbeats::default().send(&world, &rounds, answer()).await?;
+                    Heartbeats::default().send(&world, &rounds, response()).await?;
                 }
                 drop(round);
-                answer().await
+                response().await
             };
             assert_eq!(heartbeats.send(&world, &rounds, too_late).now_or_never(), Some(Ok(())));
         }
 
-        let mut held = pin!(heartbeats.send(&world, &rounds, answer()));
+        let mut held = pin!(heartbeats.send(&world, &rounds, response()));
         for _ in 0..limits::SPARE_HEARTBEAT.as_millis() {
             let _punctual = rounds.open(clock.now());
             assert!(held.as_mut().now_or_never().is_none());
@@ -184,10 +185,10 @@ mod tests {
         assert!(held.now_or_never().is_some());
 
         let _late = rounds.open(clock.now());
-        let mut held = pin!(heartbeats.send(&world, &rounds, answer()));
+        let mut held = pin!(heartbeats.send(&world, &rounds, response()));
         assert!(held.as_mut().now_or_never().is_none());
         clock.pass(limits::HEDGE_MARGIN);
         assert!(held.now_or_never().is_some());
-        assert!(heartbeats.send(&world, &rounds, answer()).now_or_never().is_some(), "it is no spare any more");
+        assert!(heartbeats.send(&world, &rounds, response()).now_or_never().is_some(), "it is no spare any more");
     }
 }

@@ -39,7 +39,7 @@ enum Payload {
 /// The applied entries that are not published yet.
 #[derive(Default)]
 struct Batch {
-    answers: Vec<(ApplyResponder<TypeConfig>, Response)>,
+    responses: Vec<(ApplyResponder<TypeConfig>, Response)>,
     touched: Vec<Touched>,
 }
 
@@ -85,8 +85,8 @@ impl StateMachine {
         })
     }
 
-    /// Publishes before it answers. So a writer finds its write in any later read.
-    fn publish(&self, Batch { answers, touched }: Batch) {
+    /// Publishes before it responds. So a writer finds its write in any later read.
+    fn publish(&self, Batch { responses, touched }: Batch) {
         let older = self.published.view();
         if older.applied != self.view.applied {
             let is_replaced = older.state.epoch() != self.view.state.epoch();
@@ -98,7 +98,7 @@ impl StateMachine {
             });
             self.published.publish(self.view.clone(), (!is_replaced).then_some(&touched[..]));
         }
-        for (responder, response) in answers {
+        for (responder, response) in responses {
             debug_assert!(
                 response.revision <= self.published.view().state.revision(),
                 "R1: a write is answered before it is published"
@@ -218,7 +218,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             } else {
                 self.apply_entry(payload, log_id, &mut batch.touched)?
             };
-            batch.answers.extend(responder.map(|responder| (responder, response)));
+            batch.responses.extend(responder.map(|responder| (responder, response)));
         }
         self.publish(batch);
         self.assert_published();

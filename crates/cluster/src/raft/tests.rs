@@ -497,7 +497,7 @@ fn a_question_is_answered_by_the_layer_above_for_as_long_as_it_is_there() {
     struct Echo;
     #[async_trait::async_trait]
     impl Duties for Echo {
-        async fn answer(&self, question: bytes::Bytes) -> Result<bytes::Bytes> {
+        async fn handle_leader_request(&self, question: bytes::Bytes) -> Result<bytes::Bytes> {
             if question.is_empty() { Err(Error::Request("empty".into())) } else { Ok(question) }
         }
     }
@@ -510,7 +510,7 @@ fn a_question_is_answered_by_the_layer_above_for_as_long_as_it_is_there() {
         assert_eq!(raft.ask("".into()).await, Err(Error::Request("empty".into())), "a refusal is not asked again");
         assert!(raft.confirmed().await.is_ok(), "the round was its own");
         drop(echo);
-        assert_eq!(raft.answer("hi".into()).await, Err(no_leader()));
+        assert_eq!(raft.handle_leader_request("hi".into()).await, Err(no_leader()));
     });
 }
 

@@ -97,7 +97,7 @@ impl Raft {
     /// The newest cluster version that all these servers support.
     ///
     /// # Errors
-    /// One of them does not answer, or is outdated.
+    /// One of them does not respond, or is outdated.
     pub(super) async fn common_version(&self, servers: Vec<(Uuid, Member)>) -> Result<u8> {
         let versions = join_all(servers.iter().map(|(id, member)| self.supported_version(*id, member))).await;
         let mut common = STATE_FORMAT;

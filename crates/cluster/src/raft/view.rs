@@ -1,7 +1,7 @@
 //! The published state.
 //!
-//! The state machine publishes a new view after each batch of entries, and then answers the writers. Readers get the
-//! newest view without a lock, and can keep it as long as they like.
+//! The state machine publishes a new view after each batch of entries, and then responds to the writers. Readers get
+//! the newest view without a lock, and can keep it as long as they like.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;

@@ -68,8 +68,8 @@ impl Client {
         self.dialer.is_peer_absent()
     }
 
-    /// Sends a call, and waits for the answer until the deadline. If the deadline passes or the future is dropped, the
-    /// peer is told to stop.
+    /// Sends a call, and waits for the response until the deadline. If the deadline passes or the future is dropped,
+    /// the peer is told to stop.
     ///
     /// # Errors
     /// [`RpcError`]. [`RpcError::nothing_was_done`] says whether the call can be repeated.
@@ -78,9 +78,9 @@ impl Client {
             return Err(RpcError::TooLarge(body.len()));
         }
         let mut sent = false;
-        let answered = self.dialer.world.timeout(deadline, self.ask(kind, body, &mut sent)).await;
-        probe!(answered.is_none() && sent, "a call times out after it was sent");
-        answered.unwrap_or(Err(RpcError::TimedOut { peer: self.dialer.peer, after: deadline, sent }))
+        let result = self.dialer.world.timeout(deadline, self.ask(kind, body, &mut sent)).await;
+        probe!(result.is_none() && sent, "a call times out after it was sent");
+        result.unwrap_or(Err(RpcError::TimedOut { peer: self.dialer.peer, after: deadline, sent }))
     }
 
     async fn ask(&self, kind: u8, body: Bytes, sent: &mut bool) -> Result<Bytes, RpcError> {
@@ -91,7 +91,7 @@ impl Client {
         }
         let _slot = self.slots.acquire().await.map_err(|_| not_sent(Lost::Left))?;
         let calls = self.connection().await?;
-        let (id, answer) = calls.begin().map_err(not_sent)?;
+        let (id, response) = calls.begin().map_err(not_sent)?;
         let mut waiting = Waiting { calls: &calls, id, sent: false };
         let request = Frame { what: What::Request, kind, id, body };
         calls.queue.push(request).await.map_err(|_| not_sent(calls.close_reason()))?;
@@ -99,12 +99,12 @@ impl Client {
         // queue, but nobody can know.
         waiting.sent = true;
         *sent = true;
-        let answer = answer.await.ok().filter(|_| fault != Some(CallFault::ResponseLost));
+        let response = response.await.ok().filter(|_| fault != Some(CallFault::ResponseLost));
         if let Some(CallFault::ResponseDelayed(delay)) = fault {
             self.dialer.world.sleep(delay).await;
         }
-        match answer {
-            Some(answer) => answer.map_err(RpcError::Answered),
+        match response {
+            Some(response) => response.map_err(RpcError::Remote),
             None => Err(RpcError::Unknown { peer: self.dialer.peer, reason: calls.close_reason().to_string() }),
         }
     }
@@ -165,7 +165,7 @@ async fn connect(dialer: Arc<Dialer>) -> Result<Arc<Calls>, RpcError> {
     let (hello, credentials_version) = (dialer.hello(Lane::Calls), dialer.identity.guard.credentials_version());
     let stream = dialer.dial(&hello).await?;
     let (push, pop) = queue(Room::new());
-    let pending = Arc::new(Pending { answers: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
+    let pending = Arc::new(Pending { responses: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
     let calls = Calls {
         queue: push,
         pending: pending.clone(),
@@ -199,13 +199,13 @@ struct Calls {
     last: Mutex<u32>,
 }
 
-type Answer = Result<Bytes, Error>;
+type CallResult = Result<Bytes, Error>;
 
-/// The callers that wait for answers. The connection's task holds this, but not the queue, which would keep the
+/// The callers that wait for responses. The connection's task holds this, but not the queue, which would keep the
 /// connection alive.
 struct Pending {
     /// By the id of the call. `None` after the connection has ended.
-    answers: Mutex<Option<BTreeMap<u32, oneshot::Sender<Answer>>>>,
+    responses: Mutex<Option<BTreeMap<u32, oneshot::Sender<CallResult>>>>,
     lost: OnceLock<Lost>,
 }
 
@@ -219,18 +219,18 @@ impl Calls {
     }
 
     /// Takes an id that no running call has.
-    fn begin(&self) -> Result<(u32, oneshot::Receiver<Answer>), Lost> {
-        let mut answers = hold(&self.pending.answers);
-        let answers = answers.as_mut().ok_or_else(|| self.close_reason())?;
+    fn begin(&self) -> Result<(u32, oneshot::Receiver<CallResult>), Lost> {
+        let mut responses = hold(&self.pending.responses);
+        let responses = responses.as_mut().ok_or_else(|| self.close_reason())?;
         let mut last = hold(&self.last);
         *last = last.wrapping_add(1);
-        while answers.contains_key(&*last) {
+        while responses.contains_key(&*last) {
             *last = last.wrapping_add(1);
         }
         let (send, receive) = oneshot::channel();
-        answers.insert(*last, send);
+        responses.insert(*last, send);
         expensive_check(|| {
-            assert!(answers.values().all(|answer| !answer.is_closed()), "a call that was given up stays pending")
+            assert!(responses.values().all(|response| !response.is_closed()), "a call that was given up stays pending")
         });
         Ok((*last, receive))
     }
@@ -249,14 +249,15 @@ impl Pending {
                     Ok(queued) => queued.frame,
                     Err(lost) => return lost,
                 };
-                let answer = match frame.what {
+                let response = match frame.what {
                     What::Response => Ok(frame.body),
                     What::Error => Err(decode(&frame.body)),
                     _ => return Lost::Protocol("a server sent what only clients send"),
                 };
                 // The call may have been cancelled in the meantime.
-                if let Some(waiting) = hold(&self.answers).as_mut().and_then(|answers| answers.remove(&frame.id)) {
-                    let _ = waiting.send(answer);
+                if let Some(waiting) = hold(&self.responses).as_mut().and_then(|responses| responses.remove(&frame.id))
+                {
+                    let _ = waiting.send(response);
                 }
             }
         };
@@ -271,15 +272,15 @@ impl Pending {
     fn end(&self, lost: Lost) {
         debug_assert!(self.lost.get().is_none(), "a connection ends twice");
         probe!(
-            hold(&self.answers).as_ref().is_some_and(|open| !open.is_empty()),
+            hold(&self.responses).as_ref().is_some_and(|open| !open.is_empty()),
             "a connection ends with unanswered calls"
         );
         let _ = self.lost.set(lost);
-        hold(&self.answers).take();
+        hold(&self.responses).take();
     }
 }
 
-/// A call that waits for its answer. If it is dropped before, it tells the server to cancel the call.
+/// A call that waits for its response. If it is dropped before, it tells the server to cancel the call.
 struct Waiting<'a> {
     calls: &'a Calls,
     id: u32,
@@ -288,8 +289,9 @@ struct Waiting<'a> {
 
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
-        let unanswered = hold(&self.calls.pending.answers).as_mut().is_some_and(|all| all.remove(&self.id).is_some());
-        if unanswered && self.sent {
+        let was_pending =
+            hold(&self.calls.pending.responses).as_mut().is_some_and(|all| all.remove(&self.id).is_some());
+        if was_pending && self.sent {
             // If the queue is full, the server finishes the call for nobody.
             self.calls.queue.try_push(Frame::empty(What::Cancel, self.id));
         }

@@ -41,7 +41,7 @@ pub enum RpcError {
         /// Whether the call was sent.
         sent: bool,
     },
-    /// The connection was lost before the answer. The call may have been executed.
+    /// The connection was lost before the response. The call may have been executed.
     #[error("{peer} was lost before it answered: {reason}; it may have done what it was asked")]
     Unknown {
         /// The address of the peer.
@@ -49,9 +49,9 @@ pub enum RpcError {
         /// How the connection was lost.
         reason: String,
     },
-    /// The peer's service answered with this error.
+    /// The peer's service responded with this error.
     #[error("{0}")]
-    Answered(Error),
+    Remote(Error),
 }
 
 impl RpcError {
@@ -61,7 +61,7 @@ impl RpcError {
             RpcError::NotSent { .. } | RpcError::Refused { .. } | RpcError::TooLarge(_) => true,
             RpcError::TimedOut { sent, .. } => !sent,
             RpcError::Unknown { .. } => false,
-            RpcError::Answered(error) => {
+            RpcError::Remote(error) => {
                 matches!(error, Error::Request(_) | Error::TooLarge(_) | Error::Retry(_) | Error::Busy(_))
             }
         }
@@ -72,7 +72,7 @@ impl From<RpcError> for Error {
     fn from(error: RpcError) -> Error {
         let text = error.to_string();
         match error {
-            RpcError::Answered(error) => error,
+            RpcError::Remote(error) => error,
             RpcError::TooLarge(_) => Error::TooLarge(text),
             RpcError::Refused {
                 reason: Refusal::WrongCluster { .. } | Refusal::Version { .. } | Refusal::Open,

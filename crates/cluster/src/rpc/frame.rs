@@ -18,11 +18,11 @@ const SUMMED: usize = 14;
 pub(super) enum What {
     /// Begins a call.
     Request = 1,
-    /// The answer of a call.
+    /// The response of a call.
     Response = 2,
     /// The error of a call.
     Error = 3,
-    /// The caller does not need the answer any more.
+    /// The caller does not need the response any more.
     Cancel = 4,
     /// The next body of a stream.
     Item = 5,
@@ -32,7 +32,7 @@ pub(super) enum What {
     Ping = 7,
 }
 
-/// The kind of a client's ping that the server answers at once with a plain one.
+/// The kind of a client's ping that the server responds at once with a plain one.
 pub(super) const ECHO: u8 = 1;
 
 impl What {

@@ -389,7 +389,7 @@ impl Guard {
                     std::future::pending().await
                 };
             }
-            // In this time, peers with another key open new connections and get their last answers on the old ones.
+            // In this time, peers with another key open new connections and get their last responses on the old ones.
             world.sleep(limits::OLD_KEY_GRACE).await;
         };
         Box::new(Kept { first: None, ended: Some(ended.boxed()), stream })

@@ -44,7 +44,7 @@ pub(super) struct Hello {
     pub(super) target: Option<Uuid>,
 }
 
-/// The answer of the server: who it is, and whether it accepts.
+/// The response of the server: who it is, and whether it accepts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct HelloResponse {
     verdict: u8,
@@ -217,7 +217,7 @@ impl HelloResponse {
 }
 
 /// The client's side of the handshake. The caller limits the time. Errors other than refusals are
-/// [`RpcError::NotSent`]. `admit` gets the stream and the server's node id before anything else in its answer counts.
+/// [`RpcError::NotSent`]. `admit` gets the stream and the server's node id before anything else in its response counts.
 pub(super) async fn handshake(
     mut stream: BoxStream,
     hello: &Hello,
@@ -239,7 +239,7 @@ pub(super) async fn handshake(
     }
 }
 
-/// Reads the client's message. The caller limits the time, here and in [`answer`].
+/// Reads the client's message. The caller limits the time, here and in [`respond_to_hello`].
 pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, Lost> {
     let mut hello = [0; HELLO];
     stream.read_exact(&mut hello).await.map_err(Lost::in_handshake)?;
@@ -253,8 +253,8 @@ pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, Lost> {
     Hello::decode(&hello)
 }
 
-/// Sends the server's answer.
-pub(super) async fn answer(
+/// Sends the server's response.
+pub(super) async fn respond_to_hello(
     stream: &mut BoxStream,
     hello: &Hello,
     identity: &Identity,
@@ -274,7 +274,7 @@ mod tests {
         identity
     }
 
-    /// The server's decision, and what the client reads from the answer.
+    /// The server's decision, and what the client reads from the response.
     fn meet(hello: &Hello, server: &Identity) -> (Result<(), Refusal>, Result<Result<(), Refusal>, Lost>) {
         let heard = Hello::decode(hello.encode().as_array().unwrap()).unwrap();
         assert_eq!(&heard, hello);

@@ -53,9 +53,9 @@ pub(crate) fn is_fork_of(new: Uuid, old: Uuid) -> bool {
 /// What a client agent or a datacenter has found when it has asked a fork, and all servers of its own cluster.
 #[derive(Debug, Clone, Copy)]
 pub struct ForkSighting {
-    /// A server of the original answers, with or without a leader.
+    /// A server of the original responses, with or without a leader.
     pub has_original: bool,
-    /// The follower has no join tokens, and the fork answers at an address that it dials anyway. That is how Consul's
+    /// The follower has no join tokens, and the fork responds at an address that it dials anyway. That is how Consul's
     /// operators recover a cluster. With join tokens, an address is no consent.
     pub is_dialed: bool,
     /// An administrator has declared the fork the successor.
@@ -68,7 +68,7 @@ pub struct ForkSighting {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Stay {
     #[error("it is a fork of a cluster that still answers. To follow the fork, stop all servers of the original")]
-    OriginalAnswers,
+    OriginalResponds,
     #[error(
         "it is a fork that nobody has declared. If it replaces its original, run quorate operator declare-successor there"
     )]
@@ -86,7 +86,7 @@ impl ForkSighting {
     pub fn may_follow(self) -> Result<(), Stay> {
         // Whoever has stolen a backup can declare a successor too, so nothing takes a host from a cluster that runs.
         if self.has_original {
-            return Err(Stay::OriginalAnswers);
+            return Err(Stay::OriginalResponds);
         }
         if self.is_rejected {
             return Err(Stay::Rejected);
@@ -105,8 +105,8 @@ mod tests {
             (false, false, false, Err(Stay::Undeclared)),
             (false, true, false, Ok(())),
             (false, false, true, Ok(())),
-            (true, true, false, Err(Stay::OriginalAnswers)),
-            (true, false, true, Err(Stay::OriginalAnswers)),
+            (true, true, false, Err(Stay::OriginalResponds)),
+            (true, false, true, Err(Stay::OriginalResponds)),
         ] {
             let sighting = ForkSighting { has_original, is_dialed, is_declared, is_rejected: false };
             assert_eq!(sighting.may_follow(), expected, "{sighting:?}");

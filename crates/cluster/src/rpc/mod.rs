@@ -1,7 +1,7 @@
 //! Calls and streams between nodes over one TCP port.
 //!
 //! A client connects and says who it is, whom it expects and which *lane* it wants. The server agrees, or refuses with
-//! a reason ([`Refusal`]). A lane for calls carries many calls at once, which are answered in any order. A lane for a
+//! a reason ([`Refusal`]). A lane for calls carries many calls at once, which are served in any order. A lane for a
 //! stream carries bodies in both directions, each in order and with backpressure. The `kind` of a call or stream tells
 //! the layer above what the bodies mean: `table.rs` lists the kinds, and `call.rs` binds one to its messages.
 //!
@@ -24,7 +24,7 @@
 //! have nothing else to send, so a silent peer counts as lost. So does a peer that stops reading. Queues have bounds in
 //! frames and bytes, and a sender that is too fast waits.
 //!
-//! **Without an answer, the outcome of a call is unknown** (R3). [`RpcError::nothing_was_done`] says whether the call
+//! **Without a response, the outcome of a call is unknown** (R3). [`RpcError::nothing_was_done`] says whether the call
 //! can be repeated elsewhere. If a call is cancelled or lost, its handler is aborted. So a handler must tolerate being
 //! dropped at any await.
 //!

@@ -17,7 +17,7 @@ use super::enrollment::trust::Exclusion;
 use super::error::{Lost, Refusal, encode};
 use super::frame::{Frame, What};
 use super::guard::{Entrance, Unjudged};
-use super::handshake::{Hello, Lane, answer, hear};
+use super::handshake::{Hello, Lane, hear, respond_to_hello};
 use super::queue::{Push, Queued, queue};
 use super::share::{PeerPermit, Shares};
 use super::stream::{Receiver, Sender, pair};
@@ -42,7 +42,7 @@ pub trait Service: Send + Sync + 'static {
     /// Tells that a peer's connection for calls has ended.
     fn disconnected(&self, _peer: &Peer) {}
 
-    /// Answers an agent that asks for a certificate. Nothing is known about it.
+    /// Responds to an agent that asks for a certificate. Nothing is known about it.
     async fn enroll(&self, _request: &[u8]) -> Vec<u8> {
         Vec::new()
     }
@@ -57,7 +57,7 @@ pub trait Service: Send + Sync + 'static {
         None
     }
 
-    /// Answers a call, in its own task. The future is dropped if the caller gives up or is lost. If it panics, the
+    /// Handles a call, in its own task. The future is dropped if the caller gives up or is lost. If it panics, the
     /// caller gets [`Error::Unknown`].
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes>;
 
@@ -217,12 +217,12 @@ impl Node {
         let hello = hear(&mut stream).await?;
         if !welcome {
             // The peer learns what is missing, but not which node and cluster this is.
-            answer(&mut stream, &hello, &Identity::new(Uuid::nil()), &Err(Refusal::Open)).await?;
+            respond_to_hello(&mut stream, &hello, &Identity::new(Uuid::nil()), &Err(Refusal::Open)).await?;
             return Err(Lost::Protocol("it does not encrypt"));
         }
         self.notice_original(&unjudged, &hello, server, address);
         if let Some(refusal) = self.refusal_of_lost_server(&unjudged, &hello) {
-            answer(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
+            respond_to_hello(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
         }
         let name = unjudged.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
         let (mut stream, server) = match Guard::admit(stream, unjudged, hello.node, server) {
@@ -254,7 +254,7 @@ impl Node {
         let verdict = permit.as_ref().map(|_| ()).map_err(Refusal::clone);
         // An unknown lane is an error of the peer, not a reason to refuse, because the peer knows the version.
         let lane = hello.lane();
-        answer(&mut stream, &hello, &self.identity, &verdict).await?;
+        respond_to_hello(&mut stream, &hello, &self.identity, &verdict).await?;
         let Ok(permit) = permit else { return Ok(None) };
         Ok(Some((lane?, permit, stream)))
     }
@@ -330,7 +330,7 @@ impl Node {
         self: &Arc<Self>,
         permit: &PeerPermit,
         reader: &mut FrameReader<R>,
-        answers: &Push,
+        responses: &Push,
         (running, choose): (&Arc<Tasks>, Choose),
     ) -> Lost {
         let mut choose = Some(choose);
@@ -343,20 +343,20 @@ impl Node {
             let number = u64::from(frame.id);
             match frame.what {
                 What::Cancel => running.abort(number),
-                What::Ping if frame.body.is_empty() => answers.try_push(Frame::empty(What::Ping, frame.id)),
+                What::Ping if frame.body.is_empty() => responses.try_push(Frame::empty(What::Ping, frame.id)),
                 What::Request if running.contains(number) => return Lost::Protocol("a call's number is in use"),
                 What::Request => match permit.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
                     Some(admitted) => {
                         let world = self.service.call_world(frame.kind);
                         let _ = choose.take().map(|choose| choose.send(world.clone()));
-                        let call = self.clone().run(permit.peer.clone(), frame, answers.clone(), admitted);
+                        let call = self.clone().run(permit.peer.clone(), frame, responses.clone(), admitted);
                         running.spawn(world.as_ref().unwrap_or(&self.world), number, call);
                     }
                     None => {
                         let busy = Error::Retry("the node works on as many calls as it can".into());
                         // Waiting here stops the reading. So a peer that does not read its refusals cannot make more
                         // calls.
-                        let _ = answers.push(Frame::new(What::Error, frame.id, encode(&busy).into())).await;
+                        let _ = responses.push(Frame::new(What::Error, frame.id, encode(&busy).into())).await;
                     }
                 },
                 _ => return Lost::Protocol("a client sent what only servers send"),
@@ -366,21 +366,21 @@ impl Node {
         }
     }
 
-    async fn run(self: Arc<Self>, peer: Peer, request: Frame, answers: Push, _admitted: [OwnedSemaphorePermit; 2]) {
+    async fn run(self: Arc<Self>, peer: Peer, request: Frame, responses: Push, _admitted: [OwnedSemaphorePermit; 2]) {
         let call = async { self.service.call(peer, request.kind, request.body).await };
-        let answer = match AssertUnwindSafe(call).catch_unwind().await {
+        let response = match AssertUnwindSafe(call).catch_unwind().await {
             Ok(Ok(body)) if body.len() > limits::RPC_BODY => {
                 Err(Error::Unknown(format!("the answer of {} bytes is too large for one frame", body.len())))
             }
-            Ok(answer) => answer,
+            Ok(response) => response,
             Err(_) => Err(Error::Unknown("the call failed on the way; the node's log says why".into())),
         };
-        let frame = match answer {
+        let frame = match response {
             Ok(body) => Frame::new(What::Response, request.id, body),
             Err(error) => Frame::new(What::Error, request.id, encode(&error).into()),
         };
-        // The call counts until its answer is in the queue, so answers for a slow reader cannot pile up.
-        let _ = answers.push(frame).await;
+        // The call counts until its response is in the queue, so responses for a slow reader cannot pile up.
+        let _ = responses.push(frame).await;
     }
 
     async fn serve_stream(self: &Arc<Self>, permit: &Arc<PeerPermit>, kind: u8, stream: BoxStream) -> Lost {

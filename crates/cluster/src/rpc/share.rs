@@ -30,7 +30,7 @@ pub(super) struct Shares {
     strangers: Work,
     /// Bytes of received frames from strangers that no handler has taken yet.
     incoming: Arc<Semaphore>,
-    /// Bytes of answers that strangers have not read yet.
+    /// Bytes of responses that strangers have not read yet.
     outgoing: Arc<Semaphore>,
     /// The most connections of all strangers together.
     connections: usize,

@@ -96,13 +96,13 @@ table! {
         16 ClusterVersion    Servers  Always;
         /// Its request has no bytes.
         17 Recovery          Servers  Always;
-        /// Only the port for other datacenters answers this and the next two.
+        /// Only the port for other datacenters handles this and the next two.
         18 ExecuteQuery      Servers  Always;
         19 ListKeys          Servers  Always;
         20 SourcePosition    Servers  Always;
         28 MemoryLimit       Servers  Always;
-        // 29 is taken: 0.5.0 sends it for a new etcd watch, and goes on without an answer.
-        /// The version of a server's state. 0.5.0 lacks the call, so an answer also shows that the server is upgraded.
+        // 29 is taken: 0.5.0 sends it for a new etcd watch, and goes on without a response.
+        /// The version of a server's state. 0.5.0 lacks the call, so a response also shows that the server is upgraded.
         30 StateVersion      Servers  Always;
         65 Dns               All      Always;
         /// Resolves a token, and waits for a leader to do so.
@@ -116,7 +116,7 @@ table! {
         73 UpdateCoordinate  All      Never;
         /// The rows of a node that have changed after an index.
         79 ReadNodeDelta     All      Always;
-        /// The port for gossip answers it too, so it has gossip's encoding.
+        /// The port for gossip handles it too, so it has gossip's encoding.
         96 Locate            All      Always;
         /// The same for the WAN pool. A server opens its port for it if it has not yet.
         97 LocateWan         All      Always;

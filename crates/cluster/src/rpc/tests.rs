@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::error::Lost;
 use super::frame::{Frame, HEAD, What};
-use super::handshake::{HELLO, Hello, Lane, REPLY, answer, handshake, hear};
+use super::handshake::{HELLO, Hello, Lane, REPLY, handshake, hear, respond_to_hello};
 use super::{Admission, Client, Identity, Peer, Pool, Receiver, Refusal, RpcError, Sender, Server, Service, serve};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -29,7 +29,7 @@ use crate::world::{BoxListener, BoxStream, Clock, Instant, Interface, Network, S
 const LONG: Duration = Duration::from_secs(3600);
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
-/// The kinds of calls: answers at once; answers when the gate opens; never answers; returns an error; panics.
+/// The kinds of calls: responds at once; responds when the gate opens; never responds; returns an error; panics.
 const ECHO: u8 = 1;
 const GATE: u8 = 2;
 const HOLD: u8 = 3;
@@ -242,9 +242,9 @@ fn a_slow_call_holds_up_no_other() {
         let slow = client.call(GATE, Bytes::from_static(b"slow"), LONG);
         let others = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
-            let answer = echo(&client).await;
+            let response = echo(&client).await;
             service.open();
-            answer
+            response
         };
         let (slow, quick) = futures_util::join!(slow, others);
         assert_eq!((slow.unwrap(), quick.unwrap()), (Bytes::from("slow"), Bytes::from("hello")));
@@ -258,9 +258,9 @@ fn a_thousand_calls_at_once_share_a_connection_and_get_each_its_own_answer() {
         let (world, connects) = counting(&world);
         let client = Client::new(&world, &me(2), server.addr, None);
         let body = |n: usize| Bytes::from(format!("{n}").repeat(n * 20));
-        let answers = join_all((0..1000).map(|n| client.call(ECHO, body(n), LONG))).await;
-        for (n, answer) in answers.into_iter().enumerate() {
-            assert_eq!(answer, Ok(body(n)), "call {n}");
+        let responses = join_all((0..1000).map(|n| client.call(ECHO, body(n), LONG))).await;
+        for (n, response) in responses.into_iter().enumerate() {
+            assert_eq!(response, Ok(body(n)), "call {n}");
         }
         assert_eq!(connects.load(SeqCst), 1);
     });
@@ -353,9 +353,9 @@ fn an_error_or_a_panic_of_one_call_is_its_own() {
         let others = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
             let failed = client.call(FAIL, Bytes::new(), LONG).await.unwrap_err();
-            assert_eq!(failed, RpcError::Answered(Error::Request("no".into())));
+            assert_eq!(failed, RpcError::Remote(Error::Request("no".into())));
             let panicked = client.call(PANIC, Bytes::new(), LONG).await.unwrap_err();
-            assert!(matches!(&panicked, RpcError::Answered(Error::Unknown(_))), "{panicked}");
+            assert!(matches!(&panicked, RpcError::Remote(Error::Unknown(_))), "{panicked}");
             assert!(!panicked.nothing_was_done());
             service.open();
         };
@@ -481,9 +481,9 @@ fn a_server_answers_a_ping_only_if_that_asks_for_an_echo() {
         for ping in [Frame::empty(What::Ping, 1), Frame { kind: super::frame::ECHO, ..Frame::empty(What::Ping, 2) }] {
             stream.write_all(&bytes(&ping)).await.unwrap();
         }
-        let mut answer = [0; HEAD];
-        stream.read_exact(&mut answer).await.unwrap();
-        assert_eq!(answer, Frame::empty(What::Ping, 2).head());
+        let mut response = [0; HEAD];
+        stream.read_exact(&mut response).await.unwrap();
+        assert_eq!(response, Frame::empty(What::Ping, 2).head());
     });
 }
 
@@ -558,15 +558,15 @@ fn an_answer_with_a_changed_bit_is_unknown() {
         let peer = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let hello = hear(&mut stream).await.unwrap();
-            answer(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
+            response(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
             stream.read_exact(&mut [0; HEAD]).await.unwrap();
             let mut bad = bytes(&Frame::new(What::Response, 1, Bytes::from_static(b"yes")));
             bad[HEAD + 1] ^= 4;
             stream.write_all(&bad).await.unwrap();
             stream
         };
-        let (answer, _stream) = futures_util::join!(echo(&client), peer);
-        let error = answer.unwrap_err();
+        let (response, _stream) = futures_util::join!(echo(&client), peer);
+        let error = response.unwrap_err();
         assert!(matches!(&error, RpcError::Unknown { reason, .. } if reason.contains("checksum")), "{error}");
     });
 }
@@ -679,12 +679,12 @@ fn a_call_to_a_server_that_falls_silent_is_unknown() {
         let peer = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let hello = hear(&mut stream).await.unwrap();
-            answer(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
+            response(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
             stream
         };
-        let (answer, _stream) = futures_util::join!(echo(&client), peer);
+        let (response, _stream) = futures_util::join!(echo(&client), peer);
         let reason = Lost::Silent.to_string();
-        assert_eq!(answer, Err(RpcError::Unknown { peer: listener.local_addr().unwrap(), reason }));
+        assert_eq!(response, Err(RpcError::Unknown { peer: listener.local_addr().unwrap(), reason }));
     });
 }
 

@@ -45,7 +45,7 @@ impl Store {
         values.into_iter().map(|(setting, values)| SettingConflict::new(setting, values)).collect()
     }
 
-    /// The servers that have answered lately, and whose configuration asks for stricter access control than this.
+    /// The servers that have responded lately, and whose configuration asks for stricter access control than this.
     pub async fn servers_stricter_than(&self, mode: AclMode) -> Vec<String> {
         self.inner.raft.compare_servers().await;
         let profiles = self.inner.raft.profiles().into_iter();
@@ -53,7 +53,7 @@ impl Store {
         stricter.map(|(name, ..)| name).collect()
     }
 
-    /// The servers, ordered by name, each with the newest cluster version that it supports if it answers.
+    /// The servers, ordered by name, each with the newest cluster version that it supports if it responds.
     pub async fn supported_versions(&self) -> Vec<(Server, Option<u8>)> {
         let raft = &self.inner.raft;
         let mut servers = raft.servers(true).await.unwrap_or_default();

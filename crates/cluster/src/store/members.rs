@@ -13,7 +13,7 @@ use crate::limits;
 use crate::state::catalog::Node;
 
 impl Store {
-    /// This node. It is alive, because it answers.
+    /// This node. It is alive, because it responds.
     pub fn member(&self) -> Member {
         let identity = self.identity();
         Member {

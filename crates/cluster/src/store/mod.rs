@@ -1,7 +1,7 @@
 //! The data of one cluster, as the edges use it: write, read, wait, stream.
 //!
-//! An edge reads a request, calls [`Store`], and writes the answer. This module does the rest. It knows nothing of HTTP
-//! and DNS, does not use the operating system, and changes the state only through the log.
+//! An edge reads a request, calls [`Store`], and writes the response. This module does the rest. It knows nothing of
+//! HTTP and DNS, does not use the operating system, and changes the state only through the log.
 //!
 //! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them. [`Store`]
 //! checks no permissions: the request of a client goes through [`AuthorizedStore`].
@@ -45,7 +45,7 @@ use crate::world::World;
 pub use crate::leader::Condition;
 pub use crate::raft::Server;
 pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, Confirm, WriteOptions};
-pub use query::{Answer, Consistency, ReadOptions, ReadResult};
+pub use query::{Consistency, ReadOptions, ReadResponse, ReadResult};
 pub use restore::Backup;
 pub use sessions::Alive;
 pub use stream::{Event, Forgotten, Stream};
@@ -253,10 +253,10 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`].
-    pub async fn glance<T>(&self, options: &ReadOptions, look: impl Fn(&State) -> T) -> Result<Answer<T>> {
+    pub async fn glance<T>(&self, options: &ReadOptions, look: impl Fn(&State) -> T) -> Result<ReadResponse<T>> {
         let seen = self.look(options).await?;
         let state = &seen.view.state;
-        Ok(self.answer(ReadResult { value: Some(look(state)), index: state.revision() }, &seen))
+        Ok(self.read_response(ReadResult { value: Some(look(state)), index: state.revision() }, &seen))
     }
 
     /// Reads the state of this server, however old it is.

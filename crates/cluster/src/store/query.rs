@@ -31,7 +31,7 @@ pub struct ReadOptions {
     pub consistency: Consistency,
     /// With `Stale`: if this server has not heard from the leader for longer than this, the read becomes linearizable.
     pub max_stale: Option<Duration>,
-    /// Waits until the answer's index is above this one. 0 does not wait.
+    /// Waits until the response's index is above this one. 0 does not wait.
     pub index: u64,
     /// The longest wait. `None` and zero stand for the configured default.
     pub wait: Option<Duration>,
@@ -65,14 +65,14 @@ pub(super) struct Look {
     age: Duration,
 }
 
-/// An answer, with the values of its headers.
-pub struct Answer<T> {
+/// A response, with the values of its headers.
+pub struct ReadResponse<T> {
     pub value: Option<T>,
     /// X-Consul-Index.
     pub index: u64,
     /// X-Consul-KnownLeader.
     pub known_leader: bool,
-    /// X-Consul-LastContact: everything that was acknowledged longer than this before the request is in the answer.
+    /// X-Consul-LastContact: everything that was acknowledged longer than this before the request is in the response.
     /// [`Duration::MAX`] if this server has never heard from a leader.
     pub last_contact: Duration,
     /// X-Consul-Effective-Consistency. Can be fresher than the client asked for, if this server was too far behind.
@@ -81,11 +81,11 @@ pub struct Answer<T> {
     pub epoch: u64,
 }
 
-impl<T> Answer<T> {
-    /// The same answer with another value.
-    pub fn map<U>(self, of: impl FnOnce(T) -> Option<U>) -> Answer<U> {
-        let Answer { value, index, known_leader, last_contact, consistency, epoch } = self;
-        Answer { value: value.and_then(of), index, known_leader, last_contact, consistency, epoch }
+impl<T> ReadResponse<T> {
+    /// The same response with another value.
+    pub fn map<U>(self, of: impl FnOnce(T) -> Option<U>) -> ReadResponse<U> {
+        let ReadResponse { value, index, known_leader, last_contact, consistency, epoch } = self;
+        ReadResponse { value: value.and_then(of), index, known_leader, last_contact, consistency, epoch }
     }
 }
 
@@ -104,10 +104,10 @@ impl Store {
         options: &ReadOptions,
         scope: Scope,
         evaluate: impl Fn(&State) -> ReadResult<T>,
-    ) -> Result<Answer<T>> {
+    ) -> Result<ReadResponse<T>> {
         let look = self.look(options).await?;
         if options.index == 0 {
-            return Ok(self.answer(evaluate(&look.view.state), &look));
+            return Ok(self.read_response(evaluate(&look.view.state), &look));
         }
         let world = &self.inner.world;
         world.stall_point(FaultPoint::QueryRegistration).await;
@@ -128,7 +128,7 @@ impl Store {
                 }
                 missed = result.value.is_none();
                 if result.index > threshold {
-                    return Ok(self.answer(result, &look));
+                    return Ok(self.read_response(result, &look));
                 }
             }
             // A waiting read must not keep its state, or the rows that change meanwhile could not be freed.
@@ -141,7 +141,7 @@ impl Store {
             // The server may have fallen behind by more than `max_stale` during the wait.
             look = if options.max_stale.is_some() { self.look(options).await? } else { self.newest(consistency) };
             if over {
-                return Ok(self.answer(evaluate(&look.view.state), &look));
+                return Ok(self.read_response(evaluate(&look.view.state), &look));
             }
         }
     }
@@ -218,8 +218,8 @@ impl Store {
         wait + Duration::from_millis(self.inner.world.entropy.below(spread.saturating_add(1)))
     }
 
-    pub(super) fn answer<T>(&self, result: ReadResult<T>, look: &Look) -> Answer<T> {
-        Answer {
+    pub(super) fn read_response<T>(&self, result: ReadResult<T>, look: &Look) -> ReadResponse<T> {
+        ReadResponse {
             value: result.value,
             index: result.index.max(1),
             known_leader: self.inner.raft.knows_leader(),

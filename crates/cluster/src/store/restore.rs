@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::query::{Answer, ReadOptions};
+use super::query::{ReadOptions, ReadResponse};
 use super::{ReadResult, Store};
 use crate::api::restore::{RestoreLockDelay, RestoreReport, RevivedToken};
 use crate::archive::{Archive, Capacity, Origin};
@@ -77,7 +77,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`].
-    pub async fn backup(&self, options: &ReadOptions) -> Result<Answer<Backup>> {
+    pub async fn backup(&self, options: &ReadOptions) -> Result<ReadResponse<Backup>> {
         // An empty backup would look like the newest one.
         self.require_data().await?;
         let look = self.look(options).await?;
@@ -92,7 +92,7 @@ impl Store {
         };
         let backup = Backup { state: view.state.backup(), origin };
         let index = view.state.revision();
-        Ok(self.answer(ReadResult { value: Some(backup), index }, &look))
+        Ok(self.read_response(ReadResult { value: Some(backup), index }, &look))
     }
 
     /// The largest backup that every server can restore now.
@@ -236,7 +236,7 @@ impl Store {
         Ok(Kept { token: caller.filter(|_| keeps_token), access })
     }
 
-    /// `None` if no leader answers.
+    /// `None` if no leader responds.
     async fn newest_credentials(&self) -> Option<(Acl, Users)> {
         let view = Box::pin(self.inner.raft.linearizable()).await.ok()?;
         Some((view.state.acl().clone(), view.state.users().clone()))
@@ -276,7 +276,7 @@ impl Store {
                     probe!("a restore repeats a step");
                     retry.fail(error).await;
                 }
-                answered => return settled(answered?),
+                result => return settled(result?),
             }
         }
     }

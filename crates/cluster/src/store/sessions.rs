@@ -66,7 +66,7 @@ impl Store {
             Some(quota) => Command::SessionCreateWithin { id, session: session.into(), quota },
         };
         let response = self.submit(origin, command).await?;
-        // Take the id from the answer: a repeated request gets the session of the first one.
+        // Take the id from the response: a repeated request gets the session of the first one.
         let id = match response.reply.map_err(WriteError::Refused)? {
             Reply::Session(id) => id,
             Reply::Done(false) => return Ok(None),
@@ -102,13 +102,13 @@ impl Store {
     /// Renews a session. Returns `None` if it does not exist or cannot be renewed.
     ///
     /// # Errors
-    /// [`Error::Retry`] if no leader answers in time.
+    /// [`Error::Retry`] if no leader responds in time.
     pub async fn renew_session(&self, id: Uuid) -> Result<Option<Alive>> {
         Ok(Alive::after(id, requests::send(&self.inner.raft, requests::RenewSession(id)).await?))
     }
 
     /// How long each session lives without another renewal. `None` for a session that needs no renewal, and for all
-    /// sessions if the leader does not answer soon. Only people use these numbers.
+    /// sessions if the leader does not respond soon. Only people use these numbers.
     pub async fn leases(&self, sessions: Vec<Uuid>) -> Vec<Option<Duration>> {
         let unknown = vec![None; sessions.len()];
         let raft = &self.inner.raft;

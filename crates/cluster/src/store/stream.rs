@@ -12,7 +12,7 @@ use std::sync::Arc;
 use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
-use super::query::{Answer, ReadOptions};
+use super::query::{ReadOptions, ReadResponse};
 use super::watch::{Scope, Wait};
 use super::{ReadResult, Store};
 use crate::acl::Authorizer;
@@ -161,7 +161,7 @@ impl Store {
         options: &ReadOptions,
         prefix: Key,
         at: u64,
-    ) -> Result<Result<Answer<KvTable>, Forgotten>> {
+    ) -> Result<Result<ReadResponse<KvTable>, Forgotten>> {
         let now = match self.remembering(options, at).await? {
             Ok(now) => now,
             forgotten => return Ok(forgotten),
@@ -171,18 +171,22 @@ impl Store {
         self.inner.world.blocking(undo).await.map(Ok).map_err(|lost| Error::Retry(lost.to_string()))
     }
 
-    /// The keys as they are now, with a history that reaches back to a revision. The answer has that index.
+    /// The keys as they are now, with a history that reaches back to a revision. The response has that index.
     ///
     /// # Errors
     /// As [`Store::stream`].
-    pub async fn remembering(&self, options: &ReadOptions, at: u64) -> Result<Result<Answer<KvTable>, Forgotten>> {
+    pub async fn remembering(
+        &self,
+        options: &ReadOptions,
+        at: u64,
+    ) -> Result<Result<ReadResponse<KvTable>, Forgotten>> {
         let mut look = self.look(options).await?;
         look.view = self.reached(look.view, at).await?;
         let table = look.view.state.kv();
         if at < table.history().floor() {
             return Ok(Err(Forgotten { oldest: table.history().floor() }));
         }
-        Ok(Ok(self.answer(ReadResult { value: Some(table.clone()), index: at }, &look)))
+        Ok(Ok(self.read_response(ReadResult { value: Some(table.clone()), index: at }, &look)))
     }
 
     /// A view that has reached a revision. If this server is behind, it reads linearizably.

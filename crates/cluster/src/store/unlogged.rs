@@ -1,4 +1,4 @@
-//! Answers a command that has no permission to enter the log (A7).
+//! Handles a command that has no permission to enter the log (A7).
 //!
 //! The state machine itself runs it, on a copy that is then dropped. So the response is the one that the log would give,
 //! also to the repeat of a write that the state remembers (R3).

@@ -5,7 +5,7 @@
 //! it misses no change.
 //!
 //! The index also remembers recent changes. So a read that asks again "did anything change after index N?" often gets
-//! its answer without a look at the rows.
+//! its response without a look at the rows.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Bound;

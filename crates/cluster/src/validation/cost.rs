@@ -1,7 +1,7 @@
 //! Bounds the time and the memory of a validation.
 //!
 //! A library cannot be stopped, so its worst case for the given text is charged before it runs. Nothing here reads a
-//! clock or asks the allocator, so all servers give the same answer.
+//! clock or asks the allocator, so all servers give the same response.
 
 use super::Invalid;
 use crate::limits::{MIB, STEPS_PER_BYTE, VALIDATION_MEMORY, VALIDATION_MEMORY_PER_BYTE, VALIDATION_STEPS};

@@ -134,7 +134,7 @@ pub async fn ask(forwarder: &Forwarder, request: Request<'_>) -> Result<Reply> {
 
 impl Resolver<'_> {
     /// Answers [`CallType::Dns`], of a client agent or of another datacenter.
-    pub(crate) async fn answer_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
+    pub(crate) async fn handle_call(&self, body: &[u8], cache: &SettingsCache) -> Result<Bytes> {
         let DnsRequest {
             message,
             tcp,

@@ -105,7 +105,7 @@ impl Guards {
     }
 }
 
-/// A server refuses a host as soon as it has applied the revocation, before it answers any client.
+/// A server refuses a host as soon as it has applied the revocation, before it responds to any client.
 impl Observer for Guards {
     fn published(&self, view: &Arc<View>, _: Option<&[Touched]>) {
         self.hosts.set_state(&view.state);

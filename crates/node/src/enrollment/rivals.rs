@@ -2,7 +2,7 @@
 //!
 //! The leader of the successor calls the addresses of the original's servers for as long as it runs. The original decides
 //! by [`State::yields_to_declaration`], and the successor yields unless the original does. Each knows the other by its roll.
-//! [`answer`] is the original's side, and [`Rivals`] the successor's.
+//! [`handle`] is the original's side, and [`Rivals`] the successor's.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ pub(super) struct SuccessorClaim {
     yields: bool,
 }
 
-/// The answer of a server that has a leader.
+/// The response of a server that has a leader.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(super) struct MeetResponse {
     cluster: Uuid,
@@ -55,8 +55,8 @@ pub(super) struct MeetResponse {
     yields: bool,
 }
 
-/// Answers a fork. Without a claim, the fork only asks whether this cluster serves.
-pub(super) async fn answer(
+/// Responds to a fork. Without a claim, the fork only asks whether this cluster serves.
+pub(super) async fn handle(
     store: &Store,
     proof: &Proof,
     claim: Option<SuccessorClaim>,
@@ -124,7 +124,7 @@ impl Rivals {
         tokio::join!(while_leading(&self.store, caller), while_leading(&self.store, Yielder(&self.store, gossip)));
     }
 
-    /// The answers of the originals' servers.
+    /// The responses of the originals' servers.
     async fn call(&self, claim: Option<SuccessorClaim>) -> Vec<(SocketAddr, MeetResponse)> {
         let originals = self.store.here(|state| state.originals().to_vec());
         let members = self.store.raft().servers(true).await.unwrap_or_default();
@@ -136,8 +136,8 @@ impl Rivals {
                 original.servers.iter().filter_map(|(host, port)| Some(SocketAddr::new(host.parse().ok()?, *port)));
             calls.extend(addresses.filter(|at| !is_own(at)).map(|at| self.call_server(original, at, &request)));
         }
-        let answers = join_all(calls).await.into_iter().flatten();
-        answers.filter(|(_, stance)| Some(stance.cluster) != self.store.cluster_id()).collect()
+        let responses = join_all(calls).await.into_iter().flatten();
+        responses.filter(|(_, stance)| Some(stance.cluster) != self.store.cluster_id()).collect()
     }
 
     async fn call_server(
@@ -161,10 +161,10 @@ impl Rivals {
     }
 }
 
-/// The answer of a cluster that grants locks. One of its servers may have answered before another one has decided.
-fn serving(answers: &[(SocketAddr, MeetResponse)]) -> Option<(SocketAddr, MeetResponse)> {
-    let yields = |cluster: Uuid| answers.iter().any(|(_, stance)| stance.cluster == cluster && stance.yields);
-    answers.iter().copied().find(|(_, stance)| !yields(stance.cluster))
+/// The response of a cluster that grants locks. One of its servers may have responded before another one has decided.
+fn serving(responses: &[(SocketAddr, MeetResponse)]) -> Option<(SocketAddr, MeetResponse)> {
+    let yields = |cluster: Uuid| responses.iter().any(|(_, stance)| stance.cluster == cluster && stance.yields);
+    responses.iter().copied().find(|(_, stance)| !yields(stance.cluster))
 }
 
 /// The duty of a declared successor.
@@ -198,17 +198,17 @@ impl Duty for Caller<'_> {
         let members = self.gossip.members();
         let hosts = live_agents(&members).take(limits::CLAIMED_HOSTS).collect();
         let yields = state.rival().is_some();
-        let answers = self.rivals.call(Some(SuccessorClaim { cluster, age, hosts, yields })).await;
-        self.last_miss = answers.is_empty().then_some(now);
+        let responses = self.rivals.call(Some(SuccessorClaim { cluster, age, hosts, yields })).await;
+        self.last_miss = responses.is_empty().then_some(now);
 
         if yields {
             return Ok(());
         }
-        if let Some((_, original)) = serving(&answers) {
+        if let Some((_, original)) = serving(&responses) {
             probe!("a declared successor yields to an original that has served");
             let change = ForkChange::Yield(rival(&state, original.cluster, Vec::new()));
             store.raft().propose_in(term, change.into()).await?;
-        } else if let Some((_, original)) = answers.first() {
+        } else if let Some((_, original)) = responses.first() {
             report_other_cluster(store, original.cluster, "is the original");
         }
         Ok(())

@@ -24,7 +24,7 @@ use super::messages::{
     ResponseOp, TxnResponse, WatchResponse,
 };
 use super::status::Status;
-use super::transport::{Answer, BARE, Format, LINE, Message, TOO_LONG};
+use super::transport::{BARE, ChargedResponse, Format, LINE, Message, TOO_LONG};
 use crate::budget::{Account, Permit, Resource};
 use crate::limits;
 use crate::serve::body::with_permit;
@@ -193,7 +193,7 @@ pub(super) async fn respond<M: Listing>(
     Listed { head, mut lists, permit }: Listed<M>,
 ) -> Result<Response<Body>, Status> {
     if lists.is_empty() && head.encoded_len() <= limits::ETCD_WHOLE_LIST {
-        return format.answer(call, Answer(head, permit)).await;
+        return format.unary_response(call, ChargedResponse(head, permit)).await;
     }
     for list in &mut lists {
         Box::pin(list.measure(format)).await;
@@ -335,8 +335,8 @@ impl Encoder {
             yield_now().await;
             let permit = match reserved {
                 // A holder that waited for more could wait for itself.
-                Some(_) => account.charge(Resource::Answers, capacity),
-                None => account.acquire_eventually(Resource::Answers, capacity).await,
+                Some(_) => account.charge(Resource::Responses, capacity),
+                None => account.acquire_eventually(Resource::Responses, capacity).await,
             };
             let mut chunk = encoder.next_chunk(size, capacity);
             if chunk.len() < capacity / 2 {

@@ -70,17 +70,17 @@ impl Client {
     pub async fn authenticate(&mut self, name: String, password: String) -> Result<()> {
         // etcd can refuse even a login for a token that has ended.
         self.token = None;
-        let answer: AuthenticateResponse =
+        let response: AuthenticateResponse =
             self.call("Auth/Authenticate", &AuthenticateRequest { name, password }).await?;
-        self.token = Some(answer.token.try_into().map_err(|_| failed(&self.origin, "its token is malformed"))?);
+        self.token = Some(response.token.try_into().map_err(|_| failed(&self.origin, "its token is malformed"))?);
         Ok(())
     }
 
     /// # Errors
-    /// [`Error::Operator`] with the server's words, or with why it has not answered.
+    /// [`Error::Operator`] with the server's words, or with why it has not responded.
     pub async fn call<A: Message + Default>(&mut self, name: &str, request: &impl Message) -> Result<A> {
-        let answer = self.exchange(name, frame(request, request.encoded_len()).into()).await;
-        answer.and_then(|bytes| Ok(A::decode(bytes)?)).map_err(|reason| failed(&self.origin, reason))
+        let response = self.exchange(name, frame(request, request.encoded_len()).into()).await;
+        response.and_then(|bytes| Ok(A::decode(bytes)?)).map_err(|reason| failed(&self.origin, reason))
     }
 
     /// Opens a stream with one watch.

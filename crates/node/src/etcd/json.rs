@@ -1,6 +1,6 @@
 //! Messages in the JSON of etcd's gateway: bytes in base64, numbers of 64 bits as texts, enums by name.
 //!
-//! An answer leaves out every field that has its default. Patroni would take `"TTL": "0"` for a renewed lease.
+//! A response leaves out every field that has its default. Patroni would take `"TTL": "0"` for a renewed lease.
 
 use base64::Engine;
 use base64::alphabet::STANDARD;

@@ -13,7 +13,7 @@ use super::messages::{
     RangeRequest, RangeResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use super::status::{self, Code, Status};
-use super::transport::{Answer, Format};
+use super::transport::{ChargedResponse, Format};
 use super::{Call, chunked, delay};
 use crate::budget::Resource;
 use crate::limits;
@@ -34,12 +34,12 @@ pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) ->
     let size = scan
         .rows()
         .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= most));
-    let Some(permit) = size.and_then(|size| call.account.try_acquire(Resource::Answers, size)) else {
+    let Some(permit) = size.and_then(|size| call.account.try_acquire(Resource::Responses, size)) else {
         let rows = scanned(scan).map(move |(key, row)| Some(Element::Row(listed(&key, &row, keys_only))));
         return Box::pin(chunked::respond(format, call, Listed::new(head, Some(List::new(rows))))).await;
     };
     let kvs = scan.rows().map(|(key, row)| listed(key, row, keys_only)).collect();
-    format.answer(call, Answer(RangeResponse { kvs, ..head }, Some(permit))).await
+    format.unary_response(call, ChargedResponse(RangeResponse { kvs, ..head }, Some(permit))).await
 }
 
 /// The rows of a range, and its response without them. `None` if it is sorted or filtered.
@@ -66,11 +66,11 @@ async fn sorted_range(call: &Call, format: Format, request: RangeRequest) -> Res
     chunked::respond(format, call, response.await?).await
 }
 
-pub(super) async fn put(call: &Call, request: PutRequest) -> Result<Answer<PutResponse>, Status> {
+pub(super) async fn put(call: &Call, request: PutRequest) -> Result<ChargedResponse<PutResponse>, Status> {
     let put = RequestOp { request_put: Some(request.into()), ..RequestOp::default() };
     let Listed { head, permit, .. } =
         one(call, put, |header, done| PutResponse { header, ..done.response_put.unwrap_or_default() }).await?;
-    Ok(Answer(head, permit))
+    Ok(ChargedResponse(head, permit))
 }
 
 pub(super) async fn delete_range(
@@ -102,7 +102,7 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Listed<TxnRespons
     let consistency = consistency(request);
     let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
-    let size = |results: &[OpResult]| answer_size(results, has_values);
+    let size = |results: &[OpResult]| response_size(results, has_values);
     let (Transacted { revision, results }, permit) =
         call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
     let lists = (encoded_size(&results, has_values) > limits::ETCD_WHOLE_LIST).then(Vec::new);
@@ -143,7 +143,7 @@ fn rows_of(result: &OpResult) -> Option<&Rows> {
 }
 
 /// The memory of results until they are sent. They point to rows of the state, and only their chunks copy those.
-fn answer_size(results: &[OpResult], has_values: bool) -> usize {
+fn response_size(results: &[OpResult], has_values: bool) -> usize {
     let pointers: usize = results.iter().filter_map(rows_of).map(Vec::capacity).sum();
     results.len() * limits::ETCD_ROW_BYTES
         + pointers * size_of::<(Key, Arc<KeyRow>)>()
@@ -219,7 +219,7 @@ fn operation(txn: &mut Txn, request: &RequestOp, max_operations: usize) -> Resul
             Ok(Op::Delete { range: KeyRange::new(&delete.key, &delete.range_end), returns_old: delete.prev_kv })
         }
         (None, None, None, Some(nested)) => add_block(txn, nested, max_operations).map(Op::Txn),
-        // etcd's answer to an operation without a request.
+        // etcd's response to an operation without a request.
         (None, None, None, None) => Err(status::KEY_NOT_FOUND),
         _ => Err(Status::new(Code::InvalidArgument, "an operation of a transaction has only one request")),
     }
@@ -263,7 +263,7 @@ fn named<T, const N: usize>(number: i32, variants: [T; N]) -> Option<T> {
     variants.into_iter().nth(usize::try_from(number).ok()?)
 }
 
-/// The answer to an operation. If it is a transaction, the results of its branch come next.
+/// The response to an operation. If it is a transaction, the results of its branch come next.
 fn response(request: &RequestOp, txn: Option<&TxnRequest>, result: OpResult, results: &mut Results) -> ResponseOp {
     let header = |revision: u64| Some(ResponseHeader { revision: revision.cast_signed(), ..ResponseHeader::default() });
     let mut done = ResponseOp::default();

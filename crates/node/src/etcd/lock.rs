@@ -52,18 +52,18 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
     let waits = call.account.acquire_now(Resource::Waits, 2 + kept / limits::WAIT_BYTES)?;
     // A slice would keep the whole request in memory.
     let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
-    let ((mut answer, answered), own) = (oneshot::channel(), call.clone());
+    let ((mut responder, response), own) = (oneshot::channel(), call.clone());
     call.service.world.spawn(async move {
         let (call, _waits) = (own, waits);
         let (mut candidate, lease) = match Box::pin(begin(&call, &name, lease, &value)).await {
             Ok(enqueued) => enqueued,
-            Err(status) => return drop(answer.send(Err(status))),
+            Err(status) => return drop(responder.send(Err(status))),
         };
         let writer = call.writer();
         let turn = loop {
             let turn = tokio::select! {
                 biased;
-                () = answer.closed() => break Ok(None),
+                () = responder.closed() => break Ok(None),
                 turn = Box::pin(writer.wait_for_turn(&candidate)) => turn,
                 status = call.interrupted() => break Err(status),
             };
@@ -77,7 +77,7 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
                 Ok(next) => candidate = next,
                 // The key has ended with its lease, so there is nothing to withdraw.
                 Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => {
-                    return drop(answer.send(Ok(None)));
+                    return drop(responder.send(Ok(None)));
                 }
                 Err(error) => break Err(Status::from(error)),
             }
@@ -85,11 +85,11 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
         let (key, created) = (Bytes::copy_from_slice(candidate.key.as_bytes()), candidate.created);
         let grant = turn.map(|turn| turn.map(|revision| Grant { key, created, lease, revision }));
         let is_granted = matches!(grant, Ok(Some(_)));
-        if answer.send(grant).is_err() || !is_granted {
+        if responder.send(grant).is_err() || !is_granted {
             Box::pin(withdraw(&call.service, &candidate)).await;
         }
     });
-    answered.await.unwrap_or(Err(status::STOPPED))
+    response.await.unwrap_or(Err(status::STOPPED))
 }
 
 /// As in etcd, a call without a lease gets one that nobody renews.

@@ -1,4 +1,4 @@
-//! etcd's v3 API, as gRPC and as its JSON gateway. It reads a request, calls the store, and writes etcd's answer.
+//! etcd's v3 API, as gRPC and as its JSON gateway. It reads a request, calls the store, and writes etcd's response.
 //!
 //! It holds none of the cluster's data, and decides about no permission: [`EtcdStore`] does.
 //!
@@ -330,7 +330,7 @@ impl Service {
         state.is_current() && listed != self.url.as_deref()
     }
 
-    /// The header of an answer that has this revision.
+    /// The header of a response that has this revision.
     fn header(&self, revision: u64) -> Option<ResponseHeader> {
         let store = self.store();
         Some(ResponseHeader {
@@ -341,7 +341,7 @@ impl Service {
         })
     }
 
-    /// The header of an answer that is about no key.
+    /// The header of a response that is about no key.
     fn current_header(&self) -> Option<ResponseHeader> {
         self.header(self.store().here(|state| state.etcd().revision()))
     }

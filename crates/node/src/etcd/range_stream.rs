@@ -56,7 +56,7 @@ impl Rest {
         self.last.as_ref()?;
         yield_now().await;
         let (count, bytes) = self.measure();
-        let permit = self.account.acquire_eventually(Resource::Answers, limits::ETCD_ROW_BYTES + bytes).await;
+        let permit = self.account.acquire_eventually(Resource::Responses, limits::ETCD_ROW_BYTES + bytes).await;
         let (mut kvs, keys_only) = (Vec::with_capacity(count), self.keys_only);
         self.scan.advance(&mut |key, row| {
             kvs.push(kv::listed(key, row, keys_only));

@@ -1,4 +1,4 @@
-//! The table of calls, and what happens before each: who the client is, and whether this server may answer.
+//! The table of calls, and what happens before each: who the client is, and whether this server may respond.
 
 use std::sync::Arc;
 
@@ -22,7 +22,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::body::holding;
-use crate::serve::{Answers, Client, ImplicitToken, browser};
+use crate::serve::{Client, ImplicitToken, RequestHandler, browser};
 use crate::store::Confirm;
 
 pub(super) struct Route {
@@ -65,15 +65,15 @@ impl Route {
     }
 }
 
-type Answering<'a> = BoxFuture<'a, Result<Response<Body>, Status>>;
+type ResponseFuture<'a> = BoxFuture<'a, Result<Response<Body>, Status>>;
 
 enum Handler {
     /// For one request.
-    Unary(fn(&Call, Requests) -> Answering<'_>),
+    Unary(fn(&Call, Requests) -> ResponseFuture<'_>),
     /// The same, with many responses.
-    ServerStream(fn(&Call, Requests) -> Answering<'_>),
+    ServerStream(fn(&Call, Requests) -> ResponseFuture<'_>),
     /// For any number of requests.
-    Stream(fn(&Call, Requests) -> Answering<'_>),
+    Stream(fn(&Call, Requests) -> ResponseFuture<'_>),
 }
 
 macro_rules! unary {
@@ -81,7 +81,7 @@ macro_rules! unary {
         unary!($name, $gateway, $handler, requests::FLAT)
     };
     ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr) => {
-        unary!($name, $gateway, $handler, $decoded_size, Format::answer)
+        unary!($name, $gateway, $handler, $decoded_size, Format::unary_response)
     };
     ($name:literal, $gateway:expr, $handler:path, $decoded_size:expr, $respond:path) => {
         Route {
@@ -90,8 +90,8 @@ macro_rules! unary {
             decoded_size: $decoded_size,
             handler: Handler::Unary(|call, mut requests| {
                 Box::pin(async move {
-                    let answer = $handler(call, requests.one(call).await?).await?;
-                    $respond(requests.format, call, answer.into()).await
+                    let handle = $handler(call, requests.one(call).await?).await?;
+                    $respond(requests.format, call, handle.into()).await
                 })
             }),
         }
@@ -229,14 +229,14 @@ pub fn etcd_call(path: &str) -> Option<&'static str> {
     find(Format::Json, path).or_else(|| find(Format::Grpc, path)).map(|place| ROUTES[place].name)
 }
 
-/// Answers the calls of a connection.
+/// Handles the calls of a connection.
 pub(super) struct Router {
     service: Opaque<Service>,
     implicit_token: ImplicitToken,
     probes_only: bool,
 }
 
-impl Answers for Router {
+impl RequestHandler for Router {
     const STREAM_WINDOW: u32 = limits::ETCD_STREAM_WINDOW;
     const PLAIN_HTTP2: bool = true;
     // Browsers speak HTTP/2 only with TLS, where they check the name of the host themselves.
@@ -269,7 +269,7 @@ impl Answers for Router {
         Arc::new(Router { probes_only: true, ..Router::new(self.service.clone()) })
     }
 
-    async fn answer(&self, request: Request<Body>, client: Client) -> Response<Body> {
+    async fn handle(&self, request: Request<Body>, client: Client) -> Response<Body> {
         let (service, (head, body)) = (&self.service, request.into_parts());
         let refused = browser::refused(&head.method, &head.headers, client.host_check, || true, &service.allowed_hosts);
         let call = self.call(&head, client);
@@ -311,20 +311,20 @@ impl Answers for Router {
         // A watch would keep the buffer that they are in.
         drop(head);
         let began = service.world.clock.now();
-        let answer = tokio::select! {
+        let reply = tokio::select! {
             biased;
-            answer = serve(&call, &ROUTES[place], requests) => answer,
+            reply = serve(&call, &ROUTES[place], requests) => reply,
             status = call.expired() => Err(status),
         };
-        let failure = answer.as_ref().err().map(|status| status.code);
+        let failure = reply.as_ref().err().map(|status| status.code);
         service.counters.count(place, failure, service.world.clock.now().since(began));
-        if let Err(status) = &answer {
+        if let Err(status) = &reply {
             call.report_denial(status);
         }
         if let Some(audited) = audited {
-            audited.end(answer.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
+            audited.end(reply.as_ref().map_or_else(Status::http, |_| StatusCode::OK).as_u16());
         }
-        let mut response = answer.unwrap_or_else(|status| charged_refusal(&call, format.refuse(&status)));
+        let mut response = reply.unwrap_or_else(|status| charged_refusal(&call, format.refuse(&status)));
         if must_close {
             response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
         }
@@ -358,7 +358,7 @@ impl Router {
         Call { caller, implicit_token, account, service, requires_leader, awaits_changes: false, deadline: None }
     }
 
-    /// Answers what is no call.
+    /// Handles what is no call.
     async fn other(&self, format: Format, head: &Parts, call: &Call) -> Response<Body> {
         if let Some(response) = health::probe(&self.service, &head.uri).await {
             return response;

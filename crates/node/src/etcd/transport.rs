@@ -1,4 +1,4 @@
-//! Writes answers, as gRPC or as JSON. Handlers see only messages.
+//! Writes responses, as gRPC or as JSON. Handlers see only messages.
 //!
 //! gRPC puts five bytes before each message, and the status into trailers. The gateway has one JSON document for each
 //! message, and wraps those of a stream in `{"result": …}`.
@@ -52,12 +52,12 @@ pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
     bytes
 }
 
-/// The answer of a call, and its permit if the handler has needed that to make it.
-pub(super) struct Answer<M>(pub M, pub Option<Permit>);
+/// The response of a call, and its permit if the handler has needed that to make it.
+pub(super) struct ChargedResponse<M>(pub M, pub Option<Permit>);
 
-impl<M: Message> From<M> for Answer<M> {
+impl<M: Message> From<M> for ChargedResponse<M> {
     fn from(message: M) -> Self {
-        Answer(message, None)
+        ChargedResponse(message, None)
     }
 }
 
@@ -81,16 +81,16 @@ pub(super) const BARE: [&str; 2] = ["", ""];
 pub(super) const LINE: [&str; 2] = ["{\"result\":", "}\n"];
 
 impl Format {
-    /// The answer of a call with one message.
-    pub async fn answer<M: Message>(
+    /// The response of a call with one message.
+    pub async fn unary_response<M: Message>(
         self,
         call: &Call,
-        Answer(message, reserved): Answer<M>,
+        ChargedResponse(message, reserved): ChargedResponse<M>,
     ) -> Result<Response<Body>, Status> {
         let length = self.length(&message, BARE)?;
         let permit = match reserved {
             Some(reserved) => reserved,
-            None => call.account.acquire_queued(Resource::Answers, length).await?,
+            None => call.account.acquire_queued(Resource::Responses, length).await?,
         };
         let bytes = self.encode(&call.service, (message, length), BARE, permit).await?;
         Ok(self.respond_once(bytes))
@@ -110,7 +110,7 @@ impl Format {
         self.respond(Body::new(StreamBody::new(frames)))
     }
 
-    /// The answer of a call with many messages. It ends with the first error, at the deadline, or if it is
+    /// The response of a call with many messages. It ends with the first error, at the deadline, or if it is
     /// [interrupted](Call::interrupted). A message is made only when the client has room for it, however long that takes.
     pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
         self.send(OpenStream::new(call, self.encode_each(call, messages.map_ok(Outgoing::Whole))))
@@ -169,7 +169,7 @@ impl Format {
                     let length = self.length(&message, LINE)?;
                     // The response to a keep-alive must not wait for a budget.
                     let charge = if is_event { account.event_charge(length) } else { length };
-                    let permit = account.acquire_eventually(Resource::Answers, charge).await;
+                    let permit = account.acquire_eventually(Resource::Responses, charge).await;
                     self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
                 };
                 Some((bytes.await, (service, account, messages)))
@@ -196,7 +196,7 @@ impl Format {
         response
     }
 
-    /// The answer of a call that has failed before its first message.
+    /// The response of a call that has failed before its first message.
     pub fn refuse(self, status: &Status) -> Response<Body> {
         let mut response = self.respond(Body::empty());
         match self {
@@ -266,7 +266,7 @@ impl Format {
             };
             with_whole_permit(bytes.into(), permit)
         };
-        match length > limits::ETCD_LONG_ANSWER {
+        match length > limits::ETCD_LONG_RESPONSE {
             true => Ok(service.world.blocking(encode).await.map_err(|lost| Error::Retry(lost.to_string()))?),
             false => Ok(encode()),
         }

@@ -84,7 +84,7 @@ struct Watches {
     queue: VecDeque<Outgoing<WatchResponse>>,
     next_id: i64,
     tick: Sleep,
-    /// Whether a request for progress is not answered yet.
+    /// Whether a request for progress is not served yet.
     owes_progress: bool,
     /// For the events in the queue, and in the last message.
     queued: Permit,
@@ -325,7 +325,7 @@ impl Watches {
         true
     }
 
-    /// Answers a request for progress, if all watches can catch up with this state now.
+    /// Handles a request for progress, if all watches can catch up with this state now.
     fn report_progress(&mut self, state: &State) {
         let (revision, mut prepared) = (state.etcd().revision(), 0);
         for id in Vec::from_iter(self.open.keys().copied()) {

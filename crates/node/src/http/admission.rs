@@ -37,7 +37,7 @@ pub(super) struct Source {
 pub(super) type BodyPermits = [Permit; 2];
 
 impl Edge {
-    /// Reads a body that another node may answer. That node decides about the permissions.
+    /// Reads a body that another node may respond. That node decides about the permissions.
     pub(super) async fn read_in_transit(
         &self,
         incoming: &Incoming,
@@ -103,7 +103,8 @@ fn is_large(body: &Body, limit: &Limit) -> bool {
 }
 
 impl Call {
-    /// The filter for the rows of the answer. The client is charged for parsing it, and then for as long as it exists.
+    /// The filter for the rows of the response. The client is charged for parsing it, and then for as long as it
+    /// exists.
     ///
     /// # Errors
     /// 500 for an invalid one, as in Consul. 503 if the client's share has no room in time.

@@ -94,7 +94,7 @@ impl Call {
         authorizer.is_some_and(|authorizer| authorizer.may_filter(self.route.needs, &prefix))
     }
 
-    /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server answers soon.
+    /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server responds soon.
     pub(super) async fn demand_fresh(&self, resource: Resource, name: &str, wanted: Access) -> Result<(), Failure> {
         let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
         if let Backend::Client(forwarder) = &self.edge.backend

@@ -232,7 +232,7 @@ impl Query {
         self.text(name).filter(|value| !value.is_empty())
     }
 
-    /// A number of a write. Consul answers 500 to an invalid or missing value.
+    /// A number of a write. Consul responds with 500 to an invalid or missing value.
     pub fn number(&self, name: &str) -> Result<Option<u64>, Failure> {
         let Some(text) = self.text(name) else { return Ok(None) };
         let wrong = || Failure::internal(format!("Invalid {name} {text:?}: expected an unsigned 64-bit number"));
@@ -298,7 +298,7 @@ impl Query {
         target::check_datacenter(&self.datacenter().unwrap_or_default(), ours)
     }
 
-    /// How fresh the answer must be, and how long it can wait for a change.
+    /// How fresh the response must be, and how long it can wait for a change.
     pub fn read_options(&self) -> Result<ReadOptions, Failure> {
         let wait = self.filled("wait").map(|text| positive(&text)).transpose();
         let wait = wait.map_err(|()| Failure::bad_request("Invalid wait time"))?.flatten();
@@ -307,7 +307,8 @@ impl Query {
         Ok(ReadOptions { index, wait, ..self.freshness()? })
     }
 
-    /// How fresh the answer must be. `leader` and `cached` change nothing, because every answer is at least as fresh.
+    /// How fresh the response must be. `leader` and `cached` change nothing, because every response is at least as
+    /// fresh.
     pub fn freshness(&self) -> Result<ReadOptions, Failure> {
         let max_stale = self.filled("max_stale").map(|text| {
             positive(&text).map_err(|()| Failure::bad_request(format!("Invalid max_stale value {text:?}")))

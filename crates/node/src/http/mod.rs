@@ -1,11 +1,11 @@
-//! The HTTP API: reads a request, calls the store, and writes the answer as Consul would.
+//! The HTTP API: reads a request, calls the store, and writes the response as Consul would.
 //!
 //! It holds none of the cluster's data. No input of a client may make it panic, and it checks the bound of every size,
 //! wait and count before it allocates memory.
 //!
 //! Start with [`routes`], the table of all endpoints. A request passes these parts:
 //!
-//! 1. `serve` accepts the connection. `server` reads bodies and writes answers.
+//! 1. `serve` accepts the connection. `server` reads bodies and writes responses.
 //! 2. `router` finds the row of the table. `middleware` refuses what the operator has forbidden, and checks what the row
 //!    declares.
 //! 3. The handler does the work. Each family of endpoints has a file in `v1`. `extract` reads the path and the
@@ -49,7 +49,7 @@ use crate::api::json::Style;
 use crate::budget::{Account, Client, Host, Permit, Resource};
 use crate::context::Context;
 use crate::error::Error;
-use crate::forward::{AnswerCache, SharedQueries};
+use crate::forward::{ResponseCache, SharedQueries};
 use crate::gossip::Gossip;
 use crate::gossip::diagnosis::DetailSource;
 use crate::meter::Meter;
@@ -79,9 +79,9 @@ pub(crate) use settings::Settings;
 
 /// A request that only the program around the node can fulfil.
 pub enum Ask {
-    /// Read the configuration again. The answer is the outcome.
+    /// Read the configuration again. The response is the outcome.
     Reload(oneshot::Sender<Result<(), Error>>),
-    /// Leave the cluster for good, and stop. The answer says whether the node has left.
+    /// Leave the cluster for good, and stop. The response says whether the node has left.
     Leave(oneshot::Sender<Result<(), Error>>),
     /// Give access to the log.
     Logs(oneshot::Sender<Logs>),
@@ -107,11 +107,11 @@ pub(crate) struct NodeParts {
     pub original: Option<Box<dyn OriginalCheck>>,
     /// Requests for the program around the node.
     pub asks: mpsc::Sender<Ask>,
-    /// Counts the answers to DNS questions.
+    /// Counts the responses to DNS questions.
     pub dns: Arc<Meter>,
     /// Describes the node's certificates and backups.
     pub details: Option<Arc<DetailSource>>,
-    /// Where long answers are made, and its number of threads.
+    /// Where long responses are made, and its number of threads.
     pub background: Option<(World, usize)>,
 }
 
@@ -143,7 +143,7 @@ pub(crate) struct Edge {
     offload: offload::Offload,
     /// On a client agent: the reads that several clients share, and the cache.
     shared_queries: SharedQueries,
-    cache: AnswerCache,
+    cache: ResponseCache,
     views: Arc<lists::Views>,
     verifiers: crate::login::Verifiers,
     leaves: v1::leaf::Leaves,
@@ -170,7 +170,7 @@ impl Edge {
     }
 }
 
-/// A request whose route is known, before this node has decided who answers it.
+/// A request whose route is known, before this node has decided who serves it.
 struct Incoming {
     route: &'static Route,
     head: Parts,
@@ -211,7 +211,7 @@ pub(crate) struct Call {
     steps: OnceLock<Arc<AtomicU64>>,
 }
 
-/// Routes whose answers do not end by themselves.
+/// Routes whose responses do not end by themselves.
 const ENDLESS: [&str; 2] = [stream::ROUTE, monitor::ROUTE];
 
 /// Whether a request is a blocking query, a request for a lock, or a stream.
@@ -259,7 +259,7 @@ impl Call {
         }
     }
 
-    /// Returns a function that tells whether the answer hides something from the client. Clients without a token are
+    /// Returns a function that tells whether the response hides something from the client. Clients without a token are
     /// not told.
     fn left_out(&self) -> impl Fn() -> bool + use<> {
         let caller = &self.caller;

@@ -46,7 +46,7 @@ pub const COMMON: &[Parameter] = &[
     text("token", "The secret of an ACL token. Overrides the headers `X-Consul-Token` and `Authorization: Bearer`."),
 ];
 
-/// How fresh an answer must be. The default is the newest data.
+/// How fresh a response must be. The default is the newest data.
 pub const FRESH: &[Parameter] = &[
     flag("stale", "Reads any server's copy, which can be out of date but needs no leader."),
     duration("max_stale", "Allows a stale read if the server has heard from the leader within this time."),
@@ -54,7 +54,7 @@ pub const FRESH: &[Parameter] = &[
     flag("leader", "The same as `consistent`."),
 ];
 
-/// Allows an answer from a cache.
+/// Allows a response from a cache.
 pub const CACHED: Parameter =
     flag("cached", "A client agent may respond from its cache, as `Cache-Control` allows. A server has no cache.");
 

@@ -199,7 +199,8 @@ impl<'a> Responder<'a> {
             Begun::Long(long) => long,
         };
         let permit = account.try_acquire(Resource::Decoded, memory).ok_or(NotRendered::NoRoom)?;
-        let (reservation, gzip, most) = (Reservation::new(account, Resource::Answers), self.gzip, edge.max_whole_body);
+        let (reservation, gzip, most) =
+            (Reservation::new(account, Resource::Responses), self.gzip, edge.max_whole_body);
         let body = self.call.offload().run(move || join(chunks, gzip, most, reservation)).await?;
         if !matches!(body, Ok(Some(_))) {
             *own = Some(Long { chunks: selection.chunks(self.call.style(), self.chunk), selection, memory, permit });

@@ -1,9 +1,9 @@
-//! Builds an axum router from the table of routes. Also answers 404 with a hint, 405 with `Allow`, `OPTIONS`, and
+//! Builds an axum router from the table of routes. Also responds with 404 with a hint, 405 with `Allow`, `OPTIONS`, and
 //! redirects.
 //!
-//! axum finds the path, and an [`Endpoint`] finds the method. axum's own routing by method would answer `HEAD` with the
-//! handler of `GET`, and write another `Allow` than Consul does. Handlers read names from the path themselves, because
-//! axum's extractor refuses a key that is not UTF-8.
+//! axum finds the path, and an [`Endpoint`] finds the method. axum's own routing by method would respond to `HEAD` with
+//! the handler of `GET`, and write another `Allow` than Consul does. Handlers read names from the path themselves,
+//! because axum's extractor refuses a key that is not UTF-8.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -36,10 +36,10 @@ use crate::client::hidden::ANONYMOUS;
 use crate::forward::{AGENT, ITSELF, ORIGIN, RELAYED};
 use crate::opaque::Opaque;
 use crate::serve::browser::HostCheck;
-use crate::serve::{Answers, Client, browser};
+use crate::serve::{Client, RequestHandler, browser};
 use crate::world::ProblemKind;
 
-/// Answers the requests to one node.
+/// Serves the requests to one node.
 pub(crate) struct Router {
     pub(super) edge: Opaque<Edge>,
     paths: axum::Router,
@@ -71,13 +71,13 @@ impl Router {
     }
 }
 
-impl Answers for Router {
+impl RequestHandler for Router {
     fn may_wait(uri: &Uri) -> bool {
         super::may_wait(uri)
     }
 
     // Not an `async fn`: it would hold the request, and hyper copies the future of each request several times.
-    fn answer(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
+    fn handle(&self, mut request: Request, client: Client) -> impl Future<Output = Response> + Send {
         // Only agents send these headers, and their requests do not come through this function.
         for own in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
             request.headers_mut().remove(own);
@@ -99,16 +99,16 @@ impl Answers for Router {
             self.edge.world.problems().report(ProblemKind::LimitReached, "limits.request_limits", cause);
             (!config.rates.permissive).then_some(refusal)
         });
-        let answer = match refused {
+        let reply = match refused {
             Some(refused) => ready(refused.into_response()).left_future(),
             None => self.route(request, Some(client)).right_future(),
         };
-        answer.map(|response| self.with_common_headers(response))
+        reply.map(|response| self.with_common_headers(response))
     }
 }
 
 impl Router {
-    /// Answers a request that has passed the checks of this node or of another agent. `client` is there if it is
+    /// Handles a request that has passed the checks of this node or of another agent. `client` is there if it is
     /// connected to this node.
     pub fn route(&self, mut request: Request, client: Option<Client>) -> impl Future<Output = Response> + Send + use<> {
         if let Some(client) = client {
@@ -149,7 +149,7 @@ fn dispatch(router: &axum::Router, request: Request) -> impl Future<Output = Res
     router.clone().call(request).map(|Ok(response)| response)
 }
 
-/// Answers the paths outside of the table.
+/// Serves the paths outside of the table.
 #[derive(Clone)]
 struct Fallback {
     edge: Opaque<Edge>,
@@ -158,7 +158,7 @@ struct Fallback {
 }
 
 impl Fallback {
-    /// Answers with the web page, a redirect, or 404.
+    /// Responds with the web page, a redirect, or 404.
     async fn serve(self, head: Parts) -> Response {
         let page = match &self.edge.config.ui {
             Some(ui) => ui::handler::get(ui, &head).await,
@@ -191,7 +191,7 @@ impl Fallback {
         }
     }
 
-    /// Every endpoint answers `OPTIONS`, and calls no handler for it.
+    /// Every endpoint responds to `OPTIONS`, and calls no handler for it.
     async fn is_endpoint(&self, path: &str) -> bool {
         let Ok(request) = Request::options(path).body(Body::empty()) else { return false };
         dispatch(&self.endpoints, request).await.status() == StatusCode::OK
@@ -265,7 +265,7 @@ impl Endpoint {
         if !datacenter::may_leave(&self.edge, &incoming) {
             return serve_here(&self.edge, place, incoming, body);
         }
-        // An answer of this datacenter counts itself.
+        // A response of this datacenter counts itself.
         let (edge, count) = (self.edge.clone(), counter(&self.edge, place, true));
         async move {
             let mut is_here = false;
@@ -273,17 +273,17 @@ impl Endpoint {
                 is_here = true;
                 serve_here(&edge, place, incoming, body)
             });
-            let answer = datacenter::serve(&edge, incoming, body, here).await;
-            let answer = answer.unwrap_or_else(reply::Failure::into_response);
+            let response = datacenter::serve(&edge, incoming, body, here).await;
+            let response = response.unwrap_or_else(reply::Failure::into_response);
             if !is_here {
-                count(&answer);
+                count(&response);
             }
-            answer
+            response
         }
         .boxed()
     }
 
-    /// Answers a method that has no route.
+    /// Responds to a method that has no route.
     fn other_method(&self, method: &Method) -> Response {
         let mut response = match *method {
             Method::OPTIONS => reply::empty(StatusCode::OK, HeaderMap::new()),
@@ -294,7 +294,7 @@ impl Endpoint {
     }
 }
 
-/// Answers a request in this datacenter. `place` is that of the route in the table.
+/// Serves a request in this datacenter. `place` is that of the route in the table.
 pub(super) fn serve_here(
     edge: &Opaque<Edge>,
     place: usize,
@@ -307,7 +307,7 @@ pub(super) fn serve_here(
     }
 }
 
-/// Answers a blocking query here, until this server lags and another one must do it.
+/// Serves a blocking query here, until this server lags and another one must do it.
 fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Duration) -> BoxFuture<'static, Response> {
     let (route, source, until) = (incoming.route, incoming.source.clone(), edge.world.clock.now() + wait);
     let head = on_its_own(incoming.head.clone());
@@ -316,7 +316,7 @@ fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Dur
         let Some(relay) = &edge.relay else { return here.await };
         let head = tokio::select! {
             biased;
-            answer = here => return answer,
+            handle = here => return handle,
             head = relay.take_over(&head, until) => head,
         };
         let elsewhere = match Incoming::parse(route, head, source) {
@@ -332,7 +332,7 @@ fn start(edge: &Opaque<Edge>, place: usize, incoming: Incoming, body: Body) -> B
     match gate::admit(edge, incoming) {
         Ok(Admitted::Here(call, handler)) => {
             let count = counter(edge, place, call.waits);
-            answered(call, handler, body).inspect(count).boxed()
+            run_handler(call, handler, body).inspect(count).boxed()
         }
         Ok(Admitted::Elsewhere(carrier, incoming)) => {
             let (count, edge, carrier) = (counter(edge, place, true), edge.clone(), carrier.clone());
@@ -346,14 +346,15 @@ fn refuse(edge: &Opaque<Edge>, place: usize, refused: reply::Failure) -> BoxFutu
     ready(refused.into_response()).inspect(counter(edge, place, false)).boxed()
 }
 
-/// Counts the answer to a request that begins now, and its time unless it `waits`.
+/// Counts the response to a request that begins now, and its time unless it `waits`.
 fn counter(edge: &Opaque<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
     let (edge, begun) = (edge.clone(), edge.world.clock.now());
-    move |answer| edge.traffic.of(place).add(answer.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
+    move |response| edge.traffic.of(place).add(response.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
 }
 
-/// Calls the handler if the client has the declared permissions. A header says if something was left out of the answer.
-async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
+/// Calls the handler if the client has the declared permissions. A header says if something was left out of the
+/// response.
+async fn run_handler(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let record = call.edge.context.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
     let admitted = call.admit().await.and_then(|()| call.wait_permit());
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
@@ -363,7 +364,7 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
     // A server needs no cache, but clients read this header.
     let is_first = call.peer.is_some() || call.head.headers.contains_key(RELAYED);
     let is_miss = is_first && call.route.declares("cached") && call.query.has("cached");
-    let mut answer = match admitted {
+    let mut reply = match admitted {
         Err(refused) => {
             body::discard(&call.edge.world, &call.head.headers, body);
             refuse(refused)
@@ -374,18 +375,18 @@ async fn answered(call: Box<Call>, handler: Bound, body: Body) -> Response {
         }
     };
     if left_out() {
-        answer.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));
+        reply.headers_mut().insert(reply::FILTERED, HeaderValue::from_static("true"));
     }
     if may_hide {
-        answer.headers_mut().insert(ANONYMOUS, HeaderValue::from_static("true"));
+        reply.headers_mut().insert(ANONYMOUS, HeaderValue::from_static("true"));
     }
-    if is_miss && answer.status().is_success() {
-        answer.headers_mut().insert("x-cache", HeaderValue::from_static("MISS"));
+    if is_miss && reply.status().is_success() {
+        reply.headers_mut().insert("x-cache", HeaderValue::from_static("MISS"));
     }
     if let Some(record) = record {
-        record.end(answer.status().as_u16());
+        record.end(reply.status().as_u16());
     }
-    answer
+    reply
 }
 
 /// The path and the parameters, for the audit log.
@@ -416,7 +417,7 @@ mod tests {
         fn size<'a, F>(_: impl Fn(&'a Router, Request, Client) -> F) -> usize {
             size_of::<F>()
         }
-        let size = size(|router, request, client| router.answer(request, client));
+        let size = size(|router, request, client| router.handle(request, client));
         assert!(size <= 512, "{size} bytes");
     }
 

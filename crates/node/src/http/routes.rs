@@ -1,7 +1,8 @@
 //! The table of all endpoints. The router, the gate and the OpenAPI document read it.
 //!
 //! To add an endpoint, write its handler in the file of its family in `v1`, and add a row to the `ROUTES` of that file.
-//! The row declares the parameters, the permissions and who may answer. All of that is checked before the handler runs.
+//! The row declares the parameters, the permissions and who may respond. All of that is checked before the handler
+//! runs.
 //!
 //! A handler can access the store only if it is declared to run on servers, and a debug build panics if it reads an
 //! undeclared parameter. Some parameters choose what a request acts on, as `peer` names another cluster. An endpoint
@@ -16,7 +17,7 @@ use std::future::Future;
 use super::{Outcome, v1};
 
 pub use row::{Access, By, Content, Permission, Route};
-pub(super) use row::{Answering, Handler, NodeHandler, Owner, ServerHandler};
+pub(super) use row::{Handler, NodeHandler, Owner, ResponseFuture, ServerHandler};
 
 /// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.
 static FAMILIES: &[&[Route]] = &[
@@ -72,6 +73,6 @@ pub fn all() -> impl DoubleEndedIterator<Item = &'static Route> {
 }
 
 /// Turns the future of a handler into the one type that all rows return.
-pub(super) fn boxed(handling: impl Future<Output = Outcome> + Send + 'static) -> Answering {
+pub(super) fn boxed(handling: impl Future<Output = Outcome> + Send + 'static) -> ResponseFuture {
     Box::pin(handling)
 }

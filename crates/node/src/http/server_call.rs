@@ -1,4 +1,4 @@
-//! A request that only a server can answer. Its handler gets the store with it, and no other handler does.
+//! A request that only a server can respond. Its handler gets the store with it, and no other handler does.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use crate::budget::Resource;
 use crate::limits;
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::authorized::Writer;
-use crate::store::{Answer, AuthorizedStore, Consistency, ReadOptions, ReadResult, Scope, WriteOptions};
+use crate::store::{AuthorizedStore, Consistency, ReadOptions, ReadResponse, ReadResult, Scope, WriteOptions};
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.
 pub(crate) struct ServerCall {
@@ -43,17 +43,17 @@ impl ServerCall {
         options: &ReadOptions,
         scope: Scope,
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
-    ) -> impl Future<Output = Result<Answer<T>, Failure>> {
+    ) -> impl Future<Output = Result<ReadResponse<T>, Failure>> {
         self.store.read(&self.caller, options, scope, evaluate)
     }
 
-    /// [`ServerCall::read`] for an answer that depends on one scope or more. Its index must cover all of them.
+    /// [`ServerCall::read`] for a response that depends on one scope or more. Its index must cover all of them.
     pub(super) async fn read_any<T: Send + 'static>(
         &self,
         options: &ReadOptions,
         scopes: &[Scope],
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
-    ) -> Result<Answer<T>, Failure> {
+    ) -> Result<ReadResponse<T>, Failure> {
         let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
         // The request is charged for its first wait.
         let _waits = self.account.acquire_now(Resource::Waits, scopes.len() - 1)?;
@@ -66,12 +66,12 @@ impl ServerCall {
         &self,
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, Failure>,
-    ) -> impl Future<Output = Result<Answer<T>, Failure>> {
+    ) -> impl Future<Output = Result<ReadResponse<T>, Failure>> {
         self.store.glance(&self.caller, options, evaluate)
     }
 
-    /// Answers a read of one small value, which can be refused. All its scopes have one subject.
-    pub(super) async fn answer_checked<T: serde::Serialize>(
+    /// Serves a read of one small value, which can be refused. All its scopes have one subject.
+    pub(super) async fn respond_checked<T: serde::Serialize>(
         &self,
         scopes: &[Scope],
         find: impl Fn(&State, &Authorizer) -> Result<Option<T>, Failure> + Sync,
@@ -82,9 +82,9 @@ impl ServerCall {
             let value = find(state, authorizer)?.map(|value| json::to_vec(&value, self.style()));
             Ok(ReadResult { value, index: state.index_of(subject) })
         };
-        let answer = self.read_any(&self.query.read_options()?, scopes, read_result).await?;
-        let headers = if self.route.declares("cached") { reply::discovered(&answer) } else { reply::indexed(&answer) };
-        let Some(body) = answer.value else {
+        let reply = self.read_any(&self.query.read_options()?, scopes, read_result).await?;
+        let headers = if self.route.declares("cached") { reply::discovered(&reply) } else { reply::indexed(&reply) };
+        let Some(body) = reply.value else {
             // A client can wait for it to appear.
             let mut response = missing().into_response();
             response.headers_mut().extend(headers);
@@ -119,29 +119,29 @@ impl ServerCall {
         Ok(WriteOptions { message: extract::message(&self.head.headers)?, expire, etag })
     }
 
-    /// Answers a read of anything but keys. Its index is that of its whole subject.
-    pub(super) fn answer_subject(
+    /// Serves a read of anything but keys. Its index is that of its whole subject.
+    pub(super) fn respond_with_subject(
         &self,
         scope: Scope,
         reuse: Reuse,
         select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
     ) -> impl Future<Output = Outcome> {
         let subject = scope.subject().parent();
-        self.answer_selected((scope, subject), reuse, Arc::new(select), None)
+        self.respond_with_selected((scope, subject), reuse, Arc::new(select), None)
     }
 
-    /// [`ServerCall::answer_subject`] for a list of the catalog that has the index of `subject`.
-    pub(super) fn answer_list(
+    /// [`ServerCall::respond_with_subject`] for a list of the catalog that has the index of `subject`.
+    pub(super) fn respond_with_list(
         &self,
         (scope, subject): (Scope, Subject),
         select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
     ) -> impl Future<Output = Outcome> {
-        self.answer_selected((scope, subject), Reuse::Always, Arc::new(select), None)
+        self.respond_with_selected((scope, subject), Reuse::Always, Arc::new(select), None)
     }
 
-    /// [`ServerCall::answer_list`] for a list whose elements each come from one row of a table. It is maintained row by
-    /// row, and client agents can poll it for deltas.
-    pub(super) fn answer_rows(
+    /// [`ServerCall::respond_with_list`] for a list whose elements each come from one row of a table. It is maintained
+    /// row by row, and client agents can poll it for deltas.
+    pub(super) fn respond_with_rows(
         &self,
         table: Table,
         select: impl Fn(&State, &Authorizer, Part<'_>) -> Document + Send + Sync + 'static,
@@ -155,11 +155,11 @@ impl ServerCall {
         }
         let by_rows = (!is_rearranged).then(|| list.clone());
         let select = move |state: &State, authorizer: &Authorizer| (list.select)(state, authorizer, Part::ALL);
-        self.answer_selected((scope, subject), Reuse::Always, Arc::new(select), by_rows).right_future()
+        self.respond_with_selected((scope, subject), Reuse::Always, Arc::new(select), by_rows).right_future()
     }
 
     /// It is not generic, so that all handlers share one copy.
-    async fn answer_selected(
+    async fn respond_with_selected(
         &self,
         (scope, subject): (Scope, Subject),
         reuse: Reuse,
@@ -224,19 +224,19 @@ impl ServerCall {
         })
     }
 
-    /// Responds with what `select` finds in the state of an answer. It runs in the background if it `is_long`. It may read
-    /// any table, so only requests that see the same revision share a body.
+    /// Responds with what `select` finds in the state of a response. It runs in the background if it `is_long`. It may
+    /// read any table, so only requests that see the same revision share a body.
     pub(super) fn show(
         &self,
-        (answer, headers): (Answer<Seen>, HeaderMap),
+        (response, headers): (ReadResponse<Seen>, HeaderMap),
         is_long: bool,
         reuse: Reuse,
         select: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
     ) -> BoxFuture<'_, Outcome> {
-        let seen = answer.value.as_ref().filter(|_| self.shares(reuse));
-        let sharing = seen.and_then(|seen| self.sharing_at((answer.epoch, seen.0.revision()), &seen.1));
+        let seen = response.value.as_ref().filter(|_| self.shares(reuse));
+        let sharing = seen.and_then(|seen| self.sharing_at((response.epoch, seen.0.revision()), &seen.1));
         let sharing = sharing.map(|sharing| Sharing { is_pure: false, ..sharing });
-        let seen = answer.value;
+        let seen = response.value;
         self.respond(headers, is_long, sharing, move || {
             let (state, authorizer) = seen.as_deref().ok_or_else(no_state)?;
             select(state, authorizer)
@@ -252,7 +252,7 @@ impl ServerCall {
         Ok(options)
     }
 
-    /// Waits as the request says. Returns the state, and the headers of the answer.
+    /// Waits as the request says. Returns the state, and the headers of the response.
     async fn read_subject(&self, scope: Scope, subject: Subject) -> Result<(Seen, HeaderMap), Failure> {
         let discovery = !matches!(
             subject,
@@ -275,13 +275,13 @@ impl ServerCall {
             let index = state.index_of(subject).max(if by_nodes { state.index_of(Subject::Node) } else { 0 });
             Ok(ReadResult { value: Some(seen(state, authorizer)), index })
         };
-        let answer = if by_nodes {
+        let response = if by_nodes {
             self.read_any(&options, &[scope, whole(Subject::Node)], read_result).await?
         } else {
             self.read(&options, scope, read_result).await?
         };
-        let headers = if discovery { reply::discovered(&answer) } else { reply::indexed(&answer) };
-        Ok((answer.value.ok_or_else(no_state)?, headers))
+        let headers = if discovery { reply::discovered(&response) } else { reply::indexed(&response) };
+        Ok((response.value.ok_or_else(no_state)?, headers))
     }
 }
 
@@ -321,7 +321,7 @@ pub(super) enum Reuse {
     Never,
 }
 
-/// Selects the rows of an answer.
+/// Selects the rows of a response.
 type Select = dyn Fn(&State, &Authorizer) -> Document + Send + Sync;
 
 /// A state, and what the client may see of it.

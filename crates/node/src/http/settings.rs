@@ -37,7 +37,7 @@ pub(crate) struct Settings {
     pub pretty: bool,
     /// `GET /v1/agent/host` describes the disk of this directory (`data_dir`).
     pub data_dir: PathBuf,
-    /// What happens to a request that no policy covers: `allow` or `deny`. A header of every answer shows it.
+    /// What happens to a request that no policy covers: `allow` or `deny`. A header of every response shows it.
     pub default_acl_policy: &'static str,
     /// Paths that begin with one of these are blocked (`http_config.block_endpoints`).
     pub closed: Vec<String>,
@@ -45,9 +45,9 @@ pub(crate) struct Settings {
     pub rates: Rates,
     /// Only clients in these networks may write; empty for all (`http_config.allow_write_http_from`).
     pub writers: Vec<IpNet>,
-    /// Headers of every answer that does not set them itself (`http_config.response_headers`).
+    /// Headers of every response that does not set them itself (`http_config.response_headers`).
     pub headers: HeaderMap,
-    /// Whether a client agent may answer `?cached` from its cache (`http_config.use_cache`).
+    /// Whether a client agent may serve `?cached` from its cache (`http_config.use_cache`).
     pub cached: bool,
     /// The web page, if it is on.
     pub ui: Option<Ui>,
@@ -55,7 +55,7 @@ pub(crate) struct Settings {
     pub domain: String,
     /// `GET /v1/agent/self` shows it, as the logger names it. A reload changes it.
     pub log_level: &'static str,
-    /// The DNS port, if this node answers DNS.
+    /// The DNS port, if this node serves DNS.
     pub dns_port: Option<u16>,
     /// Whether `/v1/coordinate` is on (`disable_coordinates`).
     pub coordinates: bool,

@@ -1,6 +1,6 @@
 //! A request that a handler of this node sends on behalf of its client, with that client's token.
 //!
-//! It takes the way of any request: a server answers it, and a client agent forwards it or answers from its cache. So a
+//! It takes the way of any request: a server serves it, and a client agent forwards it or responds from its cache. So a
 //! handler that needs the servers has one implementation for both.
 
 use http::{HeaderMap, HeaderValue, Method, Request, StatusCode};
@@ -16,7 +16,7 @@ impl Call {
     /// `target` is a path and its query.
     ///
     /// # Errors
-    /// The status and the text of any answer but 200.
+    /// The status and the text of any response but 200.
     pub(super) async fn subrequest<T: DeserializeOwned>(
         &self,
         method: Method,

@@ -1,5 +1,5 @@
-//! Charges a forwarded request to its client: its wait, and the part of its answer that this node receives in advance.
-//! Otherwise one client could use up the link to the server, which all clients of an agent share.
+//! Charges a forwarded request to its client: its wait, and the part of its response that this node receives in
+//! advance. Otherwise one client could use up the link to the server, which all clients of an agent share.
 
 use axum::body::Body;
 use http_body_util::BodyExt;
@@ -10,13 +10,13 @@ use super::middleware::gate;
 use super::server::held::Charged;
 use super::server::reply::Response;
 use super::{ENDLESS, Edge, Incoming, backlog, may_wait};
-use crate::budget::Resource::{self, Answers, Waits};
+use crate::budget::Resource::{self, Responses, Waits};
 use crate::budget::{Account, Client, Connection, Permit};
 use crate::error::Result;
 use crate::limits;
 use crate::store::Caller;
 
-/// A request that another node answers.
+/// A request that another node responds.
 pub(super) struct Transit<'a> {
     edge: &'a Edge,
     caller: Caller,
@@ -37,12 +37,12 @@ impl<'a> Transit<'a> {
         }
     }
 
-    /// Returns the answer, which keeps its permits until it is sent. If the share has no room for it, it is dropped and
-    /// requested `again` when there is. Without `again`, it is owed.
+    /// Returns the response, which keeps its permits until it is sent. If the share has no room for it, it is dropped
+    /// and requested `again` when there is. Without `again`, it is owed.
     ///
     /// # Errors
     /// Those of the requests, and [`Error::Busy`](crate::error::Error::Busy) if the share has no room.
-    pub async fn answer(
+    pub async fn respond(
         &self,
         first: impl Future<Output = Result<Response>>,
         again: Option<impl Future<Output = Result<Response>>>,
@@ -61,12 +61,12 @@ impl<'a> Transit<'a> {
             _ if buffered <= limits::UNCOUNTED_BYTES => return Ok(response),
             _ if response.extensions().get::<Charged>().is_some() => return Ok(response),
             _ if self.is_endless => (response.map(|body| self.stream(body, buffered)), Permit::default()),
-            None => (response, self.account().charge(Answers, buffered)),
-            Some(again) => match self.try_acquire(Answers, buffered).await {
+            None => (response, self.account().charge(Responses, buffered)),
+            Some(again) => match self.try_acquire(Responses, buffered).await {
                 Some(permit) => (response, permit),
                 None => {
                     drop(response);
-                    let permit = self.account().acquire(Answers, buffered).await?;
+                    let permit = self.account().acquire(Responses, buffered).await?;
                     (again.await?, permit)
                 }
             },
@@ -81,14 +81,14 @@ impl<'a> Transit<'a> {
         }))
     }
 
-    /// Charges the `window` of an endless answer only while the client is behind.
+    /// Charges the `window` of an endless response only while the client is behind.
     fn stream(&self, body: Body, window: usize) -> Body {
         let client = (self.edge.context.clone(), self.caller.clone(), self.connection.clone());
         backlog::charged(&self.edge.world, body, move || {
             let (context, caller, connection) = client.clone();
             async move {
                 context.identify(&caller).await;
-                connection.account(context.client(&caller)).acquire_now(Answers, window)
+                connection.account(context.client(&caller)).acquire_now(Responses, window)
             }
         })
     }

@@ -1,6 +1,7 @@
-//! The routes of Consul's features that quorate lacks. They answer 501, because clients take a 404 for an empty result.
+//! The routes of Consul's features that quorate lacks. They respond with 501, because clients take a 404 for an empty
+//! result.
 //!
-//! Those of Consul Enterprise are not among them: its open edition answers 404, and clients rely on that.
+//! Those of Consul Enterprise are not among them: its open edition responds with 404, and clients rely on that.
 
 /// The name of each feature, and its paths after `/v1/`.
 const FEATURES: &[(&str, &[&str])] = &[
@@ -19,7 +20,7 @@ const FEATURES: &[(&str, &[&str])] = &[
     ("Consul's internal API", &["internal"]),
 ];
 
-/// What to answer, if the path belongs to such a feature.
+/// What to respond with, if the path belongs to such a feature.
 pub fn refusal(path: &str) -> Option<String> {
     let rest = path.strip_prefix("/v1/")?;
     let is_below =

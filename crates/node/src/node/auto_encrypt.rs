@@ -1,7 +1,7 @@
 //! `auto_encrypt`: a client agent gets its certificate from the servers, for HTTPS and for its connections to them.
 //!
 //! The private key never leaves the agent, and the agent token needs `node:write`. The agent starts without waiting, and
-//! stores its certificate, so it also restarts while no server answers.
+//! stores its certificate, so it also restarts while no server responds.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -44,8 +44,8 @@ struct Request {
 /// The certificate and then the root in PEM, or why there is none.
 type Response = Result<String, String>;
 
-/// Answers a request on a server.
-pub(super) async fn answer(store: &Store, access: &AccessControl, guard: &Guard, request: &[u8]) -> Vec<u8> {
+/// Handles a request on a server.
+pub(super) async fn handle(store: &Store, access: &AccessControl, guard: &Guard, request: &[u8]) -> Vec<u8> {
     let issued = async {
         let Request { node, token, public_key, names, addresses } = serde_json::from_slice(request)?;
         let read = |state: &State| (access.permissions(state, &token.0), state.authority().clone());

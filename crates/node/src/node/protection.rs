@@ -85,7 +85,7 @@ impl Issued {
         change(&mut next);
         let (Configured { mut own, https }, issued) = next.clone();
         if let Some((certificates, newest)) = https {
-            // Until the servers have answered, no client accepts the certificate.
+            // Until the servers have responded, no client accepts the certificate.
             let provisional = || Credential::of_secret(self.machine.entropy.uuid().as_bytes());
             let credential = certificates.credential.or_else(|| issued.clone()).unwrap_or_else(provisional);
             let served = Served { credential, clients: certificates.authorities, newest };

@@ -1,4 +1,4 @@
-//! Answers other nodes on the port for servers: raft messages, and requests of client agents.
+//! Serves other nodes on the port for servers: raft messages, and requests of client agents.
 
 use std::sync::{Arc, OnceLock};
 
@@ -36,7 +36,7 @@ pub(super) struct Service {
     pub(super) guard: Arc<OnceLock<rpc::Guard>>,
 }
 
-/// What answers client agents.
+/// What serves client agents.
 pub(super) struct Edges {
     pub context: Arc<Context>,
     pub store: AuthorizedStore,
@@ -61,7 +61,7 @@ impl Service {
         }
     }
 
-    /// Begins to answer client agents.
+    /// Begins to serve client agents.
     pub(super) fn open(&self, edges: Edges) {
         let _ = self.edges.set(edges);
     }
@@ -100,7 +100,7 @@ impl rpc::Service for Service {
     async fn enroll(&self, request: &[u8]) -> Vec<u8> {
         match self.edges.get().zip(self.guard.get()) {
             Some((edges, guard)) => {
-                super::auto_encrypt::answer(edges.store.unchecked(), &edges.context.access, guard, request).await
+                super::auto_encrypt::handle(edges.store.unchecked(), &edges.context.access, guard, request).await
             }
             None => br#"{"Err":"it is starting"}"#.into(),
         }
@@ -129,17 +129,17 @@ impl rpc::Service for Service {
             | CallType::Recovery => self.raft.call(peer, kind, body).await,
             CallType::Dns => {
                 dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())
-                    .answer_call(&body, &self.dns_settings)
+                    .handle_call(&body, &self.dns_settings)
                     .await
             }
-            CallType::Rights => remote_permissions::answer(self.edges()?.context.serving_store()?, &body).await,
+            CallType::Rights => remote_permissions::handle(self.edges()?.context.serving_store()?, &body).await,
             CallType::ResolveToken => {
                 remote_permissions::resolve_here(self.edges()?.context.serving_store()?, &body).await
             }
-            CallType::SyncCatalog => self.edges()?.sync.answer_sync(&body).await,
-            CallType::ReadNode => self.edges()?.sync.answer_read(&body).await,
-            CallType::ReadNodeDelta => self.edges()?.sync.answer_delta(&body).await,
-            CallType::UpdateCoordinate => self.edges()?.sync.answer_coordinate(&body).await,
+            CallType::SyncCatalog => self.edges()?.sync.handle_sync_catalog(&body).await,
+            CallType::ReadNode => self.edges()?.sync.handle_read_node(&body).await,
+            CallType::ReadNodeDelta => self.edges()?.sync.handle_read_node_delta(&body).await,
+            CallType::UpdateCoordinate => self.edges()?.sync.handle_update_coordinate(&body).await,
             CallType::Locate => gossip::locate_response(self.gossip_port.get().copied()),
             CallType::LocateWan => {
                 gossip::locate_wan_response(Some(self.wan().ok_or_else(starting)?.open().await?.address()))
@@ -165,23 +165,23 @@ impl Service {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
         let edges = self.edges.clone();
-        let answer = move |mut request: Request<Body>| {
+        let handler = move |mut request: Request<Body>| {
             mark(request.headers_mut());
-            answer_forwarded(edges.clone(), request)
+            handle_forwarded(edges.clone(), request)
         };
-        self.streams.serve(&self.workers, incoming, outgoing, answer).await;
+        self.streams.serve(&self.workers, incoming, outgoing, handler).await;
     }
 }
 
-async fn answer_forwarded(edges: Arc<OnceLock<Edges>>, request: Request<Body>) -> Response<Body> {
+async fn handle_forwarded(edges: Arc<OnceLock<Edges>>, request: Request<Body>) -> Response<Body> {
     let Some(Edges { store, http, .. }) = edges.get() else {
-        return Box::pin(Forwarded::default().answer(request)).await;
+        return Box::pin(Forwarded::default().handle(request)).await;
     };
-    let answer = |request| match forward::probe_response(store.unchecked(), &request) {
+    let handler = |request| match forward::probe_response(store.unchecked(), &request) {
         Some(response) => Either::Left(ready(response)),
-        None => Either::Right(http.clone().answer(request)),
+        None => Either::Right(http.clone().handle(request)),
     };
-    forward::judged(store.unchecked(), request, answer).await
+    forward::judged(store.unchecked(), request, handler).await
 }
 
 #[cfg(test)]

@@ -21,7 +21,7 @@ use crate::tokens::Tokens;
 use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 
-/// The settings with which a request can get another answer at another server, or from another leader.
+/// The settings with which a request can get another response at another server, or from another leader.
 pub(super) fn shared(config: &Config) -> SharedSettings {
     let (acl, limits, replication) = (&config.acl, &config.limits, &config.replication);
     let duration = |duration| GoDuration::from(duration).to_string();

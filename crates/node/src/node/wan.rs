@@ -1,4 +1,4 @@
-//! Connects a server to other datacenters, and answers what they send to its WAN port.
+//! Connects a server to other datacenters, and handles what they send to its WAN port.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -94,11 +94,11 @@ impl rpc::Service for WanService {
     async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::admit(&peer, kind)? {
             CallType::Dns | CallType::ResolveToken | CallType::Rights => self.service.call(peer, kind, body).await,
-            CallType::ExecuteQuery => wan::query::answer(self.service.edges()?.context.serving_store()?, &body).await,
+            CallType::ExecuteQuery => wan::query::handle(self.service.edges()?.context.serving_store()?, &body).await,
             CallType::SourcePosition => self.source()?.position(&body).await,
             // While the port takes connections without a key, the caller may be anybody.
             CallType::ListKeys => match self.lan.as_ref().filter(|_| self.identity.guard.is_closed()) {
-                Some(lan) => wan::keyring::answer(lan).await,
+                Some(lan) => wan::keyring::handle(lan).await,
                 None => Err(Error::Operator("its agents do not gossip, or may do so without a key".into())),
             },
             _ => Err(Error::Request("this is a port for other datacenters (ports.serf_wan)".into())),

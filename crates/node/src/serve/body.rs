@@ -1,4 +1,4 @@
-//! Drops the bodies of refused requests, and keeps permits until an answer is sent.
+//! Drops the bodies of refused requests, and keeps permits until a response is sent.
 
 use std::pin::Pin;
 
@@ -63,12 +63,12 @@ pub(crate) fn with_whole_permit(bytes: Bytes, permit: Permit) -> Bytes {
     if permit.is_free() { bytes } else { Bytes::from_owner(Owner(bytes, permit)) }
 }
 
-/// Keeps a value until the body of an answer is sent or dropped.
+/// Keeps a value until the body of a response is sent or dropped.
 pub(crate) fn holding<T: Send + 'static>(
-    answer: Response,
+    response: Response,
     held: T,
 ) -> hyper::Response<impl HttpBody<Data = Bytes, Error = axum::Error> + Send + 'static> {
-    answer.map(|body| {
+    response.map(|body| {
         body.map_err(move |error| {
             let _ = &held;
             error

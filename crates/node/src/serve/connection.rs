@@ -30,8 +30,8 @@ use crate::budget::pace::paced;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
 use crate::{limits, tls};
 
-/// Answers the requests of a connection.
-pub(crate) trait Answers: Send + Sync + 'static {
+/// Handles the requests of a connection.
+pub(crate) trait RequestHandler: Send + Sync + 'static {
     /// The bytes of one request with HTTP/2 that may be unread.
     const STREAM_WINDOW: u32 = limits::HTTP2_STREAM_WINDOW;
     /// Whether clients may speak HTTP/2 without TLS.
@@ -44,7 +44,7 @@ pub(crate) trait Answers: Send + Sync + 'static {
         limits::HTTP2_STREAMS
     }
 
-    /// Whether the answer to a request is a stream that can be silent for any time. It must close its connection.
+    /// Whether the response to a request is a stream that can be silent for any time. It must close its connection.
     fn is_silent(_uri: &http::Uri) -> bool {
         false
     }
@@ -54,18 +54,18 @@ pub(crate) trait Answers: Send + Sync + 'static {
         false
     }
 
-    /// What answers a client whose certificate has this name.
+    /// What responds to a client whose certificate has this name.
     fn for_certificate(self: Arc<Self>, _common_name: String) -> Arc<Self> {
         self
     }
 
-    /// What answers on a connection that is [only for probes](Port::with_probes).
+    /// What serves on a connection that is [only for probes](Port::with_probes).
     fn for_probes(self: Arc<Self>) -> Arc<Self> {
         self
     }
 
-    /// Answers one request.
-    fn answer(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
+    /// Handles one request.
+    fn handle(&self, request: hyper::Request<Body>, client: Client) -> impl Future<Output = Response> + Send;
 }
 
 /// The client of a request.
@@ -122,11 +122,11 @@ async fn detect_http2(world: &World, stream: BoxStream) -> Option<tls::Negotiate
     Some(tls::Negotiated { stream: Box::new(stream), is_http2, common_name: None })
 }
 
-impl<R: Answers> Acceptor<R> {
+impl<R: RequestHandler> Acceptor<R> {
     pub fn spawn(self, port: &Port, listener: BoxListener) {
         let (Acceptor { router, host_check, tls }, world) = (self, port.world.clone());
         let protocol = port.protocol;
-        // With TLS, an answer would need a handshake.
+        // With TLS, a response would need a handshake.
         let refusal = tls.is_none().then_some(refusal as fn(Limit) -> Bytes);
         port.accept(listener, refusal, move |accepted| {
             let Accepted { stream, client, stopping, permit, probes_only, late, connection, .. } = accepted;
@@ -159,7 +159,7 @@ impl<R: Answers> Acceptor<R> {
 
 /// Serves one connection until it ends. If the client closes it, a request that waits ends at once: hyper reads on while
 /// a handler runs, and drops the handler's future when the stream ends. One that [is late](Accepted::late) serves one request.
-pub(crate) async fn serve_connection<R: Answers>(
+pub(crate) async fn serve_connection<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     mut stopping: watch::Receiver<bool>,
@@ -170,12 +170,12 @@ pub(crate) async fn serve_connection<R: Answers>(
     let idle_deadline = IdleDeadline::new(world.clone());
     let service = service_fn(|request: hyper::Request<hyper::body::Incoming>| {
         let (idle_deadline, is_silent) = (&idle_deadline, R::is_silent(request.uri()));
-        let answering = idle_deadline.busy(is_silent || R::may_wait(request.uri()));
-        router.answer(request.map(|body| idle_deadline.body(body)), client.clone()).map(move |answer| {
+        let guard = idle_deadline.busy(is_silent || R::may_wait(request.uri()));
+        router.handle(request.map(|body| idle_deadline.body(body)), client.clone()).map(move |response| {
             if !is_silent {
-                idle_deadline.answered();
+                idle_deadline.responded();
             }
-            Ok::<_, Infallible>(holding(answer, answering))
+            Ok::<_, Infallible>(holding(response, guard))
         })
     });
     let stream = TokioIo::new(Watched::new(stream, idle_deadline.clone()));
@@ -202,7 +202,7 @@ pub(crate) async fn serve_connection<R: Answers>(
     world.timeout(limits::SHUTDOWN_GRACE, connection).await;
 }
 
-/// The answer to a connection above a limit. For a client with too many, it has Consul's status.
+/// The response to a connection above a limit. For a client with too many, it has Consul's status.
 fn refusal(limit: Limit) -> Bytes {
     let (status, text) = match limit {
         Limit::Memory => (

@@ -1,4 +1,4 @@
-//! Sends the frames of many HTTP/2 answers with one system call.
+//! Sends the frames of many HTTP/2 responses with one system call.
 //!
 //! h2 flushes after each data frame above 256 bytes. So a flush does nothing here, and the owner of the connection
 //! calls [`Cork::poll_send`] after each poll of it, with the same waker.
@@ -15,7 +15,7 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{BoxStream, Sleep, World};
 
-/// The header of the answer to a ping. Eight bytes follow.
+/// The header of the response to a ping. Eight bytes follow.
 const PING_ACK: [u8; 9] = [0, 0, 8, 6, 1, 0, 0, 0, 0];
 
 /// A stream that collects what is written. Clones share it.
@@ -25,7 +25,7 @@ pub(super) struct Cork(Arc<Mutex<Corked>>);
 struct Corked {
     stream: BoxStream,
     buffer: BytesMut,
-    /// When an answer to a ping is sent by itself.
+    /// When a response to a ping is sent by itself.
     ack_due: Option<Sleep>,
 }
 
@@ -34,8 +34,8 @@ impl Cork {
         Cork(Arc::new(Mutex::new(Corked { stream, buffer: BytesMut::new(), ack_due: None })))
     }
 
-    /// Sends what was written. Go's gRPC pings after each message that it gets, so the answer to a ping waits a moment
-    /// for other frames, like a delayed ACK of TCP.
+    /// Sends what was written. Go's gRPC pings after each message that it gets, so the response to a ping waits a
+    /// moment for other frames, like a delayed ACK of TCP.
     pub fn poll_send(&self, world: &World, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let mut corked = self.lock();
         if corked.buffer.len() == PING_ACK.len() + 8 && corked.buffer.starts_with(&PING_ACK) {

@@ -1,6 +1,6 @@
 //! Serves a connection whose client has chosen HTTP/2.
 //!
-//! One task runs the connection and all its streams. So a batch of answers wakes one task, and leaves with one write.
+//! One task runs the connection and all its streams. So a batch of responses wakes one task, and leaves with one write.
 
 use std::convert::Infallible;
 use std::future::poll_fn;
@@ -30,7 +30,7 @@ use tokio::task::coop::{has_budget_remaining, unconstrained};
 use super::authority::AnyAuthority;
 use super::body::holding;
 use super::cork::Cork;
-use super::{Answers, Client};
+use super::{Client, RequestHandler};
 use crate::budget::Connection;
 use crate::budget::admission::is_still_late;
 use crate::budget::backlog::{Unsent, stalled_for};
@@ -76,7 +76,7 @@ fn cooperative<'a>(connection: &'a Connection, mut member: BoxFuture<'a, Ended>)
     })
 }
 
-pub(super) async fn serve<R: Answers>(
+pub(super) async fn serve<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     stopping: watch::Receiver<bool>,
@@ -118,7 +118,7 @@ pub(super) async fn serve<R: Answers>(
 }
 
 /// Reads and writes frames until the client leaves or stops reading, the connection is idle, or the server stops.
-async fn run_connection<R: Answers>(
+async fn run_connection<R: RequestHandler>(
     world: World,
     router: Arc<R>,
     mut stopping: watch::Receiver<bool>,
@@ -134,12 +134,13 @@ async fn run_connection<R: Answers>(
         open.store(true, Relaxed);
         async move {
             let (is_head, connection) = (request.method() == http::Method::HEAD, client.connection.clone());
-            let answer = router.answer(as_http1(request, R::IGNORES_AUTHORITY), client).await;
+            let response = router.handle(as_http1(request, R::IGNORES_AUTHORITY), client).await;
             // hyper leaves it out only in HTTP/1.
-            let answer = holding(if is_head { answer.map(|_| Body::empty()) } else { answer }, open);
-            // The socket cannot tell whether the client reads, because pings go on while flow control holds all answers back.
+            let response = holding(if is_head { response.map(|_| Body::empty()) } else { response }, open);
+            // The socket cannot tell whether the client reads, because pings go on while flow control holds all
+            // responses back.
             let unsent = move |frame: Frame<Bytes>| frame.map_data(|bytes| Unsent::new(&connection, bytes));
-            Ok::<_, Infallible>(answer.map(|body| body.map_frame(unsent)))
+            Ok::<_, Infallible>(response.map(|body| body.map_frame(unsent)))
         }
     });
     let mut builder = http2::Builder::new(accepted);
@@ -227,8 +228,8 @@ mod tests {
         }
     }
 
-    impl Answers for Large {
-        async fn answer(&self, request: Request<Body>, _: Client) -> Response {
+    impl RequestHandler for Large {
+        async fn handle(&self, request: Request<Body>, _: Client) -> Response {
             assert!(request.uri() != "/panic", "in a handler");
             Response::new(Bytes::from(vec![7; LARGE]).into())
         }
@@ -237,10 +238,10 @@ mod tests {
     /// Returns the headers of the request.
     struct Echo;
 
-    impl Answers for Echo {
+    impl RequestHandler for Echo {
         const IGNORES_AUTHORITY: bool = true;
 
-        async fn answer(&self, request: Request<Body>, _: Client) -> Response {
+        async fn handle(&self, request: Request<Body>, _: Client) -> Response {
             let mut response = Response::default();
             *response.headers_mut() = request.into_parts().0.headers;
             response
@@ -259,8 +260,8 @@ mod tests {
                 let (often, once) = (format!("{:050}", number % 7), format!("{number:0200}"));
                 let request = Request::get(format!("http://{}/", "a".repeat(200))).header("often", &often);
                 let request = request.header(HOST, "etcd.example").header("once", &once);
-                let (answer, _) = sender.send_request(request.body(()).unwrap(), true).unwrap();
-                let headers = answer.await.unwrap().into_parts().0.headers;
+                let (response, _) = sender.send_request(request.body(()).unwrap(), true).unwrap();
+                let headers = response.await.unwrap().into_parts().0.headers;
                 assert!(headers["often"] == often && headers["once"] == once && !headers.contains_key(HOST));
             }
         });
@@ -305,8 +306,8 @@ mod tests {
         world.spawn(serve(world.clone(), router.clone(), stopping, client(&world), Box::new(far), None));
         let (mut sender, connection) = h2::client::handshake(near).await.unwrap();
         world.spawn(connection);
-        let (answer, _) = sender.send_request(Request::get("http://agent/").body(()).unwrap(), true).unwrap();
-        let mut body = answer.await.unwrap().into_body();
+        let (response, _) = sender.send_request(Request::get("http://agent/").body(()).unwrap(), true).unwrap();
+        let mut body = response.await.unwrap().into_body();
         let pass = async |checks| {
             for _ in 0..checks {
                 for _ in 0..100 {
@@ -339,8 +340,8 @@ mod tests {
             world.spawn(connection);
             let get = async |path: &str| {
                 let request = Request::get(format!("http://agent{path}")).body(Body::empty()).unwrap();
-                let answer = sender.clone().send_request(request).await.ok()?;
-                Some(answer.into_body().collect().await.ok()?.to_bytes().len())
+                let response = sender.clone().send_request(request).await.ok()?;
+                Some(response.into_body().collect().await.ok()?.to_bytes().len())
             };
             let all = async { tokio::join!(get("/"), get("/panic"), get("/")) };
             let lengths = world.timeout(Duration::from_secs(60), Box::pin(all)).await;

@@ -20,7 +20,7 @@ use super::request_line::RequestLine;
 use crate::limits;
 use crate::world::{BoxStream, Instant, World};
 
-/// Between requests: no byte of the next head has arrived. The last answer may still be on its way.
+/// Between requests: no byte of the next head has arrived. The last response may still be on its way.
 const RESTING: u8 = 0;
 /// Some bytes of a head have arrived.
 const HEAD: u8 = 1;
@@ -29,9 +29,9 @@ const BUSY: u8 = 2;
 /// The same, and the client does not read what the handler has written. Only a stream writes so early.
 const STALLED: u8 = 3;
 
-/// No answer is owed to a client that has closed its side of the connection.
+/// No response is owed to a client that has closed its side of the connection.
 const SETTLED: u8 = 0;
-/// The answer to a request that does not wait. Tools such as nc close their side before they read it.
+/// The response to a request that does not wait. Tools such as nc close their side before they read it.
 const OWED: u8 = 1;
 /// hyper has all of it, and has not flushed it yet.
 const BUFFERED: u8 = 2;
@@ -45,7 +45,7 @@ pub struct IdleDeadline {
     phase: AtomicU8,
     /// The nanoseconds of an [`Instant`].
     deadline: AtomicU64,
-    answer: AtomicU8,
+    response_state: AtomicU8,
     /// The bodies of requests that were not read to their end.
     open_bodies: AtomicU64,
 }
@@ -54,16 +54,16 @@ impl IdleDeadline {
     /// For a new connection. Its first head has the same time as all others.
     pub fn new(world: World) -> Arc<Self> {
         let deadline = world.clock.now() + limits::HEAD_TIMEOUT;
-        let (phase, deadline, answer) = (HEAD.into(), deadline.0.into(), SETTLED.into());
-        Arc::new(IdleDeadline { world, phase, deadline, answer, open_bodies: 0.into() })
+        let (phase, deadline, response) = (HEAD.into(), deadline.0.into(), SETTLED.into());
+        Arc::new(IdleDeadline { world, phase, deadline, response_state: response, open_bodies: 0.into() })
     }
 
     /// Call this when a whole head has arrived and its handler begins.
     /// A request that `waits` ends as soon as its client closes. The caller keeps the result until the body is sent.
-    pub fn busy(self: &Arc<Self>, waits: bool) -> Answering {
+    pub fn busy(self: &Arc<Self>, waits: bool) -> ResponseGuard {
         self.enter(BUSY, Instant(u64::MAX));
-        self.answer.store(if waits { SETTLED } else { OWED }, Relaxed);
-        Answering(self.clone())
+        self.response_state.store(if waits { SETTLED } else { OWED }, Relaxed);
+        ResponseGuard(self.clone())
     }
 
     /// The body of a request, which tells when it has ended.
@@ -79,8 +79,8 @@ impl IdleDeadline {
         }))
     }
 
-    /// Call this when the handler has returned its answer, which is not sent yet.
-    pub fn answered(&self) {
+    /// Call this when the handler has returned its response, which is not sent yet.
+    pub fn responded(&self) {
         self.enter(RESTING, self.world.clock.now() + limits::IDLE_TIMEOUT);
     }
 
@@ -107,7 +107,7 @@ impl IdleDeadline {
         }
     }
 
-    /// A client can read a long answer slowly, as long as it reads.
+    /// A client can read a long response slowly, as long as it reads.
     fn note_write(&self, written: Poll<io::Result<usize>>) -> Poll<io::Result<usize>> {
         let idle = || self.world.clock.now() + limits::IDLE_TIMEOUT;
         match (self.phase.load(Relaxed), written.is_ready()) {
@@ -120,17 +120,17 @@ impl IdleDeadline {
     }
 }
 
-/// Lives as long as the body of an answer.
-pub struct Answering(Arc<IdleDeadline>);
+/// Lives as long as the body of a response.
+pub struct ResponseGuard(Arc<IdleDeadline>);
 
-impl Drop for Answering {
+impl Drop for ResponseGuard {
     fn drop(&mut self) {
-        let _ = self.0.answer.compare_exchange(OWED, BUFFERED, Relaxed, Relaxed);
+        let _ = self.0.response_state.compare_exchange(OWED, BUFFERED, Relaxed, Relaxed);
     }
 }
 
 /// A stream that tells its [`IdleDeadline`] when bytes move. It supports vectored writes, so that the head and the body
-/// of an answer leave in one system call.
+/// of a response leave in one system call.
 pub struct Watched {
     stream: BoxStream,
     idle_deadline: Arc<IdleDeadline>,
@@ -161,7 +161,7 @@ impl AsyncRead for Watched {
             let begins = !std::mem::replace(&mut this.has_read, true) || idle_deadline.phase.load(Relaxed) == RESTING;
             this.line.escape(buffer, before, begins && idle_deadline.open_bodies.load(Relaxed) == 0);
             idle_deadline.has_read();
-        } else if idle_deadline.answer.load(Relaxed) != SETTLED {
+        } else if idle_deadline.response_state.load(Relaxed) != SETTLED {
             // The request may also be incomplete, so this does not last for ever.
             if !std::mem::replace(&mut this.is_closed, true) {
                 idle_deadline.deadline.store((idle_deadline.world.clock.now() + limits::HEAD_TIMEOUT).0, Relaxed);
@@ -193,7 +193,9 @@ impl AsyncWrite for Watched {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
-        if self.idle_deadline.answer.compare_exchange(BUFFERED, SETTLED, Relaxed, Relaxed).is_ok() && self.is_closed {
+        if self.idle_deadline.response_state.compare_exchange(BUFFERED, SETTLED, Relaxed, Relaxed).is_ok()
+            && self.is_closed
+        {
             cx.waker().wake_by_ref();
         }
         Poll::Ready(Ok(()))

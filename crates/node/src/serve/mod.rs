@@ -31,7 +31,7 @@ use std::task::Poll;
 
 use async_trait::async_trait;
 
-pub(crate) use self::connection::{Acceptor, Answers, Client, Tls, serve_connection};
+pub(crate) use self::connection::{Acceptor, Client, RequestHandler, Tls, serve_connection};
 pub(crate) use self::implicit_token::{CertificateTokens, ImplicitToken};
 pub(crate) use self::logins::Logins;
 pub(crate) use self::passwords::Passwords;

@@ -133,7 +133,7 @@ impl Port {
         Port { world: world.clone(), protocol, budgets, limiter, late, reserve, rejections, opened, stop }
     }
 
-    /// Accepts a few short connections above the limits, on which the protocol must answer only probes. Otherwise a
+    /// Accepts a few short connections above the limits, on which the protocol must respond only to probes. Otherwise a
     /// supervisor would restart a server because it is busy.
     pub fn with_probes(self) -> Port {
         Port {
@@ -223,7 +223,7 @@ impl Port {
     }
 }
 
-/// Answers without waiting for a request.
+/// Responds without waiting for a request.
 async fn refuse(world: World, mut stream: BoxStream, refusal: Bytes, _permit: ConnectionPermit) {
     let refusing = async {
         stream.write_all(&refusal).await?;

@@ -40,15 +40,15 @@ impl From<Malformed> for io::Error {
 }
 
 impl Client {
-    /// Does the handshake for a client that has seen a zxid, and returns the server's answer.
+    /// Does the handshake for a client that has seen a zxid, and returns the server's response.
     pub async fn connect(stream: BoxStream, zxid: u64, hello: &Hello) -> io::Result<(Client, Hello)> {
         let mut client = Client { stream, frames: Frames::default(), unsent: Writer::default() };
         client.unsent.frame(|out| hello.write(out.int(0).unsigned(zxid)));
         client.flush().await?;
         let frame = client.frame().await?;
         let fields = &mut Reader(&frame);
-        let answer = fields.int().and_then(|_version| Hello::read(fields))?;
-        Ok((client, answer))
+        let response = fields.int().and_then(|_version| Hello::read(fields))?;
+        Ok((client, response))
     }
 
     /// Adds a request to those that [`Client::flush`] sends.

@@ -108,7 +108,7 @@ async fn run(
     }
     service.store().require_data().await?;
     let (account, accounts) = watch::channel(client.account.clone());
-    let (mut answer, handshake, quota) = negotiate(service, address, zxid, hello);
+    let (mut response, handshake, quota) = negotiate(service, address, zxid, hello);
     let connecting = world.timeout(handshake.timeout / 3, service.nodes.connect(client, handshake, quota));
     let connected = tokio::select! {
         biased;
@@ -118,17 +118,17 @@ async fn run(
     };
     let Some((session, lease)) = connected else {
         probe!("a ZooKeeper client returns to an expired session");
-        answer = Hello { timeout: 0, session: 0, password: vec![0; PASSWORD], ..answer };
+        response = Hello { timeout: 0, session: 0, password: vec![0; PASSWORD], ..response };
         let mut out = Writer::default();
-        out.frame(|out| answer.write(out.int(0)));
+        out.frame(|out| response.write(out.int(0)));
         return say(service, &mut stream, &[&out.0]).await;
     };
-    // The client is silent until it has the answer.
+    // The client is silent until it has the response.
     lease.hear(world.clock.now());
     let ((input, socket), (sender, inbox)) = (tokio::io::split(stream), mpsc::channel(limits::ZOOKEEPER_BATCH));
-    let registration = service.connections.register(peer, &answer, world);
+    let registration = service.connections.register(peer, &response, world);
     let mut output = Output::new(world, socket, &lease, &registration.stats);
-    output.frames.frame(|out| answer.write(out.int(0)));
+    output.frames.frame(|out| response.write(out.int(0)));
     let pipeline = Pipeline::new(service, session, output, zxid, (budget, account), implicit_token);
     tokio::select! {
         biased;
@@ -206,7 +206,7 @@ fn identify(
     (Client { caller, credentials, account }, implicit_token)
 }
 
-/// The answer to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.
+/// The response to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.
 fn negotiate(service: &Service, address: IpAddr, zxid: u64, mut hello: Hello) -> (Hello, Handshake, Option<Quota>) {
     let (entropy, settings) = (&service.world.entropy, &service.settings);
     let wanted = Duration::from_millis(hello.timeout.max(0).unsigned_abs().into());

@@ -138,11 +138,11 @@ impl<'a> Output<'a> {
 
     /// Charges the memory for a reply.
     async fn reserve(&mut self, account: &Account, size: usize) -> Result<(), Closed> {
-        let permit = match account.try_acquire(Resource::Answers, size) {
+        let permit = match account.try_acquire(Resource::Responses, size) {
             Some(permit) => permit,
             None => {
                 self.flush().await?;
-                account.acquire(Resource::Answers, size).await?
+                account.acquire(Resource::Responses, size).await?
             }
         };
         self.permits.push(permit);
@@ -221,7 +221,7 @@ impl<'a> Pipeline<'a> {
                     self.confirmed = self.queue.len();
                     self.session.refresh().await?;
                 }
-                Some(_) => self.answer().await?,
+                Some(_) => self.respond().await?,
                 None => {
                     self.send_events(u64::MAX).await?;
                     self.output.flush().await?;
@@ -327,7 +327,7 @@ impl<'a> Pipeline<'a> {
             pending.push((to, begun));
         }
         let size = requests.iter().map(replies::written_size).sum();
-        let permit = self.session.client.account.acquire(Resource::Answers, size).await?;
+        let permit = self.session.client.account.acquire(Resource::Responses, size).await?;
         if self.is_over {
             self.output.lease.release();
         }
@@ -341,8 +341,8 @@ impl<'a> Pipeline<'a> {
         Ok(())
     }
 
-    /// Answers the request at the head of the queue, which is no write.
-    async fn answer(&mut self) -> Result<(), Closed> {
+    /// Handles the request at the head of the queue, which is no write.
+    async fn respond(&mut self) -> Result<(), Closed> {
         let Some((to, body, begun)) = self.begin() else { return Ok(()) };
         if changes_watches(&body) {
             self.session.catch_up().await;

@@ -250,7 +250,7 @@ impl Frames {
 /// The first frame in each direction.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Hello {
-    /// In milliseconds. A server answers 0 for a session that has expired.
+    /// In milliseconds. A server responds with 0 for a session that has expired.
     pub timeout: i32,
     /// 0 asks for a new session.
     pub session: i64,

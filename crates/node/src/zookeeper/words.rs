@@ -50,7 +50,7 @@ impl Text {
             Some((chunk, _)) if chunk.len() + line.len() <= limits::ZOOKEEPER_WRITE => chunk.extend_from_slice(line),
             _ => {
                 let capacity = line.len().max(limits::ZOOKEEPER_WRITE);
-                let permit = self.account.acquire_now(Resource::Answers, capacity)?;
+                let permit = self.account.acquire_now(Resource::Responses, capacity)?;
                 let mut chunk = Vec::with_capacity(capacity);
                 chunk.extend_from_slice(line);
                 self.chunks.push((chunk, permit));
@@ -188,7 +188,7 @@ fn files(service: &Service) -> Vec<(&'static str, usize)> {
     ]
 }
 
-/// The fields of `mntr` about the other servers. Only the leader knows which of them answer.
+/// The fields of `mntr` about the other servers. Only the leader knows which of them respond.
 fn ensemble(service: &Service, mode: &str) -> Vec<(&'static str, usize)> {
     let raft = service.store().raft();
     let voters = raft.voters();

@@ -11,7 +11,7 @@ use crate::state::{Command, State};
 /// How to execute a command that its caller may send.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CommandAuthorization {
-    /// Whether the caller has exercised a write permission. If not, a read of the same state answers the command.
+    /// Whether the caller has exercised a write permission. If not, a read of the same state serves the command.
     pub may_propose: bool,
 }
 

@@ -421,7 +421,7 @@ mod tests {
         Permissions::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny)
     }
 
-    /// Whether a registration and a transaction may write a check of node `a`. Both must give the same answer.
+    /// Whether a registration and a transaction may write a check of node `a`. Both must give the same response.
     fn writes(rules: &str, check: Check) -> bool {
         let (state, permissions) = (state(), permissions(rules));
         let node = state.catalog().node("a").unwrap().node.clone();

@@ -1,4 +1,4 @@
-//! What a client may see of one state. An [`Authorizer`] filters the rows of an answer, and notes if it left one out.
+//! What a client may see of one state. An [`Authorizer`] filters the rows of a response, and notes if it left one out.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -70,7 +70,7 @@ impl Permission {
     }
 }
 
-/// Whether something was left out of an answer for lack of a permission. Clones share the flag.
+/// Whether something was left out of a response for lack of a permission. Clones share the flag.
 #[derive(Debug, Clone, Default)]
 pub struct Filtered(Arc<AtomicBool>);
 
@@ -226,7 +226,7 @@ impl Authorizer {
     }
 
     /// Checks the permissions of an endpoint, except those that depend on a name in the request. `agent` is the name of
-    /// the node that answers.
+    /// the node that responds.
     ///
     /// # Errors
     /// A permission is missing.

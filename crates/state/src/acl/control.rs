@@ -207,7 +207,7 @@ impl AccessControl {
     }
 
     /// Whether a request needs a check. A server that is new, or has just started, may not know yet that its cluster has
-    /// access control. Then the state that answers the request decides.
+    /// access control. Then the state that serves the request decides.
     pub fn may_be_on(&self) -> bool {
         // In this order, because the server can catch up in between.
         self.enabled

@@ -1,6 +1,6 @@
 //! Access control: reads policies, finds the permissions of a token, and decides what they allow.
 //!
-//! A read checks the permissions in the same state that answers it. A write carries the index of the permissions that
+//! A read checks the permissions in the same state that serves it. A write carries the index of the permissions that
 //! allowed it ([`Entry::permissions_index`](crate::state::Entry::permissions_index)). So a permission that was taken
 //! away earlier never counts.
 //!

@@ -31,7 +31,7 @@ pub trait Primary: Debug + Send + Sync {
         false
     }
 
-    /// Whether it answers, and an operator must act before its tokens can be copied.
+    /// Whether it responds, and an operator must act before its tokens can be copied.
     fn refuses(&self) -> bool;
 
     /// Waits for a short time, until this server has all changes that the primary datacenter has now.
@@ -53,12 +53,12 @@ impl From<Option<Permissions>> for Resolution {
     }
 }
 
-/// Asks the primary datacenter about single tokens, and caches its answers.
+/// Asks the primary datacenter about single tokens, and caches its responses.
 pub trait TokenResolver: Debug + Send + Sync {
-    /// The last answer.
+    /// The last response.
     fn cached(&self, secret: &str) -> Option<Resolution>;
 
-    /// Waits until the cache has an answer that counts.
+    /// Waits until the cache has a response that counts.
     fn resolve<'a>(&'a self, secret: &'a str) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 }
 

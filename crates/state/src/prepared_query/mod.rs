@@ -1,5 +1,5 @@
-//! Prepared queries: which queries are valid, which query answers a name, and which instances it finds. All functions
-//! are pure, and HTTP and DNS share them. `state/query.rs` stores the queries.
+//! Prepared queries: which queries are valid, which query responds to a name, and which instances it finds. All
+//! functions are pure, and HTTP and DNS share them. `state/query.rs` stores the queries.
 
 pub mod near;
 mod template;
@@ -77,7 +77,7 @@ pub fn to_api(id: Uuid, row: &QueryRow) -> Query {
     Query { id: id.to_string(), create_index: row.create_index, modify_index: row.modify_index, ..query }
 }
 
-/// Finds a query by its id or by a name that it answers for. In a template, the parts of the name are filled in.
+/// Finds a query by its id or by a name that it responds for. In a template, the parts of the name are filled in.
 ///
 /// # Errors
 /// The id of a template, because it needs a name.

@@ -1,4 +1,4 @@
-//! Templates: queries that answer for every name that begins with their own, and use parts of this name.
+//! Templates: queries that respond for every name that begins with their own, and use parts of this name.
 //!
 //! Every text under `Service` can contain `${name.full}` for the whole name, `${name.prefix}` for the name of the
 //! query, `${name.suffix}` for the rest, and `${match(N)}` for a group of the regular expression. `$${` stands for

@@ -83,8 +83,8 @@ fn what_is_filled_in_is_bounded_by_the_longest_name() {
     let mut state = State::default();
     let stored = checked(template("", "", json!({"Service": "${name.full}"}))).unwrap();
     apply(&mut state, Command::QuerySet { id: Uuid::from_u128(1), new: true, query: stored.into() });
-    let answers = |length| resolve(&state, &"x".repeat(length)).unwrap().is_some();
-    assert_eq!([512, 513].map(answers), [true, false]);
+    let responses = |length| resolve(&state, &"x".repeat(length)).unwrap().is_some();
+    assert_eq!([512, 513].map(responses), [true, false]);
 }
 
 /// Three nodes with an instance of `db` each. `a` is healthy, `b` has a warning, `c` fails.

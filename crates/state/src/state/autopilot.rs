@@ -17,7 +17,7 @@ use crate::codec::stored;
 pub struct AutopilotConfig {
     /// Whether dead servers are removed.
     pub cleanup_dead_servers: bool,
-    /// A healthy server answers a heartbeat within this time.
+    /// A healthy server responds to a heartbeat within this time.
     pub last_contact_threshold: Duration,
     /// A healthy server is at most this many log entries behind the leader.
     pub max_trailing_logs: u64,

@@ -35,7 +35,7 @@ enum Class {
 
 static CLASSES: LazyLock<Vec<(&dyn Declared, Class)>> = LazyLock::new(|| {
     let class = |table: &dyn Declared| match table.id() {
-        id::HISTORY | id::ETCD_HISTORY | id::TOMBSTONES | id::ANSWERS | id::INCARNATIONS | id::EVICTED_IDS => {
+        id::HISTORY | id::ETCD_HISTORY | id::TOMBSTONES | id::RESPONSES | id::INCARNATIONS | id::EVICTED_IDS => {
             Class::Evictable
         }
         id::PARTS | id::STAGED | id::RESTORE_PLAN | id::REPLICA_PARTS => Class::Staged,

@@ -168,7 +168,7 @@ impl State {
         Ok(true)
     }
 
-    /// Takes no revision, because no answer to a client changes.
+    /// Takes no revision, because no response to a client changes.
     pub(super) fn upgrade(&mut self, version: u8, new: bool) {
         let counted = self.stored_bytes();
         let quota = if new { crate::limits::DEFAULT_QUOTA } else { 0 };

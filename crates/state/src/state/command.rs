@@ -145,7 +145,7 @@ pub enum Command {
     /// Ends a session on request.
     SessionDestroy { id: Uuid },
     /// Ends a session whose lease has run out. If the leader of another term decided that, the command does nothing and
-    /// answers `false` (G1.3).
+    /// responds with `false` (G1.3).
     SessionExpire {
         id: Uuid,
         /// The term of the leader that decided it.
@@ -213,7 +213,7 @@ pub enum Command {
         new: bool,
         query: Box<Query>,
     },
-    /// Deletes a prepared query. The answer is `false` if it does not exist.
+    /// Deletes a prepared query. The response is `false` if it does not exist.
     QueryDelete { id: Uuid },
     /// Changes tokens, policies or roles.
     Acl(Box<Change>),
@@ -225,7 +225,7 @@ pub enum Command {
     },
     /// Stores the coordinates of these nodes.
     Places(Vec<(String, Coordinate)>),
-    /// Creates a session that counts against a quota. The answer is `false` if the quota is used up.
+    /// Creates a session that counts against a quota. The response is `false` if the quota is used up.
     SessionCreateWithin { id: Uuid, session: Box<Session>, quota: Quota },
     /// Changes the version or the settings of the cluster.
     Cluster(ClusterChange),
@@ -307,7 +307,7 @@ pub struct Response {
     pub reply: Result<Reply, Refusal>,
 }
 
-/// The answer to a command that was not refused.
+/// The response to a command that was not refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reply {
     /// `false`: the command's condition did not hold, and nothing was changed.
@@ -335,10 +335,10 @@ pub enum Reply {
     Query(Uuid),
     /// Permissions have changed since they were checked. Nothing was done.
     PermissionsChanged,
-    /// The answer to [`Command::Etcd`].
+    /// The response to [`Command::Etcd`].
     Etcd(etcd::Outcome),
-    /// The answer to a change of the keys of a folder.
+    /// The response to a change of the keys of a folder.
     Folder(folder::Outcome),
-    /// The answer to [`Command::ZooKeeper`].
+    /// The response to [`Command::ZooKeeper`].
     ZooKeeper(zookeeper::Outcome),
 }

@@ -1,4 +1,4 @@
-//! The keys, and the indexes that reads of keys answer.
+//! The keys, and the indexes that reads of keys return.
 //!
 //! Every index is a revision of the state. A write that changes neither value nor flags takes no revision and wakes
 //! nobody. Deletions leave [tombstones](super::tombstones), so that no index goes back (R4).

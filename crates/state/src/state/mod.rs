@@ -261,7 +261,7 @@ impl<'a> Step<'a> {
 
 impl State {
     /// Applies one log entry and appends the changed rows to `touched`. The same entries give the same state and the
-    /// same answers on every node.
+    /// same responses on every node.
     ///
     /// The work does not grow with the state. Only commands that delete a tree, a node or a session take as long as
     /// these are large, which [`State::work`] estimates.
@@ -308,8 +308,8 @@ impl State {
 
     /// Executes a command. All its changes get the next revision. A command that changes nothing takes no revision.
     fn execute(&mut self, term: u64, command: &Command, touched: &mut Vec<Touched>) -> Response {
-        // An empty store answers index 1, because 0 means "do not wait" to clients. So the first change has index 2,
-        // and wakes a client that waits for a change after 1.
+        // An empty store responds with index 1, because 0 means "do not wait" to clients. So the first change has index
+        // 2, and wakes a client that waits for a change after 1.
         let revision = self.revision.max(1) + 1;
         let (before, previous) = (touched.len(), self.revision);
         let checked = (is_observed() || (cfg!(debug_assertions) && self.has_leases())).then(|| Box::new(self.clone()));

@@ -22,7 +22,7 @@ use crate::limits::{MAX_NAME, MAX_PREPARED_QUERY};
 pub struct Query {
     /// Unique in upper and lower case. A query without a name has only its id.
     pub name: String,
-    /// A template answers for every name that begins with its own, unless a longer template matches.
+    /// A template responds for every name that begins with its own, unless a longer template matches.
     pub template: bool,
     /// The query is deleted when this session ends.
     pub session: Option<Uuid>,

@@ -26,7 +26,7 @@ pub struct Quota {
 const REMOTE: char = '\0';
 
 impl Quota {
-    /// For a session of a client in another datacenter. Its node is only the server that has answered, so the session
+    /// For a session of a client in another datacenter. Its node is only the server that has responded, so the session
     /// does not end with that node.
     pub fn remote(datacenter: &str, quota: Option<Quota>) -> Quota {
         let (client, sessions) = quota.map_or((String::new(), u32::MAX), |quota| (quota.client, quota.sessions));

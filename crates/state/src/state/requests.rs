@@ -49,7 +49,7 @@ use super::table::{self, Row, Table};
 use super::{EncodedResponse, Guard, Key, LogTime, Reply, RequestId, Response, State};
 use crate::codec::{self, stored};
 use crate::limits::{
-    MAX_ANSWERS, MAX_INCARNATIONS, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_ANSWERS, UNSHED_INCARNATIONS,
+    MAX_INCARNATIONS, MAX_RESPONSES, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_INCARNATIONS, UNSHED_RESPONSES,
 };
 
 pub(super) use self::evicted::EVICTED_IDS;
@@ -81,7 +81,7 @@ impl Row for Incarnation {
 }
 
 impl Row for EncodedResponse {
-    const TABLE: u8 = table::id::ANSWERS;
+    const TABLE: u8 = table::id::RESPONSES;
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -105,7 +105,7 @@ pub(super) struct Place {
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(super) struct Requests {
     pub(super) incarnations: Table<Incarnation>,
-    pub(super) answers: Responses,
+    pub(super) responses: Responses,
     /// The incarnations by the last entry that used them. Derived from the rows, not stored.
     by_use: OrdMap<u64, Key>,
     shares: Shares,
@@ -116,7 +116,7 @@ pub(super) struct Requests {
 impl State {
     /// Whether the state has the response to an earlier request with this id.
     pub fn remembers(&self, id: &RequestId) -> bool {
-        self.requests.answers.get(id).is_some()
+        self.requests.responses.get(id).is_some()
     }
 }
 
@@ -146,7 +146,7 @@ impl Requests {
         if id.sequence - watermark >= OPEN_REQUESTS as u64 {
             return Admission::Refused(Refusal::TooManyOpenRequests);
         }
-        match self.answers.get(id) {
+        match self.responses.get(id) {
             None if is_client && self.evicted.has_id(incarnation, id.sequence, place.time) => Admission::Forgotten,
             None => Admission::First,
             Some((first, _)) if differ(first.fingerprint, guard.fingerprint) => {
@@ -155,7 +155,7 @@ impl Requests {
             Some((first, _)) if differ(first.token, guard.token) => {
                 Admission::Refused(Refusal::RequestIdOfAnotherToken)
             }
-            Some((_, answer)) => Admission::Repeat(answer.clone().decode()),
+            Some((_, response)) => Admission::Repeat(response.clone().decode()),
         }
     }
 
@@ -174,24 +174,24 @@ impl Requests {
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
     pub fn remember(&mut self, id: &RequestId, guard: Guard, response: &Response, semantics: Semantics) {
         expensive_check(|| {
-            debug_assert!(self.answers.get(id).is_none(), "R3: a request was executed twice");
+            debug_assert!(self.responses.get(id).is_none(), "R3: a request was executed twice");
         });
-        // An answer can be larger than a row, which must also fit into a part of a snapshot.
+        // A response can be larger than a row, which must also fit into a part of a snapshot.
         let row = response.clone().encode_under(semantics);
         let fits = codec::encode(&row).is_ok_and(|row| row.len() <= semantics.max_response());
         let forgotten = Response { revision: response.revision, reply: Ok(Reply::Forgotten) };
-        self.answers.insert(responses::key(id, guard), if fits { row } else { forgotten.encode_under(semantics) });
+        self.responses.insert(responses::key(id, guard), if fits { row } else { forgotten.encode_under(semantics) });
         self.update_share(id.incarnation.as_bytes());
         if semantics.bounds_response_bytes() {
-            self.answers.shrink(response.revision, semantics);
+            self.responses.shrink(response.revision, semantics);
         }
-        // An entry adds at most one incarnation and one answer. Every incarnation has an answer, so forgetting one
+        // An entry adds at most one incarnation and one response. Every incarnation has a response, so forgetting one
         // incarnation makes room for both.
         if semantics.evicts_requests_by_token() {
-            if let Some(used) = self.next_to_evict(MAX_INCARNATIONS, MAX_ANSWERS) {
+            if let Some(used) = self.next_to_evict(MAX_INCARNATIONS, MAX_RESPONSES) {
                 self.evict(used);
             }
-        } else if self.incarnations.len() > MAX_INCARNATIONS || self.answers.rows.len() > MAX_ANSWERS {
+        } else if self.incarnations.len() > MAX_INCARNATIONS || self.responses.rows.len() > MAX_RESPONSES {
             self.forget_oldest();
         }
     }
@@ -199,12 +199,12 @@ impl Requests {
     /// Evicts a large response, or else an incarnation, of the token that has the most. Returns `false` if so little is left that
     /// it is not worth it.
     pub(super) fn shed(&mut self) -> bool {
-        if self.answers.shed() {
+        if self.responses.shed() {
             return true;
         }
         // The write that is being executed may not have stored its response yet.
         let newest = self.by_use.get_max().map(|(used, _)| *used);
-        let used = self.next_to_evict(UNSHED_INCARNATIONS, UNSHED_ANSWERS).filter(|used| Some(*used) != newest);
+        let used = self.next_to_evict(UNSHED_INCARNATIONS, UNSHED_RESPONSES).filter(|used| Some(*used) != newest);
         let Some(used) = used else { return false };
         self.evict(used);
         true
@@ -214,7 +214,7 @@ impl Requests {
     fn next_to_evict(&self, incarnations: usize, responses: usize) -> Option<u64> {
         let used = if self.incarnations.len() > incarnations {
             self.shares.idlest_of_most_incarnations()
-        } else if self.answers.rows.len() > responses {
+        } else if self.responses.rows.len() > responses {
             self.shares.idlest_of_most_responses()
         } else {
             return None;
@@ -227,17 +227,17 @@ impl Requests {
         if let Some(key) = self.by_use.get(&used).map(Key::as_bytes)
             && let Some(row) = self.incarnations.get(key)
         {
-            self.evicted.add(key, row.time, self.answers.of_client(key));
+            self.evicted.add(key, row.time, self.responses.of_client(key));
         }
         self.forget(used);
     }
 
     pub(super) fn footprint(&self) -> u64 {
-        self.incarnations.footprint() + self.answers.rows.footprint() + self.evicted.rows.footprint()
+        self.incarnations.footprint() + self.responses.rows.footprint() + self.evicted.rows.footprint()
     }
 
     pub(super) fn rounding(&self) -> u64 {
-        self.incarnations.rounding() + self.answers.rows.rounding() + self.evicted.rows.rounding()
+        self.incarnations.rounding() + self.responses.rows.rounding() + self.evicted.rows.rounding()
     }
 
     /// Forgets an incarnation that was idle for too long. An entry adds at most one incarnation, so forgetting one for
@@ -264,7 +264,7 @@ impl Requests {
         self.by_use.remove(&old.used);
         if old.watermark < watermark {
             let acknowledged = RequestId { sequence: watermark, ..*id };
-            self.answers.remove(id.incarnation.as_bytes(), Some(&acknowledged));
+            self.responses.remove(id.incarnation.as_bytes(), Some(&acknowledged));
         }
     }
 
@@ -279,21 +279,21 @@ impl Requests {
         let Some(incarnation) = self.by_use.remove(&used) else { return };
         self.shares.set(incarnation.as_bytes(), None);
         self.incarnations.remove(incarnation.as_bytes());
-        self.answers.remove(incarnation.as_bytes(), None);
+        self.responses.remove(incarnation.as_bytes(), None);
         self.forgotten_before = self.forgotten_before.max(used);
     }
 
     fn update_share(&mut self, incarnation: &[u8]) {
-        let share = self.answers.of_client(incarnation).next().and_then(|(_, owner)| {
+        let share = self.responses.of_client(incarnation).next().and_then(|(_, owner)| {
             let used = self.incarnations.get(incarnation)?.used;
-            Some(Share { owner, used, responses: self.answers.rows.count(incarnation) })
+            Some(Share { owner, used, responses: self.responses.rows.count(incarnation) })
         });
         self.shares.set(incarnation, share);
     }
 
     /// The incarnations are loaded before.
-    pub fn load_answer(&mut self, key: Key, row: EncodedResponse) {
-        self.answers.insert(key.clone(), row);
+    pub fn load_response(&mut self, key: Key, row: EncodedResponse) {
+        self.responses.insert(key.clone(), row);
         if let Some(incarnation) = key.as_bytes().first_chunk::<16>() {
             self.update_share(incarnation);
         }
@@ -318,7 +318,7 @@ impl Requests {
     pub(super) fn assert_consistent(&self, entries: u64) {
         self.by_use.assert_entries(self.incarnations.prefix(b"", None).map(|(key, row)| (row.used, key.clone())));
         debug_assert!(self.forgotten_before <= entries, "R3: requests of the future count as forgotten");
-        for (key, _) in self.answers.rows.prefix(b"", None) {
+        for (key, _) in self.responses.rows.prefix(b"", None) {
             let (incarnation, sequence) = key.as_bytes().split_at(16);
             let watermark = self.incarnations.get(incarnation).map(|row| row.watermark.to_be_bytes());
             debug_assert!(
@@ -327,10 +327,10 @@ impl Requests {
             );
         }
         self.shares.assert_consistent(self.incarnations.prefix(b"", None).filter_map(|(key, row)| {
-            let (_, owner) = self.answers.of_client(key.as_bytes()).next()?;
-            Some((key.clone(), Share { owner, used: row.used, responses: self.answers.rows.count(key.as_bytes()) }))
+            let (_, owner) = self.responses.of_client(key.as_bytes()).next()?;
+            Some((key.clone(), Share { owner, used: row.used, responses: self.responses.rows.count(key.as_bytes()) }))
         }));
-        self.answers.assert_consistent();
+        self.responses.assert_consistent();
     }
 }
 
@@ -393,8 +393,8 @@ mod tests {
             for (key, row) in own.incarnations.prefix(b"", None) {
                 loaded.load_incarnation(key.clone(), Incarnation::clone(row));
             }
-            for (key, row) in own.answers.rows.prefix(b"", None) {
-                loaded.load_answer(key.clone(), EncodedResponse::clone(row));
+            for (key, row) in own.responses.rows.prefix(b"", None) {
+                loaded.load_response(key.clone(), EncodedResponse::clone(row));
             }
             loaded.load_forgotten_before(own.forgotten_before);
             loaded.evicted = own.evicted.clone();
@@ -429,7 +429,7 @@ mod tests {
         let mut clients = Clients::at(11);
         clients.write(1, (0, 1), &sized(6_000_000));
         (1..=16).for_each(|n| drop(clients.write(2, (n, 1), &sized(4_000_000))));
-        assert!(clients.requests.answers.rows.bytes() <= crate::limits::MAX_ANSWER_BYTES);
+        assert!(clients.requests.responses.rows.bytes() <= crate::limits::MAX_RESPONSE_BYTES);
         assert!(clients.write(1, (0, 1), &DONE) == Admission::Repeat(sized(6_000_000)));
         clients.assert_loads();
     }
@@ -439,7 +439,7 @@ mod tests {
         let mut clients = Clients::at(11);
         clients.write(1, (0, 1), &sized(1_000));
         (1..10).for_each(|n| drop(clients.write(1, (n, 1), &DONE)));
-        for n in 0..UNSHED_ANSWERS as u64 {
+        for n in 0..UNSHED_RESPONSES as u64 {
             clients.write(2, (100 + n / 4_000, 1 + n % 4_000), &DONE);
         }
         assert_eq!([(); 3].map(|()| clients.requests.shed()), [true, true, false]);
@@ -483,10 +483,10 @@ mod tests {
             assert_eq!(admit(&mut requests, id(n, 0, 1), n), Admission::First);
             requests.remember(&id(n, 0, 1), Guard::default(), &sized(bytes), Semantics::of(10));
         }
-        assert!(requests.answers.rows.bytes() <= crate::limits::MAX_ANSWER_BYTES);
+        assert!(requests.responses.rows.bytes() <= crate::limits::MAX_RESPONSE_BYTES);
         let forgotten = Response { revision: 1, reply: Ok(Reply::Forgotten) };
-        for (n, answer) in [(1, sized(10)), (2, sized(1_000)), (14, forgotten)] {
-            assert!(admit(&mut requests, id(n, 0, 1), 20 + n) == Admission::Repeat(answer), "{n}");
+        for (n, response) in [(1, sized(10)), (2, sized(1_000)), (14, forgotten)] {
+            assert!(admit(&mut requests, id(n, 0, 1), 20 + n) == Admission::Repeat(response), "{n}");
         }
     }
 
@@ -512,12 +512,12 @@ mod tests {
     fn one_answer_too_many_forgets_the_least_recently_used() {
         let mut requests = Requests::default();
         let mut entry = 0;
-        for n in 0..=MAX_ANSWERS as u64 {
+        for n in 0..=MAX_RESPONSES as u64 {
             entry += 1;
             let (incarnation, sequence) = (n / OPEN_REQUESTS as u64 + 1, n % OPEN_REQUESTS as u64 + 1);
             first(&mut requests, id(incarnation, 0, sequence), entry);
         }
-        assert_eq!(requests.answers.rows.len(), MAX_ANSWERS + 1 - OPEN_REQUESTS);
+        assert_eq!(requests.responses.rows.len(), MAX_RESPONSES + 1 - OPEN_REQUESTS);
         assert_eq!(admit(&mut requests, id(1, 0, 1), entry + 1), Admission::Forgotten);
     }
 }

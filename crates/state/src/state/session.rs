@@ -166,7 +166,7 @@ impl State {
             return self.revoked.life_of(id).map_or(SessionStatus::Gone, SessionStatus::Condemned);
         };
         let session = &row.session;
-        // `serfHealth` only says that the node does not answer. A renewal proves that the client is alive.
+        // `serfHealth` only says that the node does not respond. A renewal proves that the client is alive.
         let mut named = session.checks().filter(|check| *check != SERF_HEALTH);
         match () {
             () if session.ttl.is_zero() => SessionStatus::Endless,

@@ -44,7 +44,7 @@ pub(super) struct Header {
     pub revision: u64,
     pub entries: u64,
     pub log_time: LogTime,
-    /// No list of keys answers an index below this (R4).
+    /// No list of keys responds with an index below this (R4).
     pub kv_floor: u64,
     /// See `requests.rs`.
     pub forgotten_before: u64,

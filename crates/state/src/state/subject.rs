@@ -1,8 +1,8 @@
 //! Subjects: kinds of data that a change can concern, and the newest change of each.
 //!
-//! Keys have their own, finer indexes (`kv.rs`). Every other read answers the index of its whole subject. This index
-//! never goes back, even if rows are deleted (R4). So it can be higher than the newest change of the rows that were
-//! read, but never lower. A read that waits wakes up only for rows that it looks at.
+//! Keys have their own, finer indexes (`kv.rs`). Every other read responds with the index of its whole subject. This
+//! index never goes back, even if rows are deleted (R4). So it can be higher than the newest change of the rows that
+//! were read, but never lower. A read that waits wakes up only for rows that it looks at.
 
 use std::collections::BTreeMap;
 

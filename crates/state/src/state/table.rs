@@ -22,7 +22,7 @@ pub(super) mod id {
     /// The writers of remembered request ids.
     pub const INCARNATIONS: u8 = 3;
     /// The results of their requests.
-    pub const ANSWERS: u8 = 4;
+    pub const RESPONSES: u8 = 4;
     pub const SESSIONS: u8 = 5;
     /// Locks that nobody can get for a while.
     pub const DELAYS: u8 = 6;

@@ -72,8 +72,8 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &Rows {
         name: "answers to request ids",
         kind: "Request",
-        of: |state| &state.requests.answers.rows,
-        load: |state, key, row| state.requests.load_answer(key, row),
+        of: |state| &state.requests.responses.rows,
+        load: |state, key, row| state.requests.load_response(key, row),
         lifecycle: Lifecycle {
             backup: Backup::Omitted(|state| state.requests = Default::default()),
             restore: Restore::Keep(|state, at| state.requests = at.own.requests.clone()),

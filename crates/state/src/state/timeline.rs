@@ -132,7 +132,7 @@ impl State {
         self.timelines.starting_at(&key_of(entry)).next().map(|(_, timeline)| **timeline)
     }
 
-    /// Takes no revision, because no answer to a client changes.
+    /// Takes no revision, because no response to a client changes.
     pub(super) fn begin_timeline(&mut self, id: u64, began: u64, cause: TimelineCause, log_time: LogTime) {
         let accepted = match cause {
             TimelineCause::Acceptance => began.max(self.accepted_at().saturating_add(1)),

@@ -2,8 +2,8 @@
 //! newest key is deleted (R4).
 //!
 //! A tombstone lives for [`TOMBSTONE_TTL`] of log time, or until they are too many or too large. When a
-//! tombstone is removed, the floor rises to its revision. No list answers an index below the floor. So indexes do not
-//! go back even when tombstones are gone.
+//! tombstone is removed, the floor rises to its revision. No list responds with an index below the floor. So indexes do
+//! not go back even when tombstones are gone.
 
 use quorate_base::probe;
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,7 @@ pub(super) struct Tombstones {
 }
 
 impl Tombstones {
-    /// No list answers an index below this.
+    /// No list responds with an index below this.
     pub fn floor(&self) -> u64 {
         self.floor
     }

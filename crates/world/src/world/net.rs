@@ -63,7 +63,7 @@ pub trait Listener: Send + Sync {
 
 /// A socket for datagrams (UDP). A datagram can be lost, arrive twice, or arrive late, but always arrives as a whole.
 ///
-/// Clients drop an answer from another address than they asked. So a server on all addresses answers with
+/// Clients drop a response from another address than they asked. So a server on all addresses responds with
 /// [`Socket::reply`].
 #[async_trait]
 pub trait Socket: Send + Sync {
@@ -82,7 +82,7 @@ pub trait Socket: Send + Sync {
     }
     /// If the given port was 0, this address contains the port that was chosen.
     fn local_addr(&self) -> io::Result<SocketAddr>;
-    /// Sends a datagram and waits for an answer, which the caller then receives. Fails if the network reports that
+    /// Sends a datagram and waits for a response, which the caller then receives. Fails if the network reports that
     /// nobody listens. After that, the socket receives only from this peer.
     async fn ask(&self, _datagram: &[u8], _peer: SocketAddr) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())

@@ -14,7 +14,7 @@ use crate::expected::Expected;
 use crate::history::Exchange;
 use crate::model::{AGENT_MARK, ANONYMOUS, Agent, Permissions};
 use crate::obligations::{self, Origin};
-use crate::request::Answer;
+use crate::request::HttpResponse;
 use crate::violation::Violation;
 
 /// Writes without a response double the states. Beyond this number, the search gives up.
@@ -23,7 +23,7 @@ const MAX_STATES: usize = 100;
 struct Call<'a> {
     exchange: &'a Exchange,
     /// Without the rows of other clients. `None` if it may have taken effect or not.
-    answer: Option<Answer>,
+    response: Option<HttpResponse>,
     /// Those that the agent can have used.
     permissions: Vec<Option<Permissions>>,
     /// After this time, it cannot take effect.
@@ -38,7 +38,8 @@ impl Checker<'_> {
         let mut calls: BTreeMap<IpAddr, Vec<Call<'_>>> = BTreeMap::new();
         for exchange in self.record.exchanges.iter().filter(|_| !self.setup.misconfigured) {
             let call = exchange.request.agent.map(|agent| (agent, self.call(exchange)));
-            if let Some((agent, call)) = call.filter(|(_, it)| it.answer.is_some() || exchange.request.method != "GET")
+            if let Some((agent, call)) =
+                call.filter(|(_, it)| it.response.is_some() || exchange.request.method != "GET")
             {
                 calls.entry(agent).or_default().push(call);
             }
@@ -52,14 +53,15 @@ impl Checker<'_> {
 
     fn call<'a>(&self, exchange: &'a Exchange) -> Call<'a> {
         let Exchange { request, sent, received, .. } = exchange;
-        let is_known = |answer: &Answer| {
-            let body = answer.body.to_string();
+        let is_known = |response: &HttpResponse| {
+            let body = response.body.to_string();
             // The agent keeps a registration that the cluster refuses, and reports an error.
             let is_excused = !self.setup.alone || body.contains("the cluster refuses it");
-            !answer.is_failure() || !is_excused || body.contains("AggregatedStatus")
+            !response.is_failure() || !is_excused || body.contains("AggregatedStatus")
         };
-        let mut answer = received.as_ref().map(|(_, answer)| answer.clone()).filter(is_known);
-        if let Some(Value::Object(rows)) = answer.as_mut().filter(|_| request.name.is_empty()).map(|it| &mut it.body) {
+        let mut response = received.as_ref().map(|(_, response)| response.clone()).filter(is_known);
+        if let Some(Value::Object(rows)) = response.as_mut().filter(|_| request.name.is_empty()).map(|it| &mut it.body)
+        {
             rows.retain(|id, _| id.contains(AGENT_MARK));
         }
         // Other agents than the leader cache permissions, and may have none while they are cut off.
@@ -72,11 +74,11 @@ impl Checker<'_> {
             permissions.extend([None, self.moments[0].model.permissions_of(ANONYMOUS)]);
         }
         let end = match exchange.ended {
-            Some(ended) if answer.is_some() => ended,
+            Some(ended) if response.is_some() => ended,
             Some(ended) if self.setup.alone => ended + WAKE_UP,
             _ => Duration::MAX,
         };
-        Call { exchange, answer, permissions, end }
+        Call { exchange, response, permissions, end }
     }
 }
 
@@ -106,18 +108,22 @@ fn search(calls: &[Call<'_>], until: Duration) -> Result<(), Violation> {
 
         let oldest = states[0].0.clone();
         for (agent, mut done) in std::mem::take(&mut states) {
-            let is_explained = done.remove(&number) || call.answer.is_none();
+            let is_explained = done.remove(&number) || call.response.is_none();
             states.extend(Some((agent, done)).filter(|state| is_explained && !states.contains(state)));
         }
         over.insert(number);
-        let (request, Some(answer)) = (&call.exchange.request, &call.answer) else { continue };
+        let (request, Some(response)) = (&call.exchange.request, &call.response) else { continue };
         if states.is_empty() {
             let (expected, _) = call.execute(&oldest, call.permissions[0].as_ref());
-            let violation =
-                Violation::mismatch("no order of an agent's requests explains a response", request, &expected, answer);
+            let violation = Violation::mismatch(
+                "no order of an agent's requests explains a response",
+                request,
+                &expected,
+                response,
+            );
             return Err(violation.at(call.end));
         }
-        obligations::count_request(Origin::Random, request.method, &request.target(), answer.status);
+        obligations::count_request(Origin::Random, request.method, &request.target(), response.status);
     }
     Ok(())
 }
@@ -131,6 +137,7 @@ impl Call<'_> {
     /// The agents after it that agree with its response.
     fn outcomes(&self, agent: &Agent) -> impl Iterator<Item = Agent> {
         let all = self.permissions.iter().map(|permissions| self.execute(agent, permissions.as_ref()));
-        all.filter(|(expected, _)| self.answer.as_ref().is_none_or(|answer| expected.explains(answer))).map(|it| it.1)
+        all.filter(|(expected, _)| self.response.as_ref().is_none_or(|response| expected.explains(response)))
+            .map(|it| it.1)
     }
 }

@@ -92,6 +92,6 @@ impl Checker<'_> {
 fn has_given_up(Exchange { request, received, ended, .. }: &Exchange, lock: &str, session: &str, at: Duration) -> bool {
     request.name == lock
         && request.get("session") == Some(session)
-        && received.as_ref().is_none_or(|(_, answer)| answer.is_failure())
+        && received.as_ref().is_none_or(|(_, response)| response.is_failure())
         && ended.is_some_and(|ended| ended <= at + WAKE_UP)
 }

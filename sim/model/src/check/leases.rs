@@ -86,10 +86,11 @@ impl Checker<'_> {
             "/v3/lease/keepalive" => Lease::Etcd(number(&request.body["ID"])),
             _ => return None,
         };
-        let answer = exchange.received.as_ref().map(|(_, answer)| answer).filter(|answer| !answer.is_failure());
-        let outcome = answer.map_or(Renewed::Unknown, |answer| match number(&answer.body["result"]["TTL"]) {
-            0 if request.is_etcd() || answer.status != 200 => Renewed::Refused,
-            0 => Renewed::Granted(answer.lease.unwrap_or_default().div_f64(1.0 - DRIFT)),
+        let response =
+            exchange.received.as_ref().map(|(_, response)| response).filter(|response| !response.is_failure());
+        let outcome = response.map_or(Renewed::Unknown, |response| match number(&response.body["result"]["TTL"]) {
+            0 if request.is_etcd() || response.status != 200 => Renewed::Refused,
+            0 => Renewed::Granted(response.lease.unwrap_or_default().div_f64(1.0 - DRIFT)),
             ttl => Renewed::Granted(Duration::from_secs(ttl)),
         });
         let time = exchange.sent.at..exchange.ended.unwrap_or(self.record.end);

@@ -1,12 +1,12 @@
-//! Replays the log on the model, and judges each answer.
+//! Replays the log on the model, and judges each response.
 //!
 //! - A write in the log was requested, is executed once, and is allowed by the permissions at its place in the log.
-//! - The answer to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
+//! - The response to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
 //! - No write fails because the permissions of other tokens change.
 //! - An invalid write is refused, and takes no revision.
 //! - A read equals the model at some moment that its mode and its time allow, with the permissions of that moment.
-//! - The index of a read names a state with the same answer. So a client that waits for a later index misses nothing.
-//! - Without a fault, a blocking query ends soon after its answer has changed, and not without a reason.
+//! - The index of a read names a state with the same response. So a client that waits for a later index misses nothing.
+//! - Without a fault, a blocking query ends soon after its response has changed, and not without a reason.
 //!
 //! `leases.rs` and `decisions.rs` judge the entries that no client has asked for, `watches.rs` etcd's watches,
 //! `agents.rs` the API of each agent, and `zookeeper.rs` the connections of that protocol.
@@ -33,7 +33,7 @@ use crate::history::{Exchange, Instant, Record};
 use crate::log::{Entry, Event, Write};
 use crate::model::{Model, Moment, Outcome, Past};
 use crate::obligations::{self, Origin};
-use crate::request::{Answer, Request, Setup, blames_revocations, number};
+use crate::request::{HttpResponse, Request, Setup, blames_revocations, number};
 use crate::violation::Violation;
 
 /// How soon a blocking query must end, and how far clocks and the engine's steps can be off.
@@ -112,9 +112,11 @@ impl<'a> Checker<'a> {
         let ended = exchange.ended.unwrap_or(self.record.end);
         let verdict = match (&exchange.received, &request.tag) {
             (Some(_), _) if request.is_for_agent() => return,
-            (Some((received, answer)), Some(tag)) => self.write(exchange, tag, *received, answer),
-            (Some((received, answer)), None) if request.route == "/v3/watch" => self.watch(exchange, *received, answer),
-            (Some((received, answer)), None) => self.read(exchange, *received, answer),
+            (Some((received, response)), Some(tag)) => self.write(exchange, tag, *received, response),
+            (Some((received, response)), None) if request.route == "/v3/watch" => {
+                self.watch(exchange, *received, response)
+            }
+            (Some((received, response)), None) => self.read(exchange, *received, response),
             (None, _) if self.setup.alone && ended > sent.at + self.longest_wait(request) + HANG => {
                 Err(Violation::new("R10", "a request gets no response, without a fault").with("request", request))
             }
@@ -123,8 +125,8 @@ impl<'a> Checker<'a> {
         if let Err(violation) = verdict {
             self.report(ended, violation.with("sent at", format!("{:.3?}", sent.at)));
         }
-        if let Some((_, answer)) = &exchange.received {
-            obligations::count_request(Origin::Random, request.method, &request.target(), answer.status);
+        if let Some((_, response)) = &exchange.received {
+            obligations::count_request(Origin::Random, request.method, &request.target(), response.status);
         }
         if let Some(cause) = self.racing_change(exchange) {
             self.verdict.count(format!("race with {cause}"));
@@ -144,7 +146,7 @@ impl<'a> Checker<'a> {
 
     fn index_acknowledgements(&mut self) {
         let acknowledgement = |exchange: &Exchange| {
-            let (received, _) = exchange.received.as_ref().filter(|(_, answer)| answer.status == 200)?;
+            let (received, _) = exchange.received.as_ref().filter(|(_, response)| response.status == 200)?;
             Some((received.at, self.executed.get(exchange.request.tag.as_deref()?)?.first()?.position))
         };
         self.acknowledged = self.record.exchanges.iter().filter_map(acknowledgement).collect();
@@ -276,10 +278,10 @@ impl<'a> Checker<'a> {
     }
 
     /// Whether a fault can explain this refusal.
-    fn is_excused(&self, request: &Request, answer: &Answer) -> bool {
+    fn is_excused(&self, request: &Request, response: &HttpResponse) -> bool {
         // Beyond its share of streams, a client of etcd gets only the status.
-        let is_bare = request.is_etcd() && answer.status >= 400 && answer.body == "";
-        (answer.is_failure() || is_bare) && !self.setup.alone || answer.status == 401 && self.setup.misconfigured
+        let is_bare = request.is_etcd() && response.status >= 400 && response.body == "";
+        (response.is_failure() || is_bare) && !self.setup.alone || response.status == 401 && self.setup.misconfigured
     }
 
     /// Whether revocations may have failed this write. No fault excuses those of other clients (R10).
@@ -313,75 +315,85 @@ impl<'a> Checker<'a> {
         self.moments.partition_point(|moment| moment.entry.at <= time).saturating_sub(1)
     }
 
-    fn write(&self, exchange: &Exchange, tag: &str, received: Instant, answer: &Answer) -> Result<(), Violation> {
+    fn write(
+        &self,
+        exchange: &Exchange,
+        tag: &str,
+        received: Instant,
+        response: &HttpResponse,
+    ) -> Result<(), Violation> {
         let request = &exchange.request;
         let wrong = |guarantee, sentence: &str, expected: &str| {
-            Err(Violation::new(guarantee, sentence).exchange(request, expected, answer))
+            Err(Violation::new(guarantee, sentence).exchange(request, expected, response))
         };
-        if answer.is_failure()
-            && blames_revocations(&answer.body.to_string())
+        if response.is_failure()
+            && blames_revocations(&response.body.to_string())
             && !self.may_be_revoked(exchange, received)
         {
             return wrong("R10", "a write fails because the permissions of other clients change", "no failure");
         }
-        let may_fail = self.is_excused(request, answer);
-        if may_fail && answer.is_unknown(request) {
+        let may_fail = self.is_excused(request, response);
+        if may_fail && response.is_unknown(request) {
             return Ok(());
         } else if request.is_invalid {
-            return if answer.status >= 400 { Ok(()) } else { wrong("R1", "an invalid write is accepted", "an error") };
+            return if response.status >= 400 {
+                Ok(())
+            } else {
+                wrong("R1", "an invalid write is accepted", "an error")
+            };
         }
         let executions = self.executed.get(tag).map_or(&[][..], Vec::as_slice);
         let mut expected = Vec::new();
         for Execution { position, outcome, .. } in executions.iter().filter(|own| own.position <= received.entries) {
             expected.extend(self.models(*position..=received.entries).filter_map(|(model, _)| outcome(model)));
         }
-        if expected.iter().any(|expected| expected.explains(answer)) {
+        if expected.iter().any(|expected| expected.explains(response)) {
             return Ok(());
         }
         let lacks_result =
             |own| self.is_asked_again(request, own, received) || self.has_lost_past(request, own, received);
-        if answer.is_unknown(request) && executions.iter().any(lacks_result) {
+        if response.is_unknown(request) && executions.iter().any(lacks_result) {
             return Ok(());
         }
         // A wait for a lock keeps its place when its server stops.
         let is_attributed = self.attempts[tag].len() == 1 && request.route != "/v1/lock/{*key}";
         let has_changed = is_attributed && executions.iter().any(|own| own.has_changed);
         let window = self.models(exchange.sent.entries..=received.entries).filter(|_| !has_changed);
-        let unlogged = Vec::from_iter(window.filter_map(|(model, past)| model.answer_without_entry(request, past)));
-        if may_fail && !has_changed || unlogged.iter().any(|expected| expected.explains(answer)) {
+        let unlogged = Vec::from_iter(window.filter_map(|(model, past)| model.response_without_entry(request, past)));
+        if may_fail && !has_changed || unlogged.iter().any(|expected| expected.explains(response)) {
             return Ok(());
         }
         let is_logged = executions.iter().any(|own| own.position <= received.entries);
         match expected.last().or(unlogged.last().filter(|_| !is_logged)) {
             None if is_logged => wrong("G6", "a wait for a lock ends while its session is queued", "no response yet"),
-            _ if has_changed && answer.is_failure() => {
+            _ if has_changed && response.is_failure() => {
                 wrong("R3", "a write fails, and is applied", "its result, or 504")
             }
-            Some(expected) => Err(Violation::mismatch("a write gets the wrong response", request, expected, answer)),
-            None if answer.status == 200 => wrong("R2", "an acknowledged write is not in the log", "no success"),
-            None if answer.is_failure() => wrong("R10", "a valid write fails without a fault", "no failure"),
-            None => Err(Violation::mismatch("a valid write is refused", request, &status(200), answer)),
+            Some(expected) => Err(Violation::mismatch("a write gets the wrong response", request, expected, response)),
+            None if response.status == 200 => wrong("R2", "an acknowledged write is not in the log", "no success"),
+            None if response.is_failure() => wrong("R10", "a valid write fails without a fault", "no failure"),
+            None => Err(Violation::mismatch("a valid write is refused", request, &status(200), response)),
         }
     }
 
-    fn read(&self, exchange: &Exchange, received: Instant, answer: &Answer) -> Result<(), Violation> {
+    fn read(&self, exchange: &Exchange, received: Instant, response: &HttpResponse) -> Result<(), Violation> {
         let request = &exchange.request;
-        if self.is_excused(request, answer) {
+        if self.is_excused(request, response) {
             return Ok(());
         } else if request.is_invalid {
-            let accepted = Violation::new("R1", "an invalid read is accepted").exchange(request, "an error", answer);
-            return if answer.status >= 400 { Ok(()) } else { Err(accepted) };
+            let accepted = Violation::new("R1", "an invalid read is accepted").exchange(request, "an error", response);
+            return if response.status >= 400 { Ok(()) } else { Err(accepted) };
         }
-        let (first, mut last) = (self.oldest(exchange, answer)?, received.entries);
+        let (first, mut last) = (self.oldest(exchange, response)?, received.entries);
         // A leader refuses renewals as soon as it has decided that a session has expired.
-        if request.route == "/v1/session/renew/{*id}" && answer.status == 404 {
+        if request.route == "/v1/session/renew/{*id}" && response.status == 404 {
             last = self.position_at(if exchange.undisturbed { received.at + WAKE_UP } else { Duration::MAX });
         }
         let mut wrong_index = None;
         for (model, past) in self.models(first..=last) {
             let expected = model.read(request, model, past);
-            if expected.explains(answer) || model.may_be_forgotten(request, answer, past) {
-                match self.index(exchange, (received, first), answer, model) {
+            if expected.explains(response) || model.may_be_forgotten(request, response, past) {
+                match self.index(exchange, (received, first), response, model) {
                     Ok(()) => return Ok(()),
                     Err(violation) => wrong_index = Some(violation),
                 }
@@ -390,12 +402,12 @@ impl<'a> Checker<'a> {
         Err(wrong_index.unwrap_or_else(|| {
             let newest = &self.moments[received.entries].model;
             let expected = newest.read(request, newest, Past(&self.moments[..=received.entries]));
-            Violation::mismatch("no state that this read may see explains its response", request, &expected, answer)
+            Violation::mismatch("no state that this read may see explains its response", request, &expected, response)
         }))
     }
 
     /// The oldest moment that a read may show (R1, R7).
-    fn oldest(&self, Exchange { request, sent, .. }: &Exchange, answer: &Answer) -> Result<usize, Violation> {
+    fn oldest(&self, Exchange { request, sent, .. }: &Exchange, response: &HttpResponse) -> Result<usize, Violation> {
         let is_default = request.is_lookup() && !["stale", "consistent", "leader"].iter().any(|mode| request.has(mode));
         let bound = request.duration("max_stale").or(self.setup.discovery_max_stale.filter(|_| is_default));
         if request.has("cached") || request.is_serializable() {
@@ -404,35 +416,35 @@ impl<'a> Checker<'a> {
             return Ok(sent.entries);
         }
         // A refusal does not say how old it is.
-        let Some(age) = answer.last_contact.or(bound) else { return Ok(0) };
+        let Some(age) = response.last_contact.or(bound) else { return Ok(0) };
         if let Some(bound) = bound.filter(|bound| age > *bound) {
             let expected = format!("an age of at most {bound:?}");
-            return Err(Violation::new("R7", "a response is too stale").exchange(request, expected, answer));
+            return Err(Violation::new("R7", "a response is too stale").exchange(request, expected, response));
         }
         let before = sent.at.saturating_sub(age.saturating_add(age / 30).saturating_add(SLACK));
         let known = &self.acknowledged[..self.acknowledged.partition_point(|(at, _)| *at < before)];
         Ok(known.last().map_or(0, |(_, position)| *position))
     }
 
-    /// Checks the index of an answer that the permissions of `permissions` explain, and the time of a blocking query
+    /// Checks the index of a response that the permissions of `permissions` explain, and the time of a blocking query
     /// (R4, R8).
     fn index(
         &self,
         Exchange { request, sent, undisturbed, .. }: &Exchange,
         (received, first): (Instant, usize),
-        answer: &Answer,
+        response: &HttpResponse,
         permissions: &Model,
     ) -> Result<(), Violation> {
         let wrong = |guarantee, sentence: &str, expected: String| {
-            Err(Violation::new(guarantee, sentence).exchange(request, expected, answer))
+            Err(Violation::new(guarantee, sentence).exchange(request, expected, response))
         };
         let all = Past(&self.moments[..=received.entries]);
         let read = |model: &Model| Expected { filtered: false, ..model.read(request, permissions, all) };
-        if request.route == "/v3/kv/range" && answer.status == 200 {
-            return self.etcd_revision(request, (first, received.entries), answer, &read);
+        if request.route == "/v3/kv/range" && response.status == 200 {
+            return self.etcd_revision(request, (first, received.entries), response, &read);
         }
-        let Some(index) = answer.index.filter(|_| request.blocks && [200, 404].contains(&answer.status)) else {
-            return if request.blocks && answer.status == 200 {
+        let Some(index) = response.index.filter(|_| request.blocks && [200, 404].contains(&response.status)) else {
+            return if request.blocks && response.status == 200 {
                 wrong("R4", "a response has no index", "X-Consul-Index".into())
             } else {
                 Ok(())
@@ -446,7 +458,7 @@ impl<'a> Checker<'a> {
             );
         }
         let then = read(all.at_revision(index));
-        if !then.explains(answer) {
+        if !then.explains(response) {
             return wrong(
                 "R4",
                 "a response differs from the state at its index, so a client misses a change",
@@ -486,17 +498,17 @@ impl<'a> Checker<'a> {
         &self,
         request: &Request,
         (first, last): (usize, usize),
-        answer: &Answer,
+        response: &HttpResponse,
         read: &dyn Fn(&Model) -> Expected,
     ) -> Result<(), Violation> {
-        let revision = number(&answer.body["header"]["revision"]);
+        let revision = number(&response.body["header"]["revision"]);
         let moment = self.moments[first..=last].iter().find(|moment| moment.entry.etcd_revision == revision);
         match moment {
-            Some(moment) if number(&request.body["revision"]) > 0 || read(&moment.model).explains(answer) => Ok(()),
+            Some(moment) if number(&request.body["revision"]) > 0 || read(&moment.model).explains(response) => Ok(()),
             _ => {
                 let expected = moment.map_or("another revision".into(), |moment| read(&moment.model).to_string());
                 let sentence = format!("a range differs from the keys at its revision {revision}");
-                Err(Violation::new("E1", sentence).exchange(request, expected, answer))
+                Err(Violation::new("E1", sentence).exchange(request, expected, response))
             }
         }
     }

@@ -28,11 +28,11 @@ impl Record {
         self.exchanges.push(Exchange { request, sent, received: None, ended: Some(ms(at)), undisturbed: true });
     }
 
-    /// Answers the last request.
+    /// Handles the last request.
     fn respond(&mut self, status: u16, body: Value) {
         let exchange = self.exchanges.last_mut().expect("a request was sent");
         let received = Instant { entries: self.log.len(), ..exchange.sent };
-        exchange.received = Some((received, Answer { status, body, ..Answer::default() }));
+        exchange.received = Some((received, HttpResponse { status, body, ..HttpResponse::default() }));
     }
 
     fn write(&mut self, at: u64, id: &str, request: Request) {

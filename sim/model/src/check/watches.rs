@@ -11,21 +11,26 @@ use super::Checker;
 use crate::expected::ok;
 use crate::history::{Exchange, Instant};
 use crate::log::Event;
-use crate::request::{Answer, list, number};
+use crate::request::{HttpResponse, list, number};
 use crate::violation::Violation;
 
 /// Without a fault, an event takes no longer from the commit to the client.
 const EVENT_DELAY: Duration = Duration::from_millis(80);
 
 impl Checker<'_> {
-    pub(super) fn watch(&self, exchange: &Exchange, received: Instant, answer: &Answer) -> Result<(), Violation> {
+    pub(super) fn watch(
+        &self,
+        exchange: &Exchange,
+        received: Instant,
+        response: &HttpResponse,
+    ) -> Result<(), Violation> {
         let Exchange { request, sent, .. } = exchange;
         let wrong = |guarantee, sentence, expected: &dyn std::fmt::Display| {
-            Err(Violation::new(guarantee, sentence).exchange(request, expected, answer))
+            Err(Violation::new(guarantee, sentence).exchange(request, expected, response))
         };
         let is_alone = self.setup.alone;
         let asked = &request.body["create_request"];
-        let messages = Vec::from_iter(list(&answer.body).iter().map(|message| &message["result"]));
+        let messages = Vec::from_iter(list(&response.body).iter().map(|message| &message["result"]));
         let verdicts = |first: usize| self.models(first..=received.entries).map(|(it, _)| it.may_watch(request));
         // A server can be behind when it creates a watch.
         let first = if is_alone { sent.entries } else { 0 };
@@ -56,7 +61,7 @@ impl Checker<'_> {
         for heard in events {
             let (position, due) = changes.next().unwrap_or_default();
             let expected = ok(Value::from(due)).unordered();
-            if !expected.explains(&Answer { status: 200, body: heard.into(), ..Answer::default() }) {
+            if !expected.explains(&HttpResponse { status: 200, body: heard.into(), ..HttpResponse::default() }) {
                 return wrong("E2", "a watch gets the wrong events", &expected);
             } else if start < oldest.compacted {
                 return wrong("E2", "a watch gets events that are compacted", &"a cancellation");

@@ -46,7 +46,7 @@ impl Draw<'_> {
         names.iter().copied().filter(|_| self.chance(percent)).collect()
     }
 
-    /// An id of an earlier answer, most often a new one.
+    /// An id of an earlier response, most often a new one.
     pub fn id(&self, kind: &str) -> String {
         let ids = self.memory.ids.get(kind);
         let id = ids.and_then(|ids| ids.get(self.below(ids.len() as u64).min(self.below(8)) as usize));
@@ -88,7 +88,7 @@ impl Draw<'_> {
         if self.chance(percent) { self.with(parameter, self.pick(among)) } else { self }
     }
 
-    /// Sends the request with a token of an earlier answer, and returns its accessor.
+    /// Sends the request with a token of an earlier response, and returns its accessor.
     pub fn use_token(&mut self, kind: &str) -> String {
         let accessor = self.id(kind);
         self.request.token = self.secret(&accessor).into();

@@ -63,7 +63,7 @@ impl Draw<'_> {
         };
         match self.below(6) {
             0 => self.in_the_past(),
-            // The model does not know which changes of permissions make an answer complete.
+            // The model does not know which changes of permissions make a response complete.
             1 | 2 => drop(self.as_manager().with_index("since", "")),
             _ => {}
         }

@@ -54,7 +54,7 @@ const FAULTS: &[Fault] = &[
 
 pub fn corrupt(d: &mut Draw<'_>) {
     let request = &d.request;
-    // A condition that fails is answered before the rest is checked, and a mark must stay in its field.
+    // A condition that fails is served before the rest is checked, and a mark must stay in its field.
     let is_plain = request.query.iter().all(|(name, _)| *name == "partial")
         && !request.name.ends_with("/clone")
         && (request.request_id.is_some() || request.is_etcd());

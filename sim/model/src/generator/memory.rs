@@ -1,4 +1,4 @@
-//! What the generator remembers of earlier answers. Much of it is out of date when it is used.
+//! What the generator remembers of earlier responses. Much of it is out of date when it is used.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use super::races::Races;
 use super::repeats::Repeats;
-use crate::request::{Answer, MARK, Request, list, number, text};
+use crate::request::{HttpResponse, MARK, Request, list, number, text};
 
 /// How many ids of each kind it keeps.
 const KEPT: usize = 4;
@@ -53,8 +53,8 @@ pub fn name_of(node: &str, row: &Value) -> String {
 }
 
 impl Memory {
-    pub fn learn(&mut self, request: &Request, answer: &Answer, bytes: Bytes) {
-        if answer.status != 200 {
+    pub fn learn(&mut self, request: &Request, response: &HttpResponse, bytes: Bytes) {
+        if response.status != 200 {
             return;
         }
         if (request.method, request.route) == ("GET", "/v1/snapshot") {
@@ -63,22 +63,22 @@ impl Memory {
         if request.route == "/v1/catalog/register" {
             self.registration = Some(request.body.clone());
         }
-        self.races.learn(request, &answer.body);
+        self.races.learn(request, &response.body);
         if request.tag.is_some() || request.is_for_agent() && request.method == "PUT" {
             self.repeats.learn(request);
         }
-        self.index = self.index.max(answer.index.unwrap_or_default());
-        self.etcd_revision = self.etcd_revision.max(number(&answer.body["header"]["revision"]));
-        if let Some((session, fence)) = request.get("acquire").or(request.get("session")).zip(answer.fence) {
+        self.index = self.index.max(response.index.unwrap_or_default());
+        self.etcd_revision = self.etcd_revision.max(number(&response.body["header"]["revision"]));
+        if let Some((session, fence)) = request.get("acquire").or(request.get("session")).zip(response.fence) {
             self.holders.insert(request.name.clone(), (session.into(), fence));
         }
-        self.learn_indexes(&request.name, &answer.body);
-        if let Some(revision) = answer.body["Revision"].as_u64() {
+        self.learn_indexes(&request.name, &response.body);
+        if let Some(revision) = response.body["Revision"].as_u64() {
             self.indexes.insert(format!("{}{}", request.name, text(&request.body["Draft"])), revision);
         }
 
         if request.route == "/v1/acl/login" {
-            self.ids.insert("login", [text(&answer.body["AccessorID"]).into()].into());
+            self.ids.insert("login", [text(&response.body["AccessorID"]).into()].into());
         }
         let kind = match request.route.trim_start_matches("/v1/").trim_start_matches("acl/").split('/').next() {
             Some("session") if request.route.ends_with("create") => "session",
@@ -89,8 +89,8 @@ impl Memory {
             Some("query") => "query",
             _ => return,
         };
-        let listed = list(&answer.body).iter().filter(|row| text(&row["Name"]).contains(MARK));
-        for row in listed.chain([&answer.body]) {
+        let listed = list(&response.body).iter().filter(|row| text(&row["Name"]).contains(MARK));
+        for row in listed.chain([&response.body]) {
             let Some(id) = row["AccessorID"].as_str().or(row["ID"].as_str()) else { continue };
             self.secrets.extend(row["SecretID"].as_str().map(|secret| (id.into(), secret.into())));
             self.expiring.extend(["1s", "2s"].contains(&text(&request.body["TTL"])).then(|| id.into()));

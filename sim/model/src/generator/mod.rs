@@ -1,4 +1,5 @@
-//! Draws requests. It uses few names, so that they collide, and the ids and indexes of earlier answers, also stale ones.
+//! Draws requests. It uses few names, so that they collide, and the ids and indexes of earlier responses, also stale
+//! ones.
 //!
 //! `operations.rs` has a row for each route. A seed leaves out some of the rows, and prefers some families.
 //!
@@ -37,7 +38,7 @@ use self::operations::{Kind, OPERATIONS, Operation};
 use crate::choose::Choose;
 use crate::hold;
 use crate::model::ANONYMOUS;
-use crate::request::{Answer, Request, Setup, identity};
+use crate::request::{HttpResponse, Request, Setup, identity};
 use crate::zookeeper::Login;
 use crate::zookeeper::watches::Resumed;
 
@@ -199,8 +200,8 @@ impl Generator {
         draw(&mut Draw { request: Request::default(), memory: &mut hold(&self.memory), entropy, management })
     }
 
-    pub fn learn(&self, request: &Request, answer: &Answer, bytes: Bytes) {
-        hold(&self.memory).learn(request, answer, bytes);
+    pub fn learn(&self, request: &Request, response: &HttpResponse, bytes: Bytes) {
+        hold(&self.memory).learn(request, response, bytes);
     }
 }
 

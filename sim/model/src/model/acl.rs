@@ -241,7 +241,7 @@ pub fn write(model: &mut Model, request: &Request, write: &Write) -> Refusable<O
     require(!rows(&tables.tokens).any(has_secret), 500)?;
     replace(tables.of_kind_mut(kind), id, row, model.revision);
 
-    // The answer is read after the write.
+    // The response is read after the write.
     let (id, revision) = (id.to_owned(), model.revision);
     Ok(Box::new(move |later| {
         let row = later.tables.of_kind(kind).get(&id).filter(|row| number(&row["ModifyIndex"]) >= revision);

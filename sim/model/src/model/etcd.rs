@@ -163,7 +163,7 @@ fn holds(keys: &Table, compare: &Value) -> bool {
 
 pub fn write(model: &mut Model, request: &Request, past: Past<'_>) -> Refusable<Expected> {
     let (id, before) = (number(&request.body["ID"]), model.tables.etcd_keys.clone());
-    let mut answer = match request.route {
+    let mut response = match request.route {
         "/v3/lease/grant" => match model.tables.leases.insert(id, number(&request.body["TTL"])) {
             Some(_) => return Err(error(FAILED_PRECONDITION)),
             None => request.body.clone(),
@@ -178,8 +178,8 @@ pub fn write(model: &mut Model, request: &Request, past: Past<'_>) -> Refusable<
             transact(model, request, past)?
         }
     };
-    answer["header"] = json!({"revision": model.etcd_revision - u64::from(model.tables.etcd_keys == before)});
-    Ok(ok(answer))
+    response["header"] = json!({"revision": model.etcd_revision - u64::from(model.tables.etcd_keys == before)});
+    Ok(ok(response))
 }
 
 /// An operation, and all that are nested in it. Both branches of a transaction come before those of its nested transactions.

@@ -34,12 +34,12 @@ pub use self::permissions::{ANONYMOUS, Level, Permissions};
 pub use self::semaphores::SEMAPHORE_FLAGS;
 use crate::expected::{Expected, Refusable, status};
 use crate::log::{Entry, Event, Lease, Write};
-use crate::request::{Answer, Request, Setup};
+use crate::request::{HttpResponse, Request, Setup};
 
 /// Rows by their keys. Copies of the model share them.
 type Table = BTreeMap<String, Arc<Value>>;
 
-/// The answer to a write. Some are made after the entry, so it depends on a later model. `None` while it is not due.
+/// The response to a write. Some are made after the entry, so it depends on a later model. `None` while it is not due.
 pub type Outcome = Box<dyn Fn(&Model) -> Option<Expected>>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -161,34 +161,35 @@ impl Model {
         }
     }
 
-    /// Answers a request that changes nothing, with the permissions that its token has in `permissions`.
+    /// Handles a request that changes nothing, with the permissions that its token has in `permissions`.
     pub fn read(&self, request: &Request, permissions: &Model, past: Past<'_>) -> Expected {
-        let answer = invalid::check(request).and_then(|()| permissions.permissions(request)).and_then(|permissions| {
-            let expected = match family(request) {
-                "kv" => keys::read(self, request, &permissions, past),
-                "lock" | "session" => locks::read(self, request, &permissions),
-                "txn" => txn::read(self, request, &permissions),
-                "catalog" | "health" => discovery::read(self, request, &permissions),
-                "acl" => acl::read(self, request, &permissions),
-                "query" => queries::read(self, request, &permissions),
-                "config" | "connect" => config::read(self, request, &permissions),
-                "folder" => folder::read(self, request, &permissions, past),
-                "etcd" => etcd::read(self, request, &permissions, past),
-                // The log shows what a restore does.
-                _ => Ok(status(200)),
-            }?;
-            Ok(Expected {
-                filtered: expected.status == 200 && request.blocks && permissions.has_filtered(),
-                ..expected
-            })
-        });
-        answer.unwrap_or_else(|refusal| refusal)
+        let response =
+            invalid::check(request).and_then(|()| permissions.permissions(request)).and_then(|permissions| {
+                let expected = match family(request) {
+                    "kv" => keys::read(self, request, &permissions, past),
+                    "lock" | "session" => locks::read(self, request, &permissions),
+                    "txn" => txn::read(self, request, &permissions),
+                    "catalog" | "health" => discovery::read(self, request, &permissions),
+                    "acl" => acl::read(self, request, &permissions),
+                    "query" => queries::read(self, request, &permissions),
+                    "config" | "connect" => config::read(self, request, &permissions),
+                    "folder" => folder::read(self, request, &permissions, past),
+                    "etcd" => etcd::read(self, request, &permissions, past),
+                    // The log shows what a restore does.
+                    _ => Ok(status(200)),
+                }?;
+                Ok(Expected {
+                    filtered: expected.status == 200 && request.blocks && permissions.has_filtered(),
+                    ..expected
+                })
+            });
+        response.unwrap_or_else(|refusal| refusal)
     }
 
-    /// Whether a server may answer that it has forgotten an index. A small history keeps at least its revisions.
-    pub fn may_be_forgotten(&self, request: &Request, answer: &Answer, past: Past<'_>) -> bool {
+    /// Whether a server may respond that it has forgotten an index. A small history keeps at least its revisions.
+    pub fn may_be_forgotten(&self, request: &Request, response: &HttpResponse, past: Past<'_>) -> bool {
         let is_lost = |at| self.is_beyond_history(at, past) && !self.versions_reach(&request.name, at);
-        answer.status == 410 && request.number("at").is_some_and(is_lost)
+        response.status == 410 && request.number("at").is_some_and(is_lost)
     }
 
     fn is_beyond_history(&self, revision: u64, past: Past<'_>) -> bool {
@@ -256,9 +257,9 @@ impl Model {
         self.validate_values(request).map(|()| Value::Null)
     }
 
-    /// The answer to a write that gets no entry: a refusal, or that of a write which needs no permission and does
+    /// The response to a write that gets no entry: a refusal, or that of a write which needs no permission and does
     /// nothing (A7).
-    pub fn answer_without_entry(&self, request: &Request, past: Past<'_>) -> Option<Expected> {
+    pub fn response_without_entry(&self, request: &Request, past: Past<'_>) -> Option<Expected> {
         let resolved = match self.admit(request) {
             Ok(resolved) => resolved,
             Err(refusal) => return Some(refusal),

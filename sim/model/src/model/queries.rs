@@ -24,9 +24,9 @@ fn resolve(model: &Model, asked: &str) -> Refusable<Value> {
     if let Some(query) = model.tables.queries.get(asked) {
         return require(!is_template(query), 500).map(|()| Value::clone(query));
     }
-    let answers =
+    let responses =
         |query: &&Value| query["Name"] == asked || is_template(query) && asked.starts_with(text(&query["Name"]));
-    let found = rows(&model.tables.queries).filter(answers).max_by_key(|query| text(&query["Name"]).len());
+    let found = rows(&model.tables.queries).filter(responses).max_by_key(|query| text(&query["Name"]).len());
     let mut query = found.ok_or(status(404))?.clone();
     if is_template(&query) {
         let suffix = &asked[text(&query["Name"]).len()..];

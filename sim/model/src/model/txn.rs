@@ -1,4 +1,5 @@
-//! `/v1/txn` (docs/guides/keys.md). Each operation sees those before it, and the answer names every one that has failed.
+//! `/v1/txn` (docs/guides/keys.md). Each operation sees those before it, and the response names every one that has
+//! failed.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Inputs that no random request would have, each with the answer that the manual gives it.
+//! Inputs that no random request would have, each with the response that the manual gives it.
 
 use serde_json::{Value, json};
 
@@ -7,7 +7,7 @@ use crate::expected::ok;
 use crate::request::{Request, list, text};
 use crate::violation::Violation;
 
-/// In place of the pattern of an answer.
+/// In place of the pattern of a response.
 const REFUSED: &str = "refused";
 const ANY: &str = "";
 
@@ -17,7 +17,8 @@ const ETCD: &str = "PUT /v1/etcd/import";
 const ZNODES: &str = "PUT /v1/zookeeper/import";
 const TXN: &str = "PUT /v1/txn";
 
-/// A request, its body and its answer. `$ID` is the last id that was created. `$KEY`, `$ROOT` and `$OLD` are in `root.pem`.
+/// A request, its body and its response. `$ID` is the last id that was created. `$KEY`, `$ROOT` and `$OLD` are in
+/// `root.pem`.
 const CASES: &[(&str, &str, &str)] = &[
     // The empty prefix has all keys, and no key is empty.
     ("PUT /v1/kv/e/all", "1", "true"),
@@ -152,16 +153,16 @@ pub async fn run(s: &mut Serial) -> Checked {
             |text: &&str| values.iter().rev().fold(text.to_string(), |text, (name, value)| text.replace(name, value));
         let [filled, body, pattern] = [line, body, pattern].map(fill);
         let request: Request = s.request(&filled, body.into());
-        let answer = s.send(&request).await;
+        let response = s.send(&request).await;
         let is_right = match &*pattern {
-            REFUSED => (400..=500).contains(&answer.status),
-            ANY => answer.status == 200,
-            _ => ok(pattern.parse::<Value>().expect("it is JSON")).explains(&answer),
+            REFUSED => (400..=500).contains(&response.status),
+            ANY => response.status == 200,
+            _ => ok(pattern.parse::<Value>().expect("it is JSON")).explains(&response),
         };
         let expected = if pattern == REFUSED { "an error".into() } else { format!("200 {pattern}") };
         let violation = Violation::new("R1", "a request gets the wrong response");
-        wrong.extend((!is_right).then(|| violation.exchange(&request, expected, &answer).to_string()));
-        values.extend(answer.body.get("ID").map(|id| ("$ID", text(id).into())));
+        wrong.extend((!is_right).then(|| violation.exchange(&request, expected, &response).to_string()));
+        values.extend(response.body.get("ID").map(|id| ("$ID", text(id).into())));
     }
     for (number, (rules, is_valid)) in
         POLICIES.iter().enumerate().filter(|_| s.setup.management.is_some()).collect::<Vec<_>>()

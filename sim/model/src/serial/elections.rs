@@ -12,7 +12,7 @@ use crate::connection::Connection;
 use crate::expected::{ok, status};
 use crate::generator::base64;
 use crate::hold;
-use crate::request::{Answer, number};
+use crate::request::{HttpResponse, number};
 
 const LEASES: [u64; 4] = [0x81, 0x82, 0x83, 0x84];
 /// Every call that can be answered has been after this time.
@@ -23,7 +23,7 @@ struct Call {
     /// A lock has none.
     value: Option<&'static str>,
     has_created_key: bool,
-    answer: Arc<Mutex<Option<Answer>>>,
+    response: Arc<Mutex<Option<HttpResponse>>>,
     task: Task<()>,
 }
 
@@ -42,14 +42,14 @@ fn begin(s: &Serial, lease: u64) -> Call {
         (s.pick(&[None, Some("a"), Some("b")]), json!({"name": base64("election"), "lease": lease}));
     value.into_iter().for_each(|value| body["value"] = base64(value).into());
     let request = s.request(if value.is_some() { "POST /v3/election/campaign" } else { "POST /v3/lock/lock" }, body);
-    let (answer, mut connection, addresses) =
+    let (reply, mut connection, addresses) =
         (Arc::<Mutex<_>>::default(), Connection::new(s.world.clone()), s.addresses);
-    let slot = answer.clone();
+    let slot = reply.clone();
     let task = s.world.spawn(async move {
-        let answered = connection.send(addresses, &request, SETTLED * 1_000).await;
-        *hold(&slot) = answered.map(|(answer, _)| answer);
+        let result = connection.send(addresses, &request, SETTLED * 1_000).await;
+        *hold(&slot) = result.map(|(reply, _)| reply);
     });
-    Call { lease, value, has_created_key: false, answer, task }
+    Call { lease, value, has_created_key: false, response: reply, task }
 }
 
 pub async fn run(s: &mut Serial) -> Checked {
@@ -96,14 +96,14 @@ pub async fn run(s: &mut Serial) -> Checked {
                 queue.push((call.lease, call.value.unwrap_or_default()));
                 call.has_created_key = true;
             }
-            let (answer, is_first) = (hold(&call.answer).take(), !is_lost && queue[0].0 == call.lease);
-            match answer.as_ref().map(|answer| answer.status) {
+            let (response, is_first) = (hold(&call.response).take(), !is_lost && queue[0].0 == call.lease);
+            match response.as_ref().map(|response| response.status) {
                 None if !is_first && !is_lost => calls.push(call),
                 Some(200) if is_first => queue[0].1 = call.value.unwrap_or(queue[0].1),
                 Some(400..) if is_lost => {}
                 _ => {
-                    let answer = answer.unwrap_or_default();
-                    return Err(format!("E5: the queue is {queue:?}, and lease {} gets {answer}", call.lease));
+                    let response = response.unwrap_or_default();
+                    return Err(format!("E5: the queue is {queue:?}, and lease {} gets {response}", call.lease));
                 }
             }
         }

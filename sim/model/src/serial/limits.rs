@@ -228,12 +228,12 @@ pub async fn run(s: &mut Serial) -> Checked {
             let (body, value) =
                 (frame.replace("KEY", &json!(PUBLIC_KEY).to_string()).replace('*', fields), kind.of(limit + beyond));
             let [filled, body] = [line, &*body].map(|text| text.replace('@', &value).replace('$', &sent.to_string()));
-            let answer = s.send(&s.request(&filled, body.into())).await;
-            if !(if beyond > 0 { 400..501 } else { 200..201 }).contains(&answer.status) {
+            let response = s.send(&s.request(&filled, body.into())).await;
+            if !(if beyond > 0 { 400..501 } else { 200..201 }).contains(&response.status) {
                 wrong.push(format!(
                     "R1: {line} {fields} with {} is answered {:.300}",
                     limit + beyond,
-                    answer.to_string()
+                    response.to_string()
                 ));
             }
         }

@@ -1,7 +1,8 @@
 //! Models of the features that one client can have for itself, such as the certificate authority.
 //!
 //! That client sends one request after the other, so it needs no log to know their order. Each file draws requests, keeps
-//! what they must have done, and compares every answer at once. A new feature needs a file, and a line in [`Serial::run`].
+//! what they must have done, and compares every response at once. A new feature needs a file, and a line in
+//! [`Serial::run`].
 //!
 //! These models run in `cargo test --test one_node` and in `cargo sim --scenario model`. The directory also has the
 //! boundary cases of limits, permissions and the quota.
@@ -32,14 +33,14 @@ use crate::choose::Choose;
 use crate::connection::Connection;
 use crate::expected::{Expected, status};
 use crate::obligations::{self, Origin};
-use crate::request::{Answer, Request, Setup, text};
+use crate::request::{HttpResponse, Request, Setup, text};
 use crate::violation::Violation;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The sessions, leases and waits of the generated requests have ended after this time.
 const QUIET: Duration = Duration::from_secs(12);
 
-/// The error is the first answer that the model does not explain.
+/// The error is the first response that the model does not explain.
 type Checked<T = ()> = Result<T, String>;
 
 pub struct Serial {
@@ -48,8 +49,8 @@ pub struct Serial {
     /// Those of Consul's API and of etcd's.
     addresses: [SocketAddr; 2],
     connection: Connection,
-    /// The last answer with an index to each request.
-    indexed: BTreeMap<String, Answer>,
+    /// The last response with an index to each request.
+    indexed: BTreeMap<String, HttpResponse>,
     /// Of the requests of the current model.
     origin: Origin,
 }
@@ -99,29 +100,30 @@ impl Serial {
         Request { method, name: target.into(), body, token, ..Request::default() }
     }
 
-    /// The status is 0 if no answer comes.
-    async fn send(&mut self, request: &Request) -> Answer {
-        self.connection.send(self.addresses, request, TIMEOUT).await.map(|(answer, _)| answer).unwrap_or_default()
+    /// The status is 0 if no response comes.
+    async fn send(&mut self, request: &Request) -> HttpResponse {
+        self.connection.send(self.addresses, request, TIMEOUT).await.map(|(response, _)| response).unwrap_or_default()
     }
 
-    /// Returns the body. An answer that has changed must also have a higher index (R4).
+    /// Returns the body. A response that has changed must also have a higher index (R4).
     async fn judge(&mut self, request: &Request, expected: &Expected) -> Checked<Value> {
-        let (answer, name) = (self.send(request).await, request.to_string());
-        if !expected.explains(&answer) {
+        let (response, name) = (self.send(request).await, request.to_string());
+        if !expected.explains(&response) {
             return Err(
-                Violation::mismatch("a request gets the wrong response", request, expected, &answer).to_string()
+                Violation::mismatch("a request gets the wrong response", request, expected, &response).to_string()
             );
         }
-        obligations::count_request(self.origin, request.method, &request.target(), answer.status);
-        let is_indexed = request.method == "GET" && answer.index.is_some() && !name.contains("at=");
-        match is_indexed.then(|| self.indexed.insert(name.clone(), answer.clone())).flatten() {
+        obligations::count_request(self.origin, request.method, &request.target(), response.status);
+        let is_indexed = request.method == "GET" && response.index.is_some() && !name.contains("at=");
+        match is_indexed.then(|| self.indexed.insert(name.clone(), response.clone())).flatten() {
             Some(old)
-                if old.index >= answer.index && without_heartbeats(&old.body) != without_heartbeats(&answer.body) =>
+                if old.index >= response.index
+                    && without_heartbeats(&old.body) != without_heartbeats(&response.body) =>
             {
                 let violation = Violation::new("R4", "a response changes, and its index does not rise");
-                Err(violation.exchange(request, old, &answer).to_string())
+                Err(violation.exchange(request, old, &response).to_string())
             }
-            _ => Ok(answer.body),
+            _ => Ok(response.body),
         }
     }
 

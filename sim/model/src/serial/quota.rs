@@ -129,14 +129,16 @@ pub async fn run(s: &mut Serial) -> Checked {
         };
         s.call(&format!("PUT {CLUSTER}"), json!({"QuotaBytes": quota})).await?;
         let [filled, body] = [line, body].map(|template| fill(template, text(&session["ID"]), &fence));
-        let answer = s.send(&s.request(&filled, body.into())).await;
-        fence = answer.fence.map_or(fence, Value::from);
+        let response = s.send(&s.request(&filled, body.into())).await;
+        fence = response.fence.map_or(fence, Value::from);
         let is_right = match rule {
-            Reserved if has_reserve => answer.status == 200,
-            Refused | Reserved => answer.body.to_string().contains("exceeded"),
-            Before | Accepted => answer.status == 200 && answer.body != false,
+            Reserved if has_reserve => response.status == 200,
+            Refused | Reserved => response.body.to_string().contains("exceeded"),
+            Before | Accepted => response.status == 200 && response.body != false,
         };
-        wrong.extend((!is_right).then(|| format!("quota: {line} is {rule:?} at {quota} bytes, and answered {answer}")));
+        wrong.extend(
+            (!is_right).then(|| format!("quota: {line} is {rule:?} at {quota} bytes, and answered {response}")),
+        );
     }
     s.call(&format!("PUT {CLUSTER}"), json!({"QuotaBytes": 0})).await?;
     all(wrong)

@@ -42,7 +42,7 @@ struct Connection {
     /// Its number in the history.
     visit: usize,
     sent: i32,
-    answered: i32,
+    completed: i32,
 }
 
 impl Choose for ZooKeeperClient {
@@ -63,7 +63,7 @@ impl ZooKeeperClient {
         if let Some(session) = known.clone().filter(|_| self.chance(15)) {
             self.intrude(session, servers).await;
         }
-        // A handshake without an answer may have counted, so the client gives up its session then.
+        // A handshake without a response may have counted, so the client gives up its session then.
         let session = known.unwrap_or_else(|| self.new_session());
         let Some(mut connection) =
             self.connect(Session { generation: session.generation + 1, ..session }, servers).await
@@ -127,7 +127,7 @@ impl ZooKeeperClient {
             broken: None,
         })?;
         session.hello = hello;
-        (!is_expired).then_some(Connection { socket, session, visit, sent: 0, answered: 0 })
+        (!is_expired).then_some(Connection { socket, session, visit, sent: 0, completed: 0 })
     }
 
     /// Some clients repeat their credentials before their watches, and others after them.
@@ -152,7 +152,7 @@ impl ZooKeeperClient {
         }
         let exchanging = async {
             connection.socket.flush().await.ok()?;
-            self.listen(connection, |connection| !awaits || connection.answered == connection.sent).await
+            self.listen(connection, |connection| !awaits || connection.completed == connection.sent).await
         };
         self.world.timeout(REPLY_TIMEOUT, exchanging).await.flatten()
     }
@@ -162,7 +162,7 @@ impl ZooKeeperClient {
         while !is_done(connection) {
             let frame = connection.socket.receive().await.ok()?;
             if frame.xid != EVENT {
-                connection.answered += 1;
+                connection.completed += 1;
                 connection.session.zxid = connection.session.zxid.max(frame.zxid);
             }
             self.history.heard(connection.visit, frame);

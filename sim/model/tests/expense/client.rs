@@ -263,8 +263,8 @@ impl<'a> Client<'a> {
         request.token = MANAGEMENT.into();
         let mut connection = quorate_model::Connection::new(self.server.local.clone());
         let ports = [8500, 2379].map(|port| (self.server.ip(), port).into());
-        let (answer, bytes) = Box::pin(connection.send(ports, &request, TIMEOUT * 10)).await.unwrap();
-        assert_eq!(answer.status, 200, "{method} {target}: {}", answer.body);
+        let (response, bytes) = Box::pin(connection.send(ports, &request, TIMEOUT * 10)).await.unwrap();
+        assert_eq!(response.status, 200, "{method} {target}: {}", response.body);
         bytes
     }
 }

@@ -1,4 +1,4 @@
-//! Generated requests against one real node in memory, without faults. The model must explain every answer.
+//! Generated requests against one real node in memory, without faults. The model must explain every response.
 //!
 //! `MODEL_SEEDS=100..200 cargo test --test one_node` tries other seeds.
 //!

@@ -231,14 +231,14 @@ pub async fn syncs_after_a_cut(t: &Testbed) -> Checked {
     t.bootstrap(&["s1"], &[]).await?;
     t.join("a1", &[]).await?;
     let (server, agent) = (t.at("s1"), t.at("a1"));
-    // An agent answers when the servers have the change, and waits for that for two seconds.
+    // An agent responds when the servers have the change, and waits for that for two seconds.
     t.set_links(&["a1"], &["s1"], Link::Slow(std::time::Duration::from_millis(300)));
     agent.put(REGISTER, service("old")).await?;
     server.shows("/v1/catalog/service/old", json!([{}])).await?;
     t.heal();
     t.stop("s1").await;
-    let (answer, took) = agent.timed(&format!("PUT {REGISTER}"), service("web")).await;
-    ensure!(answer.status == 200 && (1.9..2.5).contains(&took), "without a server: {answer:?} after {took} s")?;
+    let (response, took) = agent.timed(&format!("PUT {REGISTER}"), service("web")).await;
+    ensure!(response.status == 200 && (1.9..2.5).contains(&took), "without a server: {response:?} after {took} s")?;
     agent.put("/v1/agent/service/deregister/old", Value::Null).await?;
     t.sleep(9.0).await;
     t.start("s1", &[]).await?;

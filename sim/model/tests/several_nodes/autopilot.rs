@@ -86,7 +86,7 @@ pub async fn health_of_servers(t: &Testbed) -> Checked {
     t.heal();
     client.soon(5.0, HEALTH, report(true, "alive")).await?;
 
-    // A server that answers in time can lack too many entries.
+    // A server that responds in time can lack too many entries.
     configure(t, "LastContactThreshold", "10s".into()).await?;
     t.set_links(&[leader], &[other], Link::Slow(Duration::from_millis(900)));
     for (trailing, is_healthy) in [(250, true), (2, false)] {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use quorate_model::{Answer, list, ok, status, text};
+use quorate_model::{HttpResponse, list, ok, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -22,15 +22,15 @@ async fn register(t: &Testbed, port: u64) -> Checked {
     Ok(())
 }
 
-/// The answer has this port, and comes from the cache with an age in this range, or else from a server.
-async fn answers(client: &Client<'_>, target: &str, port: u64, ages: Option<[u64; 2]>) -> Checked<Answer> {
-    let answer = client.send(&format!("GET {target}"), Value::Null).await;
-    let has_port = answer.body[0]["ServicePort"] == port || answer.body["Nodes"][0]["Service"]["Port"] == port;
-    let has_age =
-        ages.map_or(answer.age.is_none(), |[least, most]| answer.age.is_some_and(|age| (least..=most).contains(&age)));
-    let is_marked = answer.cache.as_deref() == Some(if ages.is_some() { "HIT" } else { "MISS" });
-    ensure!(has_port && has_age && is_marked, "{target} lacks the port {port} or the age {ages:?}: {answer:?}")
-        .map(|()| answer)
+/// The response has this port, and comes from the cache with an age in this range, or else from a server.
+async fn responds(client: &Client<'_>, target: &str, port: u64, ages: Option<[u64; 2]>) -> Checked<HttpResponse> {
+    let response = client.send(&format!("GET {target}"), Value::Null).await;
+    let has_port = response.body[0]["ServicePort"] == port || response.body["Nodes"][0]["Service"]["Port"] == port;
+    let has_age = ages
+        .map_or(response.age.is_none(), |[least, most]| response.age.is_some_and(|age| (least..=most).contains(&age)));
+    let is_marked = response.cache.as_deref() == Some(if ages.is_some() { "HIT" } else { "MISS" });
+    ensure!(has_port && has_age && is_marked, "{target} lacks the port {port} or the age {ages:?}: {response:?}")
+        .map(|()| response)
 }
 
 pub async fn cached_answers(t: &Testbed) -> Checked {
@@ -39,39 +39,40 @@ pub async fn cached_answers(t: &Testbed) -> Checked {
     let (server, agent, new) = (t.at("s1"), t.at("a1"), Some([0, 0]));
     register(t, 1).await?;
     let backup = server.backup().await?;
-    answers(&agent, WEB, 1, None).await?;
+    responds(&agent, WEB, 1, None).await?;
     register(t, 2).await?;
     t.sleep(5.0).await;
     for (control, age) in
         [("", new), ("max-age=1", new), ("max-age=0", None), ("no-cache", None), ("Must-Revalidate", None)]
     {
-        answers(&agent.cache_control(control), WEB, 2, age).await?;
+        responds(&agent.cache_control(control), WEB, 2, age).await?;
     }
     agent.cache_control("max-age=soon").refuses(&format!("GET {WEB}"), Value::Null, "Cache-Control").await?;
     agent.with("").shows(WEB, json!([])).await?;
     agent.shows(&format!("{WEB}&tag=none"), json!([])).await?;
 
     // A query waits in the cache, for a change or for its time.
-    let index = answers(&agent, WEB, 2, new).await?.index.unwrap();
+    let index = responds(&agent, WEB, 2, new).await?.index.unwrap();
     let (query, began) = (format!("{WEB}&index={index}&wait=4s"), t.now());
-    answers(&agent, &query, 2, new).await?;
+    responds(&agent, &query, 2, new).await?;
     let change = async |port| {
         t.sleep(1.0).await;
         register(t, port).await
     };
-    let (answer, changed) = join(answers(&agent, &query, 3, new), change(3)).await;
-    let (index, took) = (changed.and(answer)?.index.unwrap(), t.now().since(began).as_secs_f64());
+    let (response, changed) = join(responds(&agent, &query, 3, new), change(3)).await;
+    let (index, took) = (changed.and(response)?.index.unwrap(), t.now().since(began).as_secs_f64());
     ensure!((5.0..5.5).contains(&took), "two queries take {took} s")?;
     let query = format!("{WEB}&index={}&wait=50s", index << 8);
-    let (answer, restored) = join(agent.timed(&format!("GET {query}"), Value::Null), server.restore(&backup)).await;
-    restored.and(ensure!(answer.0.body[0]["ServicePort"] == 1 && answer.1 < 2.0, "after a restore: {answer:?}"))?;
-    answers(&agent, WEB, 1, new).await?;
+    let (response, restored) = join(agent.timed(&format!("GET {query}"), Value::Null), server.restore(&backup)).await;
+    restored
+        .and(ensure!(response.0.body[0]["ServicePort"] == 1 && response.1 < 2.0, "after a restore: {response:?}"))?;
+    responds(&agent, WEB, 1, new).await?;
     t.sleep(1.0).await;
 
-    // Other permissions wake a query. A refusal is not kept, and ends a cached answer.
+    // Other permissions wake a query. A refusal is not kept, and ends a cached response.
     let (token, delete) =
         server.create_token(r#"node_prefix "" { policy = "read" } service "web" { policy = "read" }"#).await?;
-    let index = answers(&agent.with(&token), WEB, 1, None).await?.index.unwrap();
+    let index = responds(&agent.with(&token), WEB, 1, None).await?.index.unwrap();
     let (query, reader) = (format!("GET {WEB}&index={index}&wait=9s"), agent.with(&token));
     let revoke = async {
         t.sleep(1.0).await;
@@ -83,15 +84,15 @@ pub async fn cached_answers(t: &Testbed) -> Checked {
     agent.with(&token).soon(1.0, &format!("GET {WEB}"), status(403)).await?;
     agent.expect(&format!("GET {QUERY}"), Value::Null, status(404)).await?;
 
-    // An answer without an index is read again every ten seconds, and ages meanwhile.
+    // A response without an index is read again every ten seconds, and ages meanwhile.
     server.expect("POST /v1/query", json!({"Name": "web", "Service": {"Service": "web"}}), status(200)).await?;
-    answers(&agent, QUERY, 1, None).await?;
+    responds(&agent, QUERY, 1, None).await?;
     change(4).await?;
     t.sleep(3.0).await;
-    answers(&agent, QUERY, 1, Some([4, 4])).await?;
-    answers(&agent.cache_control("max-age=3, stale-if-error=60"), QUERY, 4, None).await?;
+    responds(&agent, QUERY, 1, Some([4, 4])).await?;
+    responds(&agent.cache_control("max-age=3, stale-if-error=60"), QUERY, 4, None).await?;
     t.sleep(7.0).await;
-    answers(&agent, QUERY, 4, Some([0, 1])).await.map(drop)
+    responds(&agent, QUERY, 4, Some([0, 1])).await.map(drop)
 }
 
 pub async fn cache_without_servers(t: &Testbed) -> Checked {
@@ -99,7 +100,7 @@ pub async fn cache_without_servers(t: &Testbed) -> Checked {
     t.join("a1", &[]).await?;
     let (agent, line) = (t.at("a1"), format!("GET {WEB}"));
     register(t, 1).await?;
-    answers(&agent, WEB, 1, None).await?;
+    responds(&agent, WEB, 1, None).await?;
     for (port, is_cut) in [(1, true), (2, false)] {
         if is_cut {
             t.cut(&["a1"], &["s1"])
@@ -107,9 +108,9 @@ pub async fn cache_without_servers(t: &Testbed) -> Checked {
             t.stop("s1").await
         }
         t.sleep(4.0).await;
-        answers(&agent, WEB, port, Some([3, 5])).await?;
-        answers(&agent.cache_control("max-age=9"), WEB, port, Some([3, 5])).await?;
-        answers(&agent.cache_control("max-age=1, stale-if-error=60"), WEB, port, Some([5, 25])).await?;
+        responds(&agent, WEB, port, Some([3, 5])).await?;
+        responds(&agent.cache_control("max-age=9"), WEB, port, Some([3, 5])).await?;
+        responds(&agent.cache_control("max-age=1, stale-if-error=60"), WEB, port, Some([5, 25])).await?;
         for control in ["max-age=2", "max-age=2, stale-if-error=3"] {
             agent.cache_control(control).expect(&line, Value::Null, status(500)).await?;
         }
@@ -120,9 +121,9 @@ pub async fn cache_without_servers(t: &Testbed) -> Checked {
             t.start("s1", &[]).await?
         }
         t.sleep(20.0).await;
-        answers(&agent, WEB, port, Some([0, 0])).await?;
+        responds(&agent, WEB, port, Some([0, 0])).await?;
         register(t, port + 1).await?;
-        answers(&agent, WEB, port + 1, Some([0, 0])).await?;
+        responds(&agent, WEB, port + 1, Some([0, 0])).await?;
     }
     Ok(())
 }
@@ -132,27 +133,28 @@ pub async fn bounds_of_the_cache(t: &Testbed) -> Checked {
     t.join("a1", &[]).await?;
     let (server, agent, other) = (t.at("s1"), t.at("a1"), format!("{WEB}&other"));
     register(t, 1).await?;
-    // An answer that nobody asks for is kept for ten minutes.
-    answers(&agent, WEB, 1, None).await?;
-    answers(&agent, &other, 1, None).await?;
+    // A response that nobody asks for is kept for ten minutes.
+    responds(&agent, WEB, 1, None).await?;
+    responds(&agent, &other, 1, None).await?;
     t.sleep(590.0).await;
-    answers(&agent, WEB, 1, Some([0, 0])).await?;
+    responds(&agent, WEB, 1, Some([0, 0])).await?;
     t.sleep(90.0).await;
-    answers(&agent, WEB, 1, Some([0, 0])).await?;
-    answers(&agent, &other, 1, None).await?;
+    responds(&agent, WEB, 1, Some([0, 0])).await?;
+    responds(&agent, &other, 1, None).await?;
     for number in 0..999 {
         agent.get(&format!("{WEB}&number={number}")).await?;
         t.sleep(0.001).await;
     }
-    answers(&agent, &other, 1, Some([0, 0])).await?;
-    answers(&agent, WEB, 1, None).await?;
+    responds(&agent, &other, 1, Some([0, 0])).await?;
+    responds(&agent, WEB, 1, None).await?;
 
     for number in 0..19 {
         let instance = json!({"ID": number.to_string(), "Service": "large", "Tags": vec!["x".repeat(500); 450]});
         server.put("/v1/catalog/register", json!({"Node": "n", "Address": "a", "Service": instance})).await?;
     }
     for _ in 0..2 {
-        let (Answer { age, body, .. }, took) = agent.timed("GET /v1/catalog/service/large?cached", Value::Null).await;
+        let (HttpResponse { age, body, .. }, took) =
+            agent.timed("GET /v1/catalog/service/large?cached", Value::Null).await;
         ensure!(age.is_none() && list(&body).len() == 19 && took < 1.0, "a large answer has the age {age:?}")?;
     }
     Ok(())
@@ -179,20 +181,20 @@ pub async fn shared_queries(t: &Testbed) -> Checked {
             ensure!(waits == 2, "the queries of two tokens are {waits} at the server")
         };
         let queries = clients.iter().zip([0.0, 0.1, 0.2, 0.3]).map(|(client, delay)| query(client, index, delay));
-        let (answers, changed) = join(join_all(queries), change).await;
+        let (responses, changed) = join(join_all(queries), change).await;
         changed?;
-        let is_right = answers.iter().all(|(answer, took)| text(&answer.body) == value && *took < 1.1);
+        let is_right = responses.iter().all(|(response, took)| text(&response.body) == value && *took < 1.1);
         ensure!(
             is_right,
             "equal queries end after {:?}",
-            Vec::from_iter(answers.iter().map(|it| (it.0.status, it.1)))
+            Vec::from_iter(responses.iter().map(|it| (it.0.status, it.1)))
         )?;
     }
     // The time in the agent counts for the wait, and a client that has gone holds up nobody.
     let (index, idle) = (server.index("/v1/kv/a").await, t.stat("s1", "blocked_queries").await?);
     let took = join_all([0.0, 0.0, 2.0].map(|delay| query(&agent, index, delay))).await;
     ensure!(
-        took.iter().all(|(answer, took)| answer.status == 200 && (2.0..4.6).contains(took)),
+        took.iter().all(|(response, took)| response.status == 200 && (2.0..4.6).contains(took)),
         "waits of 4 s take {:?}",
         Vec::from_iter(took.iter().map(|it| it.1))
     )?;
@@ -221,33 +223,33 @@ pub async fn shared_queries_end_with_their_rights(t: &Testbed) -> Checked {
         t.sleep(1.0).await;
         server.put(&token, json!({"Policies": [{"ID": narrow}]})).await
     };
-    let (answers, changed) = join(join_all([0.0, 0.1, 0.2].map(query)), change).await;
+    let (responses, changed) = join(join_all([0.0, 0.1, 0.2].map(query)), change).await;
     changed?;
-    let ends = Vec::from_iter(answers.iter().map(|(answer, took)| (list(&answer.body).len(), *took)));
+    let ends = Vec::from_iter(responses.iter().map(|(response, took)| (list(&response.body).len(), *took)));
     ensure!(ends.iter().all(|(keys, took)| *keys == 1 && *took < 2.0), "keys and seconds of the queries: {ends:?}")
 }
 
-/// The first probe after a pause is answered before the cache has caught up, because its query needs a majority.
+/// The first probe after a pause is served before the cache has caught up, because its query needs a majority.
 pub async fn cache_after_a_pause(t: &Testbed) -> Checked {
     t.bootstrap(&THREE, &[]).await?;
     t.join("a1", &[]).await?;
     t.set_links(&THREE, &THREE, Link::Slow(Duration::from_millis(100)));
     let agent = t.at("a1");
     register(t, 1).await?;
-    answers(&agent, WEB, 1, None).await?;
+    responds(&agent, WEB, 1, None).await?;
     t.pause("a1", 15);
     register(t, 2).await?;
     register(t, 3).await?;
     for _ in 0..100 {
-        let Answer { body, age, .. } = agent.send(&format!("GET {WEB}"), Value::Null).await;
+        let HttpResponse { body, age, .. } = agent.send(&format!("GET {WEB}"), Value::Null).await;
         ensure!(body[0]["ServicePort"] == 3 || age > Some(10), "after a pause, {body} has the age {age:?}")?;
         t.sleep(0.02).await;
     }
-    answers(&agent, WEB, 3, Some([0, 0])).await?;
-    // An answer that has not changed is new again, too.
+    responds(&agent, WEB, 3, Some([0, 0])).await?;
+    // A response that has not changed is new again, too.
     t.pause("a1", 6);
     t.sleep(8.0).await;
-    answers(&agent, WEB, 3, Some([0, 0])).await.map(drop)
+    responds(&agent, WEB, 3, Some([0, 0])).await.map(drop)
 }
 
 pub async fn cache_of_another_datacenter(t: &Testbed) -> Checked {
@@ -258,12 +260,12 @@ pub async fn cache_of_another_datacenter(t: &Testbed) -> Checked {
     let row = |port: u16| json!({"Node": "n", "Address": "a", "Service": {"Service": "web", "Port": port}});
     t.at("t1").put("/v1/catalog/register", row(1)).await?;
     for client in [&server, &agent] {
-        answers(client, &remote, 1, None).await?;
+        responds(client, &remote, 1, None).await?;
     }
     t.destroy("t1").await;
     t.sleep(40.0).await;
     for client in [&server, &agent] {
-        answers(client, &remote, 1, Some([15, 40])).await?;
+        responds(client, &remote, 1, Some([15, 40])).await?;
     }
 
     server.put("/v1/agent/force-leave/t1.dc2?wan=1&prune", Value::Null).await?;

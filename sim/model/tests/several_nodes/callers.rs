@@ -38,8 +38,8 @@ pub async fn requests_beside_revocations(t: &Testbed) -> Checked {
         client.within(0.2, "POST /v3/kv/put", json!({"key": "aw=="}), status(200)).await?;
         let index = client.index("/v1/folder/content/a/quiet/").await;
         let line = format!("GET /v1/folder/content/a/quiet/?index={index}&since={index}&wait=1s");
-        let (answer, took) = client.timed(&line, Value::Null).await;
-        ensure!(took >= 1.0 && answer.body["Complete"] == false, "a quiet folder is {answer:?} after {took} s")
+        let (response, took) = client.timed(&line, Value::Null).await;
+        ensure!(took >= 1.0 && response.body["Complete"] == false, "a quiet folder is {response:?} after {took} s")
     };
     try_join(revoke, request).await?;
 

@@ -45,24 +45,24 @@ pub async fn lists_in_chunks(t: &Testbed) -> Checked {
             ("/v1/health/service/web?pretty&near=host", ""),
             ("/v1/query/q/execute", "/Nodes"),
         ] {
-            let answer = client.send(&format!("GET {target}"), Value::Null).await;
-            let entries = answer.body.pointer(list).and_then(Value::as_array).map_or(&[][..], |entries| entries);
+            let response = client.send(&format!("GET {target}"), Value::Null).await;
+            let entries = response.body.pointer(list).and_then(Value::as_array).map_or(&[][..], |entries| entries);
             let whole = entries.iter().filter(|entry| entry["Checks"][1]["Output"] == output).count();
-            let found = (answer.status, answer.filtered, entries.len(), whole);
+            let found = (response.status, response.filtered, entries.len(), whole);
             ensure!(found == (200, true, INSTANCES, INSTANCES), "{target} at {node}: {found:?}")?;
         }
-        let answer = client.send("GET /v1/kv/k/?recurse", Value::Null).await;
-        let found = (answer.filtered, answer.body.as_array().map(Vec::len));
+        let response = client.send("GET /v1/kv/k/?recurse", Value::Null).await;
+        let found = (response.filtered, response.body.as_array().map(Vec::len));
         ensure!(found == (true, Some(9)), "the keys at {node}: {found:?}")?;
     }
     let read = |verb: &str, key: &str| json!({"KV": {"Verb": verb, "Key": key}});
     let (client, tree) = (server.with(&token), read("get-tree", "k/"));
-    let answer = client.put("/v1/txn", json!([tree, read("get", "k/3"), tree])).await?;
-    let keys = answer["Results"].as_array().into_iter().flatten().filter_map(|it| it["KV"]["Key"].as_str());
+    let response = client.put("/v1/txn", json!([tree, read("get", "k/3"), tree])).await?;
+    let keys = response["Results"].as_array().into_iter().flatten().filter_map(|it| it["KV"]["Key"].as_str());
     let keys = String::from_iter(keys).replace("k/", "");
     ensure!(keys == "0123456783012345678", "a transaction reads the keys {keys}")?;
-    let answer = client.send("PUT /v1/txn", json!([tree, read("get", "k/missing")])).await;
-    ensure!(answer.status == 409 && answer.body["Errors"][0]["OpIndex"] == 1, "a failed read: {answer:?}")?;
+    let response = client.send("PUT /v1/txn", json!([tree, read("get", "k/missing")])).await;
+    ensure!(response.status == 409 && response.body["Errors"][0]["OpIndex"] == 1, "a failed read: {response:?}")?;
     let bytes = t.at("a1").metric("quorate_view_bytes").await?;
     ensure!(bytes == 0.0, "the agent keeps {bytes} bytes of a list that is too large for a view")
 }

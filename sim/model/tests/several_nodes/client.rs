@@ -1,11 +1,11 @@
-//! Requests to one node, and what their answers must be: now, soon, or for some time.
+//! Requests to one node, and what their responses must be: now, soon, or for some time.
 
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::LocalBoxFuture;
-use quorate_model::{Answer, Connection, Expected, Request, ok, status, text};
+use quorate_model::{Connection, Expected, HttpResponse, Request, ok, status, text};
 use serde_json::{Value, json};
 
 use crate::testbed::{MANAGEMENT, Testbed, ip};
@@ -47,7 +47,7 @@ impl<'a> Client<'a> {
         client
     }
 
-    fn exchange(&self, line: &str, body: Value, archive: Bytes) -> LocalBoxFuture<'a, (Answer, Bytes)> {
+    fn exchange(&self, line: &str, body: Value, archive: Bytes) -> LocalBoxFuture<'a, (HttpResponse, Bytes)> {
         let (method, target) = line.split_once(' ').expect("a line has two words");
         let mut request = self.template.clone();
         request.method = ["GET", "PUT", "POST", "DELETE"].into_iter().find(|own| *own == method).unwrap();
@@ -57,41 +57,41 @@ impl<'a> Client<'a> {
         Box::pin(async move { Connection::new(world).send(ports, &request, TIMEOUT).await.unwrap_or_default() })
     }
 
-    /// A string is sent as its bytes. The status is 0 if no answer comes.
-    pub async fn send(&self, line: &str, body: Value) -> Answer {
+    /// A string is sent as its bytes. The status is 0 if no response comes.
+    pub async fn send(&self, line: &str, body: Value) -> HttpResponse {
         self.exchange(line, body, Bytes::new()).await.0
     }
 
     /// The same, with the seconds that it took.
-    pub async fn timed(&self, line: &str, body: Value) -> (Answer, f64) {
+    pub async fn timed(&self, line: &str, body: Value) -> (HttpResponse, f64) {
         let sent = self.testbed.now();
         (self.send(line, body).await, self.testbed.now().since(sent).as_secs_f64())
     }
 
-    fn judge(&self, line: &str, answer: Answer, expected: &Expected) -> Checked<Value> {
+    fn judge(&self, line: &str, response: HttpResponse, expected: &Expected) -> Checked<Value> {
         let (node, Expected { status, body, .. }, now) = (self.node, expected, self.testbed.now().0 / 1_000_000);
-        let (wanted, found) = (body.as_ref().map(Value::to_string).unwrap_or_default(), answer.body.to_string());
+        let (wanted, found) = (body.as_ref().map(Value::to_string).unwrap_or_default(), response.body.to_string());
         let reason = format!(
             "at {now} ms, {node} answers {line} with {} {found:.3000}\n  not {status} {wanted:.900}",
-            answer.status
+            response.status
         );
-        if expected.explains(&answer) { Ok(answer.body) } else { Err(reason) }
+        if expected.explains(&response) { Ok(response.body) } else { Err(reason) }
     }
 
     pub async fn expect(&self, line: &str, body: Value, expected: Expected) -> Checked<Value> {
         self.judge(line, self.send(line, body).await, &expected)
     }
 
-    /// The answer must also come within so many seconds.
+    /// The response must also come within so many seconds.
     pub async fn within(&self, seconds: f64, line: &str, body: Value, expected: Expected) -> Checked<Value> {
-        let (answer, took) = self.timed(line, body).await;
+        let (response, took) = self.timed(line, body).await;
         ensure!(took <= seconds, "{} takes {took} s for {line}", self.node)?;
-        self.judge(line, answer, &expected)
+        self.judge(line, response, &expected)
     }
 
     /// The request is refused with a text that contains these words.
     pub async fn refuses(&self, line: &str, body: Value, words: &str) -> Checked {
-        let Answer { status, body, .. } = self.send(line, body).await;
+        let HttpResponse { status, body, .. } = self.send(line, body).await;
         let is_refused = status >= 400 && body.to_string().contains(words);
         ensure!(
             is_refused,
@@ -105,7 +105,7 @@ impl<'a> Client<'a> {
         self.expect(&format!("GET {target}"), Value::Null, status(200)).await
     }
 
-    pub async fn get_bytes(&self, target: &str) -> (Answer, Bytes) {
+    pub async fn get_bytes(&self, target: &str) -> (HttpResponse, Bytes) {
         self.exchange(&format!("GET {target}"), Value::Null, Bytes::new()).await
     }
 
@@ -130,7 +130,7 @@ impl<'a> Client<'a> {
         self.send(&format!("GET {target}"), Value::Null).await.index.unwrap_or_default()
     }
 
-    /// Repeats a request until it has this answer.
+    /// Repeats a request until it has this response.
     pub async fn soon(&self, seconds: f64, line: &str, expected: Expected) -> Checked<Value> {
         let deadline = self.testbed.now() + Duration::from_secs_f64(seconds);
         let pause = Duration::from_secs_f64(POLL.max(seconds / 40.0));
@@ -145,7 +145,7 @@ impl<'a> Client<'a> {
         }
     }
 
-    /// A request has this answer all the time.
+    /// A request has this response all the time.
     pub async fn stays(&self, seconds: f64, line: &str, expected: Expected) -> Checked {
         let end = self.testbed.now() + Duration::from_secs_f64(seconds);
         while self.testbed.now() < end {
@@ -169,11 +169,11 @@ impl<'a> Client<'a> {
     }
 
     pub async fn backup(&self) -> Checked<Bytes> {
-        let (answer, archive) = self.exchange("GET /v1/snapshot", Value::Null, Bytes::new()).await;
-        self.judge("GET /v1/snapshot", answer, &status(200)).map(|_| archive)
+        let (response, archive) = self.exchange("GET /v1/snapshot", Value::Null, Bytes::new()).await;
+        self.judge("GET /v1/snapshot", response, &status(200)).map(|_| archive)
     }
 
-    pub async fn try_restore(&self, archive: &Bytes) -> Answer {
+    pub async fn try_restore(&self, archive: &Bytes) -> HttpResponse {
         self.exchange("PUT /v1/snapshot", Value::Null, archive.clone()).await.0
     }
 

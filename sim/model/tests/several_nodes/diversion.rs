@@ -117,9 +117,9 @@ async fn resolves(t: &Testbed, node: &str) -> Checked {
     let question = b"\0\x01\0\0\0\x01\0\0\0\0\0\0\x02db\x04node\x06consul\0\0\x01\0\x01";
     let mut stream = connect(t, node, 8600).await;
     stream.write_all(&[&[0, question.len() as u8], &question[..]].concat()).await.unwrap();
-    let mut answer = vec![0; stream.read_u16().await.unwrap().into()];
-    stream.read_exact(&mut answer).await.unwrap();
-    ensure!(answer.windows(4).any(|bytes| bytes == [10, 9, 8, 7]), "the DNS of {node} does not know the node")
+    let mut response = vec![0; stream.read_u16().await.unwrap().into()];
+    stream.read_exact(&mut response).await.unwrap();
+    ensure!(response.windows(4).any(|bytes| bytes == [10, 9, 8, 7]), "the DNS of {node} does not know the node")
 }
 
 async fn register(t: &Testbed, server: &'static str) -> Checked {

@@ -32,17 +32,17 @@ pub async fn conditional_writes_at_all_servers(t: &Testbed) -> Checked {
     for (path, body) in objects {
         let read = if path.contains("/rule/") { "/v1/folder/rules?prefix=app/" } else { &path };
         let etag = async || {
-            let answer = admin.send(&format!("GET {read}"), Value::Null).await;
-            answer.etag.ok_or(format!("{read} has no ETag"))
+            let response = admin.send(&format!("GET {read}"), Value::Null).await;
+            response.etag.ok_or(format!("{read} has no ETag"))
         };
         let seen = etag().await?;
         let line = format!("PUT {path}etag={seen}");
         let clients = THREE.map(|server| t.at(server));
-        let answers =
+        let responses =
             join_all(clients.iter().enumerate().map(|(number, client)| client.send(&line, body(number)))).await;
-        let mut statuses = Vec::from_iter(answers.iter().map(|answer| answer.status));
+        let mut statuses = Vec::from_iter(responses.iter().map(|response| response.status));
         statuses.sort_unstable();
-        ensure!(statuses == [200, 409, 409], "{line} gets {answers:?}")?;
+        ensure!(statuses == [200, 409, 409], "{line} gets {responses:?}")?;
         admin.expect(&format!("DELETE {path}etag={seen}"), Value::Null, status(409)).await?;
         admin.expect(&format!("DELETE {path}etag={}", etag().await?), Value::Null, ok(json!(true))).await?;
     }

@@ -37,8 +37,9 @@ impl Cluster<'_> {
     }
 
     async fn reads_nothing(&self, node: &'static str, datacenter: &str) -> Checked {
-        let answer = self.at(node).send(&format!("GET /v1/catalog/services?stale&dc={datacenter}"), Value::Null).await;
-        ensure!(answer.status != 200, "{node} reads in {datacenter}")
+        let response =
+            self.at(node).send(&format!("GET /v1/catalog/services?stale&dc={datacenter}"), Value::Null).await;
+        ensure!(response.status != 200, "{node} reads in {datacenter}")
     }
 
     /// The WAN pool has these servers, and no others.

@@ -44,7 +44,7 @@ pub async fn drill_gets_nobody_until_it_is_declared(t: &Testbed) -> Checked {
     cluster.is_with_original("a1").await?;
     cluster.at("t1").soon(40.0, REMOTE_MARK, status(404)).await?;
 
-    // Not even a declaration behind a cut takes them from a cluster that answers.
+    // Not even a declaration behind a cut takes them from a cluster that responds.
     drill.at("s7").refuses(&format!("PUT {SUCCESSOR}"), Value::Null, "still serves").await?;
     t.cut(&["s1"], &["s7"]);
     let called = ok(json!({"Declared": true, "Datacenters": ["dc2"]}));

@@ -57,8 +57,8 @@ pub async fn requests_leave_a_bad_server(t: &Testbed) -> Checked {
                 agent.put("/v1/agent/service/register", json!({"Name": "web", "Port": round + 1})).await?;
                 agent.soon(3.0, "GET /v1/catalog/service/web", ok(json!([{"ServicePort": round + 1}]))).await
             };
-            let (answers, synced) = join(join_all(sent), service).await;
-            answers.into_iter().chain([synced]).collect::<Checked<Vec<_>>>()?;
+            let (responses, synced) = join(join_all(sent), service).await;
+            responses.into_iter().chain([synced]).collect::<Checked<Vec<_>>>()?;
             // Later requests do not try it first.
             agent
                 .within(0.1, "PUT /v1/config", json!({"Kind": "service-defaults", "Name": "web"}), status(200))
@@ -174,7 +174,7 @@ pub async fn relayed_requests(t: &Testbed) -> Checked {
     client.within(0.5, "GET /v1/kv/a", Value::Null, ok(json!([{"Flags": 1}]))).await?;
     let cached = client.send("GET /v1/catalog/services?cached", Value::Null).await;
     ensure!(cached.cache.as_deref() == Some("MISS"), "a relayed answer has no X-Cache")?;
-    // If no other server is better off, it answers itself.
+    // If no other server is better off, it responds itself.
     t.cut(&[follower], &[other]);
     t.sleep(3.0).await;
     client.within(0.5, "GET /v1/kv/a?stale", Value::Null, ok(json!([{"Flags": 0}]))).await?;
@@ -208,7 +208,7 @@ pub async fn relayed_waits(t: &Testbed) -> Checked {
             let (waits, changed) = join(join_all(["a?", "b?", "a?stale&"].map(wait)), change).await;
             t.heal();
             t.sleep(15.0).await;
-            let seen = Vec::from_iter(waits.iter().map(|(answer, took)| (answer.body[0]["Flags"] == flags, *took)));
+            let seen = Vec::from_iter(waits.iter().map(|(response, took)| (response.body[0]["Flags"] == flags, *took)));
             let right = [(true, 1.0..7.0), (false, 16.0..17.5), (false, 16.0..17.5)];
             let is_right = seen.iter().zip(right).all(|(seen, right)| seen.0 == right.0 && right.1.contains(&seen.1));
             changed?;

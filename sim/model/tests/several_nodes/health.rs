@@ -19,13 +19,13 @@ async fn start(t: &Testbed) -> Checked {
     t.join("a1", &[DEFAULT_DENY, AGENT_TOKEN]).await
 }
 
-/// No answer of a blocking query has an instance, for some seconds.
+/// No response of a blocking query has an instance, for some seconds.
 async fn never_passes(t: &Testbed) -> Checked {
     let (mut index, end) = (0, t.now() + std::time::Duration::from_secs(6));
     while t.now() < end {
-        let answer = t.at("s1").send(&format!("GET {PASSING}&index={index}&wait=1s"), Value::Null).await;
-        ensure!(list(&answer.body).is_empty(), "an instance in maintenance passes: {answer:?}")?;
-        index = answer.index.unwrap_or(0);
+        let response = t.at("s1").send(&format!("GET {PASSING}&index={index}&wait=1s"), Value::Null).await;
+        ensure!(list(&response.body).is_empty(), "an instance in maintenance passes: {response:?}")?;
+        index = response.index.unwrap_or(0);
     }
     Ok(())
 }

@@ -55,9 +55,9 @@ async fn beside_deletion(t: &Testbed, server: &'static str, meanwhile: impl Futu
     let term = t.at(server).metric("quorate_raft_term").await?;
     let client = t.at(server);
     let deletion = client.timed("DELETE /v1/kv/a/?recurse", Value::Null);
-    let ((answer, seconds), checked) = join(deletion, after(t, 0.2, Box::pin(meanwhile))).await;
+    let ((response, seconds), checked) = join(deletion, after(t, 0.2, Box::pin(meanwhile))).await;
     checked?;
-    ensure!(answer.status == 200 && seconds >= APPLY_TIME.as_secs_f64(), "{} after {seconds} s", answer.status)?;
+    ensure!(response.status == 200 && seconds >= APPLY_TIME.as_secs_f64(), "{} after {seconds} s", response.status)?;
     let slow = client.metric(r#"quorate_raft_lag_cause{cause="slow_writes"}"#).await?;
     ensure!(slow + client.metric("quorate_raft_lags").await? == 0.0, "the server lags")?;
     ensure!(t.at(server).metric("quorate_raft_term").await? == term, "there was an election")
@@ -104,9 +104,9 @@ pub async fn renewal_that_waits_for_a_heavy_entry(t: &Testbed) -> Checked {
     let txn = json!([{"Session": {"Verb": "delete", "Session": {"ID": id}}}, {"KV": {"Verb": "get", "Key": "none"}}]);
     let waiting = async {
         let renewal = after(t, 3.0, client.timed(&renew, Value::Null));
-        let (rolled_back, (answer, seconds)) = join(client.expect("PUT /v1/txn", txn, status(409)), renewal).await;
+        let (rolled_back, (response, seconds)) = join(client.expect("PUT /v1/txn", txn, status(409)), renewal).await;
         rolled_back?;
-        ensure!(answer.status == 200 && seconds > 3.0, "the renewal gets {} after {seconds} s", answer.status)
+        ensure!(response.status == 200 && seconds > 3.0, "the renewal gets {} after {seconds} s", response.status)
     };
     beside_deletion(t, leader, waiting).await
 }

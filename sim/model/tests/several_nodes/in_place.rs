@@ -63,11 +63,11 @@ async fn has_no_problems(t: &Testbed) -> Checked {
     ensure!(is_healthy, "{diagnosis}")
 }
 
-/// The host gets no answer, and no place in the catalog or in Raft.
+/// The host gets no response, and no place in the catalog or in Raft.
 async fn is_out(t: &Testbed, host: &'static str) -> Checked {
     t.sleep(10.0).await;
-    let answer = t.at(host).send(READ, Value::Null).await;
-    ensure!(answer.status >= 400, "{host} answers with {}", answer.status)?;
+    let response = t.at(host).send(READ, Value::Null).await;
+    ensure!(response.status >= 400, "{host} answers with {}", response.status)?;
     for list in ["/v1/catalog/nodes", "/v1/operator/raft/configuration"] {
         let found = t.at("s1").get(list).await?.to_string();
         ensure!(!found.contains(&format!("{host:?}")), "{list} has {host}: {found}")?;

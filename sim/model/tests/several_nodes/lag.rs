@@ -219,8 +219,8 @@ pub async fn server_without_a_leader(t: &Testbed) -> Checked {
     {
         server.with(token).expect(line, Value::Null, status(500)).await?;
     }
-    let answer = server.send("GET /v1/kv/a?stale", Value::Null).await;
-    ensure!(answer.last_contact > Some(Duration::from_secs(20)), "without a leader: {answer:?}")?;
+    let response = server.send("GET /v1/kv/a?stale", Value::Null).await;
+    ensure!(response.last_contact > Some(Duration::from_secs(20)), "without a leader: {response:?}")?;
 
     // After its start it may lack entries of its own log, so it calls no token unknown.
     t.kill("s1").await;

@@ -95,7 +95,7 @@ async fn expect_handover(
     verdict(join_all(holders.into_iter().zip(rivals).map(column)).await)
 }
 
-/// Renewals keep a lock. The last one follows another so closely that a server may answer it alone, and then dies.
+/// Renewals keep a lock. The last one follows another so closely that a server may serve it alone, and then dies.
 pub async fn lease_at_a_server_that_dies(t: &Testbed) -> Checked {
     t.bootstrap(&THREE, &SETTINGS).await?;
     let [leader, follower, _] = t.roles().await?;
@@ -242,7 +242,7 @@ pub async fn kubernetes_after_a_rebuild(t: &Testbed) -> Checked {
     create("events/default/b", 1, 0.5).await?;
     grant(3, 90).await?;
     let lock = client.timed("POST /v3/lock/lock", json!({"name": base64("job"), "lease": 3}));
-    let (entry, (answer, took)) = futures_util::future::join(create("masterleases/b", 3, 62.0), lock).await;
+    let (entry, (response, took)) = futures_util::future::join(create("masterleases/b", 3, 62.0), lock).await;
     entry?;
-    ensure!(answer.status == 200 && (59.0..62.0).contains(&took), "a lock gets {answer:?} after {took} s")
+    ensure!(response.status == 200 && (59.0..62.0).contains(&took), "a lock gets {response:?} after {took} s")
 }

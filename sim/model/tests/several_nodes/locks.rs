@@ -37,8 +37,8 @@ pub async fn queue_of_a_lock(t: &Testbed) -> Checked {
         t.at(node).timed(&line, Value::Null).await
     };
     client.expect(&lock(holder, 0), Value::Null, status(200)).await?;
-    let (answer, took) = after(0.0, slow, lock(last, 2)).await;
-    ensure!(answer.status == LOCKED && (2.0..2.4).contains(&took), "a wait of 2 s: {answer:?} after {took} s")?;
+    let (response, took) = after(0.0, slow, lock(last, 2)).await;
+    ensure!(response.status == LOCKED && (2.0..2.4).contains(&took), "a wait of 2 s: {response:?} after {took} s")?;
 
     // A client that hangs up loses its place, unless it has asked again. One whose server stops keeps it.
     let hang_up = async |delay, id| t.world.timeout(Duration::from_secs(1), after(delay, leader, lock(id, 60))).await;
@@ -60,9 +60,9 @@ pub async fn queue_of_a_lock(t: &Testbed) -> Checked {
         }
         Ok::<_, String>(())
     };
-    let (answers, done) = join(waits, operator).await;
-    let statuses = Vec::from_iter(answers.iter().map(|(answer, _)| answer.status));
-    done.and(ensure!(statuses == [200, 500, 500, 200], "the waits end with {answers:?}"))?;
+    let (responses, done) = join(waits, operator).await;
+    let statuses = Vec::from_iter(responses.iter().map(|(response, _)| response.status));
+    done.and(ensure!(statuses == [200, 500, 500, 200], "the waits end with {responses:?}"))?;
     t.is_at_rest(leader, 2.0).await
 }
 
@@ -107,7 +107,7 @@ pub async fn leases_and_leaders(t: &Testbed) -> Checked {
     client.stays(8.0, "GET /v1/health/state/critical", ok(json!([]))).await
 }
 
-/// A session from another datacenter only borrows the name of the server that has answered.
+/// A session from another datacenter only borrows the name of the server that has responded.
 pub async fn remote_sessions(t: &Testbed) -> Checked {
     t.bootstrap(&["s1"], &[WAN]).await?;
     t.bootstrap(&["t1"], &[]).await?;

@@ -33,8 +33,8 @@ async fn pace(t: &Testbed, server: &'static str, (method, name): (&'static str, 
     for number in 0..count {
         request.body = if method == "PUT" { number.to_string().into() } else { Value::Null };
         let ports = [SocketAddr::new(ip(server), 8500); 2];
-        let answer = connection.send(ports, &request, Duration::from_secs(5)).await.unwrap_or_default().0;
-        ensure!(answer.status == 200, "{method} {name} has the status {}", answer.status)?;
+        let response = connection.send(ports, &request, Duration::from_secs(5)).await.unwrap_or_default().0;
+        ensure!(response.status == 200, "{method} {name} has the status {}", response.status)?;
         t.sleep(1.0 / f64::from(RATE)).await;
     }
     Ok(())
@@ -73,7 +73,7 @@ fn at_most(what: &str, cost: Cost, most: Cost) -> Checked {
 /// The figures include the background work of their time.
 pub async fn lone_requests(t: &Testbed) -> Checked {
     t.bootstrap(&THREE, &[]).await?;
-    // Followers that always answer at the same moment would both be needed.
+    // Followers that always respond at the same moment would both be needed.
     let [leader, first, second] = t.roles().await?;
     t.set_links(&[second], &[leader], Link::Slow(Duration::from_millis(1)));
     let write = cost_of(t, "write", ("PUT", "/v1/kv/a")).await?;

@@ -1,6 +1,6 @@
-//! What only happens between nodes, or with a rare setting: one fault at a time, and an exact answer to each request.
+//! What only happens between nodes, or with a rare setting: one fault at a time, and an exact response to each request.
 //!
-//! The simulator's faults overlap, so its checkers must excuse much. Here nothing excuses a late or wrong answer.
+//! The simulator's faults overlap, so its checkers must excuse much. Here nothing excuses a late or wrong response.
 //! `MODEL_SEEDS=100..200 cargo test --test several_nodes` tries other seeds.
 //!
 //! Real nodes run in memory, with a clock that skips ahead whenever all nodes are waiting. Most cases follow a fixed
@@ -65,7 +65,7 @@ use self::testbed::Testbed;
 /// Of a case, in virtual time.
 const TIMEOUT: Duration = Duration::from_secs(1_200);
 
-/// The error is the first answer that is wrong.
+/// The error is the first response that is wrong.
 type Checked<T = ()> = Result<T, String>;
 
 macro_rules! ensure {

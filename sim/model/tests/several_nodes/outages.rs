@@ -38,11 +38,11 @@ async fn failure(t: &Testbed, node: &'static str, query: &str) -> Checked<Option
     let (client, began, mut index) = (t.at(node), t.now(), 0);
     let elapsed = || t.now().since(began).as_secs_f64() - CALM;
     while elapsed() < 25.0 {
-        let answer = client.send(&format!("GET {query}&index={index}&wait=28s"), Value::Null).await;
-        match answer.status {
-            200 | 404 => index = answer.index.unwrap_or_default(),
+        let response = client.send(&format!("GET {query}&index={index}&wait=28s"), Value::Null).await;
+        match response.status {
+            200 | 404 => index = response.index.unwrap_or_default(),
             500 => return Ok(Some(elapsed())),
-            _ => return Err(format!("{node} answers {query} with {answer:?}")),
+            _ => return Err(format!("{node} answers {query} with {response:?}")),
         }
     }
     Ok(None)

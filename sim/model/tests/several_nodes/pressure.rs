@@ -256,9 +256,12 @@ pub async fn restore_that_a_full_leader_refuses(t: &Testbed) -> Checked {
     let backup = t.at(follower).backup().await?;
     fill(t, leader, 97).await;
     let began = t.now();
-    let answer = t.at(follower).try_restore(&backup).await;
+    let response = t.at(follower).try_restore(&backup).await;
     let took = t.now().since(began);
-    ensure!(format!("{answer:?}").contains("nothing was restored") && took.as_secs() < 2, "{answer:?} after {took:?}")?;
+    ensure!(
+        format!("{response:?}").contains("nothing was restored") && took.as_secs() < 2,
+        "{response:?} after {took:?}"
+    )?;
     fill(t, leader, 10).await;
     t.at(follower).restore(&backup).await
 }

@@ -91,8 +91,8 @@ pub async fn a_feature_of_a_newer_version_is_named(t: &Testbed) -> Checked {
     t.set_version("s1", OLDEST_RUNNING_FORMAT);
     t.bootstrap(&["s1"], &[]).await?;
     finds(t, "s1", 1, &[]).await?;
-    let answer = t.at("s1").try_restore(&backup).await;
-    ensure!(answer.status == 400, "a backup of a newer version is answered {answer:?}")?;
+    let response = t.at("s1").try_restore(&backup).await;
+    ensure!(response.status == 400, "a backup of a newer version is answered {response:?}")?;
     finds(t, "s1", 1, &["s1 upgrade_unfinished"]).await
 }
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join;
-use quorate_model::{Answer, list, number, ok, status};
+use quorate_model::{HttpResponse, list, number, ok, status};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -190,7 +190,7 @@ pub async fn restore_and_other_features(t: &Testbed) -> Checked {
 }
 
 /// The third of [`Testbed::roles`] restores, and dies after some entries. With a slow link, each takes a tenth of a second.
-pub async fn interrupt(t: &Testbed, backup: &Bytes, entries: u64) -> Checked<Answer> {
+pub async fn interrupt(t: &Testbed, backup: &Bytes, entries: u64) -> Checked<HttpResponse> {
     let [leader, _, restorer] = t.roles().await?;
     t.set_links(&[restorer], &[leader], Link::Slow(Duration::from_millis(100)));
     let kill = async {
@@ -201,8 +201,8 @@ pub async fn interrupt(t: &Testbed, backup: &Bytes, entries: u64) -> Checked<Ans
         t.sleep(0.1).await;
         Ok::<_, String>(())
     };
-    let (answer, killed) = join(t.at(restorer).try_restore(backup), kill).await;
-    killed.map(|()| answer)
+    let (response, killed) = join(t.at(restorer).try_restore(backup), kill).await;
+    killed.map(|()| response)
 }
 
 async fn await_entries(t: &Testbed, leader: &'static str, count: u64) -> Checked {
@@ -222,7 +222,7 @@ pub async fn interrupted_restore(t: &Testbed) -> Checked {
     for entries in [3, 7, 10] {
         let id = session(&client, json!({"TTL": "600s", "NodeChecks": []})).await?;
         client.delete("/v1/kv/large/0").await?;
-        let answer = interrupt(t, &backup, entries).await?;
+        let response = interrupt(t, &backup, entries).await?;
         t.join(restorer, &[]).await?;
         t.sleep(4.0).await;
         let keys = list(&client.get("/v1/kv/large/?keys").await?).len();
@@ -231,7 +231,7 @@ pub async fn interrupted_restore(t: &Testbed) -> Checked {
             [(5, 200), (6, 404)].contains(&(keys, renewal)),
             "after {entries} entries: {keys} keys, and a renewal gets {renewal}"
         )?;
-        outcomes.push((answer.status, keys));
+        outcomes.push((response.status, keys));
     }
     ensure!(outcomes[0] == (0, 5) && outcomes[2] == (200, 6), "the restores end with {outcomes:?}")?;
 

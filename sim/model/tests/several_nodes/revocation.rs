@@ -44,7 +44,7 @@ impl<'a> Cluster<'a> {
         ensure!(servers == expected, "{at} has the servers {servers:?}")
     }
 
-    /// No answer of these hosts names the revoked one.
+    /// No response of these hosts names the revoked one.
     async fn have_forgotten(&self, hosts: &[&'static str], revoked: &str) -> Checked {
         for host in hosts {
             for (path, field) in [("/v1/agent/members", "Name"), ("/v1/catalog/nodes", "Node")] {
@@ -56,8 +56,8 @@ impl<'a> Cluster<'a> {
     }
 
     async fn lacks_later_key(&self, host: &'static str) -> Checked {
-        let answer = self.at(host).send("GET /v1/kv/later?stale", Value::Null).await;
-        ensure!(answer.status != 200, "{host} has a key that was written after its revocation")
+        let response = self.at(host).send("GET /v1/kv/later?stale", Value::Null).await;
+        ensure!(response.status != 200, "{host} has a key that was written after its revocation")
     }
 }
 
@@ -149,8 +149,8 @@ pub async fn revoked_client_loses_its_services_and_gets_no_key(t: &Testbed) -> C
     t.sleep(90.0).await;
     cluster.have_forgotten(&["s1", "a2"], "a1").await?;
     ensure!(keys("a1").await == before.0 && keys("a2").await != before.1, "the new key has the wrong receivers")?;
-    let answer = cluster.at("a1").send(READ, Value::Null).await;
-    ensure!(answer.status != 200, "it still forwards requests")
+    let response = cluster.at("a1").send(READ, Value::Null).await;
+    ensure!(response.status != 200, "it still forwards requests")
 }
 
 pub async fn revocation_that_would_cost_the_quorum(t: &Testbed) -> Checked {
@@ -171,9 +171,9 @@ pub async fn revocation_that_would_cost_the_quorum(t: &Testbed) -> Checked {
 pub async fn revocations_of_all_servers_at_once(t: &Testbed) -> Checked {
     let cluster = Cluster::with_hosts(t, &["s2", "s3"]).await?;
     let revoke = async |(at, host)| cluster.at(at).send(&format!("DELETE /v1/operator/host/{host}"), Value::Null).await;
-    let answers = join_all([("s1", "s2"), ("s2", "s3"), ("s3", "s1")].map(revoke)).await;
-    let conflicts = answers.iter().filter(|answer| answer.status == 409).count();
-    ensure!(conflicts == 2, "{:?}", Vec::from_iter(answers.iter().map(|answer| answer.status)))
+    let responses = join_all([("s1", "s2"), ("s2", "s3"), ("s3", "s1")].map(revoke)).await;
+    let conflicts = responses.iter().filter(|response| response.status == 409).count();
+    ensure!(conflicts == 2, "{:?}", Vec::from_iter(responses.iter().map(|response| response.status)))
 }
 
 pub async fn hosts_that_missed_new_servers(t: &Testbed) -> Checked {
@@ -237,8 +237,8 @@ pub async fn revoked_server_takes_over_no_agent(t: &Testbed) -> Checked {
         cluster.declare("s3").await?;
         t.start("a1", &[&only_s3]).await?;
         t.sleep(100.0).await;
-        let answer = cluster.at("a1").send(READ, Value::Null).await;
-        ensure!(answer.status != 200, "the agent follows the thief (rebuilt: {is_rebuilt})")?;
+        let response = cluster.at("a1").send(READ, Value::Null).await;
+        ensure!(response.status != 200, "the agent follows the thief (rebuilt: {is_rebuilt})")?;
     }
     t.heal();
     cluster.at("a1").soon(90.0, READ, status(200)).await.map(drop)

@@ -67,7 +67,7 @@ pub async fn down_policies(t: &Testbed) -> Checked {
             works(&copy, token, is_allowed).await.map_err(|reason| format!("with {policy} {more}: {reason}"))?;
         }
         if !permissions[1] {
-            // An empty answer would look like the truth.
+            // An empty response would look like the truth.
             for (line, code) in [("GET /v1/kv/?recurse", 403), ("GET /v1/catalog/nodes", 403), ("GET /v1/watch", 500)] {
                 copy.with(&unused).expect(line, Value::Null, status(code)).await?;
             }
@@ -336,7 +336,7 @@ pub async fn request_during_a_promotion(t: &Testbed) -> Checked {
     transferred.and(read).map(drop)
 }
 
-/// A secondary datacenter that is rebuilt from its backup has a copy, also before its primary answers.
+/// A secondary datacenter that is rebuilt from its backup has a copy, also before its primary responds.
 pub async fn rebuilt_secondary(t: &Testbed) -> Checked {
     let (source, deny) = (primary(t).await?, r#"acl { down_policy = "deny" }"#);
     let (token, target) = source.create_token(KEYS).await?;
@@ -416,8 +416,8 @@ pub async fn turning_access_control_on(t: &Testbed) -> Checked {
         let (woken, read) = join(woken, join_all(reads.map(repeat))).await;
         read.into_iter().chain([woken.map(drop)]).collect()
     };
-    let (answers, started) = join(join_all(["t1", "t2"].map(requests)), t.start("t3", &[DEFAULT_DENY])).await;
-    answers.into_iter().chain([started]).collect()
+    let (responses, started) = join(join_all(["t1", "t2"].map(requests)), t.start("t3", &[DEFAULT_DENY])).await;
+    responses.into_iter().chain([started]).collect()
 }
 
 /// A client agent shows no empty list in place of a denial by the down policy, and that denial ends with the outage.

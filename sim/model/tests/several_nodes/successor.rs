@@ -1,4 +1,4 @@
-//! A recovered server gets no host while the original cluster answers. A true recovery gets all client agents.
+//! A recovered server gets no host while the original cluster responds. A true recovery gets all client agents.
 
 use quorate_model::status;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ pub async fn recovered_copy_takes_no_agent_of_a_running_cluster(t: &Testbed) -> 
     t.sleep(80.0).await;
     cluster.is_with_original("a1").await?;
 
-    // Servers without a quorum still answer.
+    // Servers without a quorum still respond.
     t.kill("s2").await;
     t.start("a1", &[]).await?;
     t.sleep(90.0).await;

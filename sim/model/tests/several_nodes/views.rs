@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::{join, join_all, join3};
-use quorate_model::{Answer, list, status, text};
+use quorate_model::{HttpResponse, list, status, text};
 use quorate_testkit::machine::Link;
 use serde_json::{Value, json};
 
@@ -37,11 +37,11 @@ async fn set_port(server: &Client<'_>, port: u64) -> Checked {
     server.put("/v1/catalog/register", instance(0, port)).await.map(drop)
 }
 
-fn port(answer: &Answer) -> u64 {
-    answer.body[0]["Service"]["Port"].as_u64().unwrap_or(0)
+fn port(response: &HttpResponse) -> u64 {
+    response.body[0]["Service"]["Port"].as_u64().unwrap_or(0)
 }
 
-async fn watch(client: &Client<'_>, index: u64, seconds: u64) -> (Answer, f64) {
+async fn watch(client: &Client<'_>, index: u64, seconds: u64) -> (HttpResponse, f64) {
     client.timed(&format!("GET {WEB}index={index}&wait={seconds}s"), Value::Null).await
 }
 
@@ -74,11 +74,12 @@ pub async fn views_have_the_bytes_of_servers(t: &Testbed) -> Checked {
             // With `near`, a server encodes the list as a whole.
             let (whole, expected) = server.with(token).get_bytes(&format!("{target}&near=")).await;
             for node in ["a1", "s1"] {
-                let (answer, bytes) = t.at(node).with(token).get_bytes(&format!("{target}&index=1&wait=1ms")).await;
-                let has_head = (answer.status, answer.index, answer.filtered) == (200, whole.index, whole.filtered);
+                let (response, bytes) = t.at(node).with(token).get_bytes(&format!("{target}&index=1&wait=1ms")).await;
+                let has_head =
+                    (response.status, response.index, response.filtered) == (200, whole.index, whole.filtered);
                 ensure!(
                     has_head && bytes == expected && !bytes.is_empty(),
-                    "{target} at {node}: {answer:?}, not {whole:?}"
+                    "{target} at {node}: {response:?}, not {whole:?}"
                 )?;
             }
         }
@@ -136,9 +137,9 @@ pub async fn watchers_share_a_delta(t: &Testbed) -> Checked {
             let waits = t.stat("s1", "blocked_queries").await? - idle;
             set_port(&server, new).await.and(ensure!(waits == 1, "{waits} queries wait at the server"))
         });
-        let (answers, changed) = join(join_all(queries), change).await;
+        let (responses, changed) = join(join_all(queries), change).await;
         changed?;
-        ensure!(answers.iter().all(|(it, took)| port(it) == new && *took < 2.0), "a watcher lacks the port {new}")?;
+        ensure!(responses.iter().all(|(it, took)| port(it) == new && *took < 2.0), "a watcher lacks the port {new}")?;
         // The token of this read is new, too.
         ensure!(list(&agent.get(WEB).await?).len() == MANY, "a read lacks instances")?;
         let requests = agent.metric("quorate_forwarded_requests_total").await? - requests;
@@ -168,8 +169,8 @@ pub async fn watchers_of_unchanged_rows(t: &Testbed) -> Checked {
         after(t, 1.0, set_port(&server, 2)).await?;
         after(t, 1.0, set_port(&server, 3)).await
     };
-    let ((answer, took), changed) = join(agent.timed(&first, Value::Null), changes).await;
-    changed.and(ensure!(port(&answer) == 3 && took < 3.0, "{answer:?} in {took} s"))?;
+    let ((response, took), changed) = join(agent.timed(&first, Value::Null), changes).await;
+    changed.and(ensure!(port(&response) == 3 && took < 3.0, "{response:?} in {took} s"))?;
 
     // The list is empty at two polls, and the client has seen a row between them.
     set_port(&server, 2).await?;
@@ -177,8 +178,8 @@ pub async fn watchers_of_unchanged_rows(t: &Testbed) -> Checked {
     set_port(&server, 3).await?;
     let between = query(server.index(WEB).await);
     set_port(&server, 2).await?;
-    let (answer, took) = agent.timed(&between, Value::Null).await;
-    ensure!(answer.body == json!([]) && took < 1.0, "R8: {answer:?} in {took} s")?;
+    let (response, took) = agent.timed(&between, Value::Null).await;
+    ensure!(response.body == json!([]) && took < 1.0, "R8: {response:?} in {took} s")?;
 
     let backup = server.backup().await?;
     let last = query(server.index(WEB).await);
@@ -227,10 +228,13 @@ pub async fn permissions_in_a_view(t: &Testbed) -> Checked {
         (&delete, Value::Null, (403, 0, 1)),
     ] {
         let change = after(t, 1.1, server.expect(line, body, status(200)));
-        let ((answer, took), other, changed) = join3(watch(&member, index, 4), watch(&agent, index, 4), change).await;
+        let ((response, took), other, changed) = join3(watch(&member, index, 4), watch(&agent, index, 4), change).await;
         changed?;
-        let found = (answer.status, list(&answer.body).len(), took as u64);
-        ensure!(found == expected && answer.filtered == (found.1 == 1), "A2: after {line}, {answer:?} in {took} s")?;
+        let found = (response.status, list(&response.body).len(), took as u64);
+        ensure!(
+            found == expected && response.filtered == (found.1 == 1),
+            "A2: after {line}, {response:?} in {took} s"
+        )?;
         ensure!(list(&other.0.body).len() == 2 && (4.0..4.3).contains(&other.1), "another token gets {other:?}")?;
     }
 
@@ -261,8 +265,8 @@ pub async fn views_change_their_server(t: &Testbed) -> Checked {
             }
             after(t, 8.0, set_port(&server, new)).await
         });
-        let ((answer, took), changed) = join(watch(&agent, index, 100), fault).await;
-        changed.and(ensure!(port(&answer) == new && took < 12.0, "without {lost}: {answer:?} in {took} s"))?;
+        let ((response, took), changed) = join(watch(&agent, index, 100), fault).await;
+        changed.and(ensure!(port(&response) == new && took < 12.0, "without {lost}: {response:?} in {took} s"))?;
         t.heal();
         if crashes {
             t.start(lost, &[]).await?;
@@ -282,8 +286,8 @@ pub async fn queries_without_a_view(t: &Testbed) -> Checked {
     let agent = t.at("a1");
     let wakes = async |new, views| {
         let index = server.index(WEB).await;
-        let ((answer, took), changed) = join(watch(&agent, index, 60), after(t, 1.0, set_port(&server, new))).await;
-        changed.and(ensure!(port(&answer) == new && took < 1.5, "{answer:?} in {took} s"))?;
+        let ((response, took), changed) = join(watch(&agent, index, 60), after(t, 1.0, set_port(&server, new))).await;
+        changed.and(ensure!(port(&response) == new && took < 1.5, "{response:?} in {took} s"))?;
         has_metric(&agent, "quorate_views", views).await
     };
     t.join("s1", &["max_query_time = \"3s\""]).await?;

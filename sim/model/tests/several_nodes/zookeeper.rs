@@ -69,7 +69,7 @@ impl<'a> Session<'a> {
             .ok_or(format!("{opcode} is answered {reply:?}, and not {code}"))
     }
 
-    /// Pings until the connection ends. Answers may come only while the last renewal lasts.
+    /// Pings until the connection ends. Responses may come only while the last renewal lasts.
     async fn expect_no_renewal(&mut self) -> Checked {
         let since = self.testbed.now();
         while self.call(opcode::PING, |out| out).await.is_some() {
@@ -167,7 +167,7 @@ pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
         session.expect(0, opcode::PING, |out| out).await?;
     }
 
-    // A server without a leader answers no ping, and ends the connection before the session can expire.
+    // A server without a leader responds to no ping, and ends the connection before the session can expire.
     t.cut(&[other], &[leader, follower]);
     let cut = t.now();
     t.sleep(1.5).await;
@@ -182,7 +182,7 @@ pub async fn sessions_of_zookeeper(t: &Testbed) -> Checked {
     ensure!(reply.is_none() && (TIMEOUT..TIMEOUT * 7 / 6).contains(&took), "a silent client is dropped after {took:?}")
 }
 
-/// Only a client that speaks gets renewals, and a server without a majority stops answering pings.
+/// Only a client that speaks gets renewals, and a server without a majority stops responding to pings.
 pub async fn renewals_of_zookeeper(t: &Testbed) -> Checked {
     t.bootstrap(&THREE, &[PORT]).await?;
     let [leader, follower, _] = t.roles().await?;
@@ -278,8 +278,8 @@ pub async fn renewals_in_a_sealed_restore(t: &Testbed) -> Checked {
     // The preparation, the beginning, the plan and its access control, one part and the seal.
     interrupt(t, &client.backup().await?, 6).await?;
     let line = format!("PUT /v1/session/renew/{id}");
-    let ((answer, took), pings) = join(client.timed(&line, Value::Null), session.expect_no_renewal()).await;
-    ensure!(answer.status == 200 && took > 4.5, "a renewal gets {answer:?} after {took} s")?;
+    let ((response, took), pings) = join(client.timed(&line, Value::Null), session.expect_no_renewal()).await;
+    ensure!(response.status == 200 && took > 4.5, "a renewal gets {response:?} after {took} s")?;
     pings.map_err(|reason| format!("{follower} {reason}"))
 }
 

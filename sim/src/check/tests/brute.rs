@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::record::history::{Call, Operation, Outcome};
 
-/// Which part of the answers is judged.
+/// Which part of the responses is judged.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Rule {
     /// Revisions are only names of versions.
@@ -125,7 +125,7 @@ impl Judge<'_> {
     }
 
     /// The revisions that a put of this value may get: the one that was read, or any; of those only the next and the ones
-    /// that some answer or condition names make a difference.
+    /// that some response or condition names make a difference.
     fn revisions_of(&self, value: u64, store: Store) -> Vec<u64> {
         let read = self.rows_read().find(|(read, _)| *read == value).map(|(_, modified)| modified);
         if self.rule == Rule::Names {

@@ -18,10 +18,10 @@ pub struct Request {
 /// What the network and the servers make of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fate {
-    Answered,
+    Responded,
     Refused,
-    /// Applied, but the answer is lost.
-    AnswerLost,
+    /// Applied, but the response is lost.
+    ResponseLost,
     /// The request is lost; the client gives up.
     RequestLost,
     /// The client gives up first, and the request is applied later.
@@ -38,9 +38,9 @@ pub struct Plan {
 /// Plans of `requests` requests by three clients on `keys` keys.
 pub fn plans(requests: std::ops::RangeInclusive<usize>, keys: u8) -> impl Strategy<Value = Plan> {
     let fate = prop_oneof![
-        6 => Just(Fate::Answered),
+        6 => Just(Fate::Responded),
         1 => Just(Fate::Refused),
-        1 => Just(Fate::AnswerLost),
+        1 => Just(Fate::ResponseLost),
         1 => Just(Fate::RequestLost),
         1 => Just(Fate::Late),
     ];
@@ -93,7 +93,7 @@ struct Open {
     key: String,
     call: Call,
     fate: Fate,
-    answer: Option<Outcome>,
+    response: Option<Outcome>,
 }
 
 /// Distance between two events: room for tests that move one.
@@ -124,19 +124,19 @@ pub fn run(plan: &Plan) -> History {
                 let key = format!("k{}", request.key);
                 let call = request.call(value, &store, &key);
                 let id = history.invoke(now, Player::client(client as u32), &key, call);
-                open[client] = Some(Open { id, key, call, fate: request.fate, answer: None });
+                open[client] = Some(Open { id, key, call, fate: request.fate, response: None });
             }
-            Some(Open { id, answer: Some(answer), .. }) => history.complete(now, id, answer),
+            Some(Open { id, response: Some(response), .. }) => history.complete(now, id, response),
             Some(mut request) => match request.fate {
                 Fate::Refused => history.complete(now, request.id, Outcome::Failed),
                 // Half of the clients hang up without a word.
                 Fate::RequestLost if choice < 128 => {}
                 Fate::RequestLost => history.complete(now, request.id, Outcome::Unknown),
                 Fate::Late => late.push(request),
-                Fate::Answered | Fate::AnswerLost => {
-                    let answer = store.apply(&request.key, request.call);
-                    let known = request.fate == Fate::Answered;
-                    request.answer = Some(if known { answer } else { Outcome::Unknown });
+                Fate::Responded | Fate::ResponseLost => {
+                    let response = store.apply(&request.key, request.call);
+                    let known = request.fate == Fate::Responded;
+                    request.response = Some(if known { response } else { Outcome::Unknown });
                     open[client] = Some(request);
                 }
             },

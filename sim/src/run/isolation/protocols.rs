@@ -27,7 +27,7 @@ pub async fn keys_and_locks(Tenant { mut client, name, .. }: Tenant) -> Result<(
     let lock = format!("/v1/lock/{key}?session={session}&wait=100ms");
     match client.send(Method::PUT, &lock, "", TIMEOUT).await {
         // A recovery delays all locks (G1.9).
-        Reply::Answer { status: 200 | 423, .. } => {}
+        Reply::Response { status: 200 | 423, .. } => {}
         reply => return Err(format!("PUT {lock} at {} is answered {reply}", client.http.server())),
     }
     client.put(&format!("/v1/session/renew/{session}"), Value::Null).await?;

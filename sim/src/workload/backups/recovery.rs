@@ -190,7 +190,7 @@ async fn await_bootstrap(calm: &Calm, awaits: bool) -> Result<Client, String> {
 async fn refuses_all(calm: &Calm) -> Result<(), String> {
     for node in &calm.nodes {
         for (method, target) in [(Method::GET, "/v1/catalog/services?stale"), (Method::PUT, "/v1/kv/recovery")] {
-            if let Reply::Answer { status: 200, .. } = calm.client_of(*node).send(method, target, "", TIMEOUT).await {
+            if let Reply::Response { status: 200, .. } = calm.client_of(*node).send(method, target, "", TIMEOUT).await {
                 return Err(format!("{node} serves {target} before the restore"));
             }
         }
@@ -210,7 +210,7 @@ async fn lock(client: &mut Client) -> Result<Option<u64>, String> {
 async fn acquire(client: &mut Client, session: &Value) -> Result<Option<u64>, String> {
     let id = session["ID"].as_str().unwrap_or_default();
     match client.send(Method::PUT, &format!("{LOCK}?acquire={id}"), "", TIMEOUT).await {
-        Reply::Answer { status: 200, fence, .. } => Ok(fence),
+        Reply::Response { status: 200, fence, .. } => Ok(fence),
         reply => Err(format!("a lock is answered {reply}")),
     }
 }

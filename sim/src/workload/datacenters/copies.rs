@@ -61,13 +61,15 @@ pub struct Copies {
     compared: AtomicU64,
 }
 
-/// The version of a prefix, and the index of `n`. `None` without an answer.
+/// The version of a prefix, and the index of `n`. `None` without a response.
 ///
 /// # Errors
 /// The keys are not those of one version.
 pub async fn version(client: &mut Client, source: &str) -> Result<Option<(u64, u64)>, String> {
     let rows: Vec<Value> = match client.send(Method::GET, &format!("/v1/kv/{source}/?recurse"), "", TIMEOUT).await {
-        Reply::Answer { status: 200, body, .. } => serde_json::from_slice(&body).map_err(|error| error.to_string())?,
+        Reply::Response { status: 200, body, .. } => {
+            serde_json::from_slice(&body).map_err(|error| error.to_string())?
+        }
         _ => return Ok(None),
     };
     let counter = rows.iter().find(|row| row["Key"] == format!("{source}/n"));
@@ -108,13 +110,13 @@ async fn complete_until(client: &mut Client, is_of_keys: bool) -> Option<Duratio
     asked.checked_sub(lag)
 }
 
-/// Whether a token works here. `None` without an answer.
+/// Whether a token works here. `None` without a response.
 pub async fn works(client: &mut Client, secret: &str) -> Option<bool> {
     client.http.token = secret.into();
     let reply = client.send(Method::GET, "/v1/kv/wan/none", "", TIMEOUT).await;
     client.http.token.clear();
     match reply {
-        Reply::Answer { status: status @ (403 | 404), .. } => Some(status == 404),
+        Reply::Response { status: status @ (403 | 404), .. } => Some(status == 404),
         _ => None,
     }
 }
@@ -184,7 +186,7 @@ impl Copies {
             let (method, path, body) = *client.rng.pick(WRITES);
             let [path, body] = [path, body].map(|text| text.replace('$', source));
             if client.rng.chance(100)
-                && let Reply::Answer { status: 200, .. } =
+                && let Reply::Response { status: 200, .. } =
                     client.send(method.parse().expect("a method"), &path, body.clone(), TIMEOUT).await
             {
                 client.shared.contradict("D3", format!("{method} {path} {body} changes the copy of {source}"));

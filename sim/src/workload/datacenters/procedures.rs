@@ -235,9 +235,9 @@ impl Operator<'_> {
     async fn call(&self, datacenter: &str, method: Method, path: &str, body: Value) -> Result<Value, String> {
         let (mut client, retry) = (self.client(datacenter), self.calm.retry(SOON));
         loop {
-            let answer = client.call(method.clone(), path, body.clone()).await;
-            if !retry.again(answer.clone()).await? {
-                return answer;
+            let response = client.call(method.clone(), path, body.clone()).await;
+            if !retry.again(response.clone()).await? {
+                return response;
             }
         }
     }

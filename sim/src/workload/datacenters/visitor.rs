@@ -52,20 +52,20 @@ impl Visits {
             let key = format!("wan/{datacenter}/{}/{number}", client.player);
             let path = format!("/v1/kv/{key}?dc={datacenter}");
             let applied = match client.send(Method::PUT, &format!("{path}&cas=0"), "", TIMEOUT).await {
-                Reply::Answer { status: 200, body, .. } if body.trim_ascii() == b"true" => Some(true),
-                Reply::Answer { status: 200, .. } => {
+                Reply::Response { status: 200, body, .. } if body.trim_ascii() == b"true" => Some(true),
+                Reply::Response { status: 200, .. } => {
                     client.shared.contradict("R3", format!("{key} was written once, and its check-and-set has failed"));
                     None
                 }
-                Reply::Answer { status: 504, .. } | Reply::Lost => None,
-                Reply::Answer { body, .. } if body.starts_with(b"Unknown outcome") => None,
-                Reply::Answer { .. } | Reply::NotSent => Some(false),
+                Reply::Response { status: 504, .. } | Reply::Lost => None,
+                Reply::Response { body, .. } if body.starts_with(b"Unknown outcome") => None,
+                Reply::Response { .. } | Reply::NotSent => Some(false),
             };
             let write = applied.map(|applied| Write { datacenter, key: key.clone(), sent, applied });
             hold(&self.0).extend(write.clone());
             client.turn();
             if let Some(write) = write.filter(|write| write.applied)
-                && let Reply::Answer { status: 404, .. } = client.send(Method::GET, &path, "", TIMEOUT).await
+                && let Reply::Response { status: 404, .. } = client.send(Method::GET, &path, "", TIMEOUT).await
                 && !write.is_undone(&client.shared)
             {
                 client.shared.contradict("R1", format!("{key} was written, and a later read lacks it"));
@@ -103,8 +103,8 @@ pub async fn lock(calm: &Calm, datacenter: &str) -> Result<(), String> {
         for (place, (client, session)) in holders.iter_mut().enumerate().skip(turn) {
             let path = format!("/v1/lock/wan/lock?dc={datacenter}&session={session}&wait=100ms");
             match (client.send(Method::PUT, &path, "", TIMEOUT).await, place == turn) {
-                (Reply::Answer { status: 200, fence: Some(fence), .. }, true) => fences.push(fence),
-                (Reply::Answer { status: 423, .. }, false) => {}
+                (Reply::Response { status: 200, fence: Some(fence), .. }, true) => fences.push(fence),
+                (Reply::Response { status: 423, .. }, false) => {}
                 (reply, _) => {
                     return Err(format!("G1: in turn {turn}, client {place} is answered {reply} by {datacenter}"));
                 }

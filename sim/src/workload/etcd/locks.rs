@@ -46,7 +46,7 @@ struct Lease {
     id: Value,
     ttl: Duration,
     requested: Duration,
-    /// When the last renewal that was answered was sent.
+    /// When the last renewal that was acknowledged was sent.
     renewed: Mutex<Duration>,
 }
 
@@ -155,7 +155,7 @@ impl Lease {
             client.pause(300, 900).await;
             let sent = trace::now();
             match call(&mut client, "lease/keepalive", json!({"ID": self.id})).await {
-                Ok(answer) if number(&answer["result"]["TTL"]) > 0 => *hold(&self.renewed) = sent,
+                Ok(response) if number(&response["result"]["TTL"]) > 0 => *hold(&self.renewed) = sent,
                 _ => client.turn(),
             }
         }
@@ -167,7 +167,7 @@ impl Lease {
     }
 }
 
-/// Calls Lock or Campaign until one succeeds, and returns its answer.
+/// Calls Lock or Campaign until one succeeds, and returns its response.
 async fn acquire(client: &mut Client, lease: &Lease) -> Option<Value> {
     for attempt in 0..ATTEMPTS {
         let (mut path, mut request) = ("/v3/lock/lock", json!({"name": encode(NAME), "lease": lease.id}));
@@ -175,7 +175,7 @@ async fn acquire(client: &mut Client, lease: &Lease) -> Option<Value> {
             (path, request["value"]) = ("/v3/election/campaign", encode(&client.player.to_string()).into());
         }
         let timeout = Duration::from_millis(*client.rng.pick(&TIMEOUTS));
-        if let Reply::Answer { status: 200, body, .. } =
+        if let Reply::Response { status: 200, body, .. } =
             client.send(Method::POST, path, request.to_string(), timeout).await
         {
             if attempt > 0 {

@@ -1,4 +1,4 @@
-//! A streamed answer of etcd's JSON gateway: one message in each line.
+//! A streamed response of etcd's JSON gateway: one message in each line.
 
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ impl Lines {
         let request = request.header("Host", "simulated").header("Grpc-Metadata-Hasleader", "true").body(body).ok()?;
         let opening = async {
             let stream = TokioIo::new(client.world.net.connect(client.http.server()).await.ok()?);
-            let answer = if is_http2 {
+            let response = if is_http2 {
                 let (mut sender, connection) = http2::handshake(Tasks(client.world.clone()), stream).await.ok()?;
                 client.world.spawn(connection);
                 sender.send_request(request).await
@@ -46,10 +46,10 @@ impl Lines {
                 client.world.spawn(connection);
                 sender.send_request(request).await
             };
-            answer.ok().filter(|answer| answer.status() == 200)
+            response.ok().filter(|response| response.status() == 200)
         };
-        let answer = client.world.timeout(Duration::from_secs(2), Box::pin(opening)).await??;
-        Some(Lines { body: answer.into_body(), buffer: Vec::new() })
+        let response = client.world.timeout(Duration::from_secs(2), Box::pin(opening)).await??;
+        Some(Lines { body: response.into_body(), buffer: Vec::new() })
     }
 
     /// `None` at the end of the stream.

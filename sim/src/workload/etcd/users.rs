@@ -111,7 +111,7 @@ impl EtcdUsers {
         client.http.token = token.into();
         let reply = client.send(Method::POST, path, fields.to_string(), TIMEOUT).await;
         client.http.token.clear();
-        let Reply::Answer { status: status @ (200 | 401 | 403), .. } = reply else { return };
+        let Reply::Response { status: status @ (200 | 401 | 403), .. } = reply else { return };
         self.checked.fetch_add(1, Ordering::Relaxed);
         if status != wanted && !client.shared.restored_since(began) {
             report(client, "A1", Err(format!("user {} gets {status} for {path}, and not {wanted}", fields["name"])));

@@ -125,7 +125,7 @@ impl Watcher<'_> {
     }
 }
 
-/// The revision of a server that answers at once that it has no leader.
+/// The revision of a server that responds at once that it has no leader.
 async fn revision_without_leader(client: &mut Client) -> Option<u64> {
     let asked = trace::now();
     let status = call(client, "maintenance/status", json!({})).await.ok()?;

@@ -121,9 +121,9 @@ impl Admin {
         self.turn();
         loop {
             match self.0.send(Method::DELETE, &path, "", TIMEOUT).await {
-                Reply::Answer { status: 200, .. } => break,
+                Reply::Response { status: 200, .. } => break,
                 // An earlier attempt was stored, and the leader finishes it.
-                Reply::Answer { status: 404, .. } if in_raft(&mut self.0, node).await == Ok(false) => break,
+                Reply::Response { status: 404, .. } if in_raft(&mut self.0, node).await == Ok(false) => break,
                 _ => self.go_on().await,
             }
         }
@@ -138,7 +138,7 @@ impl Admin {
     /// Starts a rotation.
     ///
     /// # Errors
-    /// Nothing was started, because the last one goes on or the cluster does not answer.
+    /// Nothing was started, because the last one goes on or the cluster does not respond.
     pub async fn rotate(&mut self, kinds: &[&'static str], compromised: bool) -> Result<(), String> {
         self.turn();
         self.rotation_has_ended().await?;
@@ -190,7 +190,7 @@ impl Admin {
     /// The keys that any member has.
     ///
     /// # Errors
-    /// Not every member has answered.
+    /// Not every member has responded.
     pub async fn gossip_keys(&mut self) -> Result<BTreeSet<Secret>, String> {
         let rings: Value = self.0.get("/v1/operator/keyring?local-only=true").await?;
         Ok(rings[0]["Keys"].as_object().into_iter().flatten().map(|(key, _)| ("gossip", key.clone())).collect())

@@ -23,7 +23,7 @@ use crate::workload::Phase;
 use crate::workload::http::Reply;
 use crate::world::hold;
 
-/// How long a restore whose answer was lost may come true in calm.
+/// How long a restore whose response was lost may come true in calm.
 const LATE: Duration = Duration::from_secs(15);
 
 /// A backup that the operator has.
@@ -57,7 +57,7 @@ impl Operator {
         let begin = |name: &String| hold(&self.shared.history).begin(self.player, name, Call::Get);
         let reads: Vec<OperationId> = self.shared.registers.iter().map(begin).collect();
         let reply = self.http.send(Method::GET, "/v1/snapshot", None, Bytes::new(), TIMEOUT).await;
-        let Reply::Answer { status: 200, body: bytes, .. } = reply else {
+        let Reply::Response { status: 200, body: bytes, .. } = reply else {
             reads.into_iter().for_each(|read| hold(&self.shared.history).end(read, Outcome::Failed));
             self.turn();
             return None;
@@ -101,8 +101,8 @@ impl Operator {
         event!("restore", "of revision {}: {path}", backup.archive.state.revision());
         let reply = self.http.send(Method::PUT, path, None, bytes, TIMEOUT).await;
         let revision = match reply {
-            Reply::Answer { status: 200, index, .. } => Some(index),
-            Reply::NotSent | Reply::Answer { status: 400 | 413 | 500 | 503, .. } => None,
+            Reply::Response { status: 200, index, .. } => Some(index),
+            Reply::NotSent | Reply::Response { status: 400 | 413 | 500 | 503, .. } => None,
             _ => {
                 self.turn();
                 self.look_for(before).await
@@ -122,7 +122,7 @@ impl Operator {
         loop {
             let body = Bytes::from(r#"{"LockDelay": "1ms"}"#);
             let reply = self.http.send(Method::PUT, "/v1/operator/cluster", None, body, TIMEOUT).await;
-            if let Reply::Answer { status: 200, .. } = reply {
+            if let Reply::Response { status: 200, .. } = reply {
                 return;
             }
             self.turn();
@@ -130,7 +130,7 @@ impl Operator {
         }
     }
 
-    /// Its answer was lost: the epoch tells whether it came true. What has not in calm does not any more.
+    /// Its response was lost: the epoch tells whether it came true. What has not in calm does not any more.
     async fn look_for(&mut self, before: u64) -> Option<u64> {
         let mut calm_since = None;
         loop {
@@ -150,7 +150,7 @@ impl Operator {
     /// The epoch, and the sessions that are alive.
     async fn sessions(&mut self) -> Option<(u64, BTreeSet<Uuid>)> {
         let reply = self.http.send(Method::GET, "/v1/session/list", None, Bytes::new(), TIMEOUT).await;
-        let Reply::Answer { status: 200, epoch, body, .. } = reply else {
+        let Reply::Response { status: 200, epoch, body, .. } = reply else {
             self.turn();
             return None;
         };

@@ -124,17 +124,17 @@ impl Kind {
         Ask { method: Method::GET, path, body: String::new() }
     }
 
-    /// Reads a pair by a transaction, which answers only if it is there.
+    /// Reads a pair by a transaction, which responds only if it is there.
     pub fn get_in_transaction(name: &str) -> Ask {
         transaction(['a', 'b'].map(|part| json!({"Verb": "get", "Key": format!("{name}/{part}")})).to_vec())
     }
 
-    /// What the answer to a read shows. A read changes nothing, so one without an answer says nothing.
+    /// What the response to a read shows. A read changes nothing, so one without a response says nothing.
     ///
     /// # Errors
     /// A sentence, if only a part of it was found.
     pub fn read(self, reply: &Reply) -> Result<Outcome, String> {
-        let Reply::Answer { status, index, body, .. } = reply else { return Ok(Outcome::Failed) };
+        let Reply::Response { status, index, body, .. } = reply else { return Ok(Outcome::Failed) };
         let found = match (self, status) {
             (Kind::Key | Kind::Pair, 404) => None,
             (Kind::Key, 200) => Some(entry(entries(body).as_slice().first())?),
@@ -188,9 +188,9 @@ impl Kind {
         }
     }
 
-    /// What the answer to a write proves. In doubt: nothing.
+    /// What the response to a write proves. In doubt: nothing.
     pub fn written(self, reply: &Reply) -> Outcome {
-        let Reply::Answer { status, body, .. } = reply else {
+        let Reply::Response { status, body, .. } = reply else {
             return if matches!(reply, Reply::NotSent) { Outcome::Failed } else { Outcome::Unknown };
         };
         match (status, &body[..]) {
@@ -223,7 +223,7 @@ fn entries(body: &[u8]) -> Vec<KvEntry> {
     entries.unwrap_or_default()
 }
 
-/// What a transaction answers.
+/// What a transaction returns.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Done {
@@ -270,9 +270,9 @@ mod tests {
 
     use super::*;
 
-    fn answer(status: u16, index: u64, body: &str) -> Reply {
+    fn response(status: u16, index: u64, body: &str) -> Reply {
         let contact = Duration::ZERO;
-        Reply::Answer {
+        Reply::Response {
             status,
             index,
             fence: None,
@@ -291,23 +291,23 @@ mod tests {
 
     #[test]
     fn halves_of_pairs_and_machines_are_contradictions() {
-        let pair = |rows: &[String]| Kind::Pair.read(&answer(200, 9, &format!("[{}]", rows.join(","))));
+        let pair = |rows: &[String]| Kind::Pair.read(&response(200, 9, &format!("[{}]", rows.join(","))));
         let (a, b, other) = (row("p0/a", "7  ", 5), row("p0/b", "7", 5), row("p0/b", "8", 6));
         let whole = ObservedRow { value: 7, modify_index: 5, create_index: 2 };
         assert_eq!(pair(&[a.clone(), b.clone()]), Ok(Outcome::Read { found: Some(whole), index: 9 }));
         assert!(pair(std::slice::from_ref(&a)).is_err());
         assert!(pair(&[a.clone(), other]).is_err());
-        assert_eq!(Kind::Pair.read(&answer(404, 9, "")), Ok(Outcome::Read { found: None, index: 9 }));
+        assert_eq!(Kind::Pair.read(&response(404, 9, "")), Ok(Outcome::Read { found: None, index: 9 }));
         let transaction = format!(r#"{{"Results":[{{"KV":{a}}},{{"KV":{b}}}],"Errors":null}}"#);
-        let read = Kind::Pair.read(&answer(200, 0, &transaction));
+        let read = Kind::Pair.read(&response(200, 0, &transaction));
         assert_eq!(read, Ok(Outcome::Read { found: Some(whole), index: 5 }));
 
         let machine = |port: u64| {
             let node = r#"{"Meta":{"value":"7"},"CreateIndex":2,"ModifyIndex":5}"#;
-            Kind::Machine.read(&answer(200, 9, &format!(r#"{{"Node":{node},"Services":{{"s":{{"Port":{port}}}}}}}"#)))
+            Kind::Machine.read(&response(200, 9, &format!(r#"{{"Node":{node},"Services":{{"s":{{"Port":{port}}}}}}}"#)))
         };
         assert_eq!(machine(8), Ok(Outcome::Read { found: Some(whole), index: 9 }));
         assert!(machine(9).is_err());
-        assert_eq!(Kind::Machine.read(&answer(200, 9, "null")), Ok(Outcome::Read { found: None, index: 9 }));
+        assert_eq!(Kind::Machine.read(&response(200, 9, "null")), Ok(Outcome::Read { found: None, index: 9 }));
     }
 }

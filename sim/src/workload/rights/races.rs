@@ -22,7 +22,7 @@ pub(super) async fn transactions(calm: &Calm, admin: &mut Client, node: SocketAd
         for key in (0..3).map(|number| format!("{}{writer}-{number}", grant.prefix)) {
             let body = json!([{"KV": {"Verb": "set", "Key": key}}, {"KV": {"Verb": "get", "Key": key}}]);
             let reply = client.send(Method::PUT, "/v1/txn", body.to_string(), TIMEOUT).await;
-            refused.extend(matches!(reply, Reply::Answer { status: 403 | 409, .. }).then_some(key));
+            refused.extend(matches!(reply, Reply::Response { status: 403 | 409, .. }).then_some(key));
         }
         refused
     });
@@ -61,7 +61,7 @@ pub(super) async fn lagging_server(calm: &Calm, admin: &mut Client) -> Result<()
     let (reply, ()) = join(client.send(Method::PUT, &path, "", TIMEOUT), resumes).await;
     revoked?;
     match reply {
-        Reply::Answer { status: 403, .. } => Ok(()),
+        Reply::Response { status: 403, .. } => Ok(()),
         reply => Err(format!("A1: {follower} lags, and answers a write without a right with {reply}")),
     }
 }

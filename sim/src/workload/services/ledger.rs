@@ -1,8 +1,8 @@
 //! What the agents have acknowledged of each instance, and what a reader must therefore see (S1, S2).
 //!
 //! A program does one thing after the other, and counts a change as under way from before it is sent. So what is certain when a
-//! read begins, and has not been touched when it ends, must be what the read shows. A change without an answer leaves an
-//! instance of which nobody knows how it stands; its program gives it up.
+//! read begins, and has not been touched when it ends, must be what the read shows. A change without a response leaves
+//! an instance of which nobody knows how it stands; its program gives it up.
 //!
 //! Instances are told apart by their ports: every way of looking shows these.
 
@@ -137,7 +137,7 @@ impl Ledger {
         Glimpse(heard.filter_map(|(port, entry)| Some((*port, (entry.moves, entry.kept?)))).collect())
     }
 
-    /// Looks for what cannot be in an answer that has come now, to a question asked after the glimpse.
+    /// Looks for what cannot be in a response that has come now, to a question asked after the glimpse.
     pub fn judge(&self, glimpse: &Glimpse, look: Look, found: &ObservedInstances, now: Duration) -> Vec<Wrong> {
         let mut wrong = Vec::new();
         for (port, (moves, known)) in &glimpse.0 {

@@ -9,7 +9,7 @@ use crate::api::rotation::RotationStatus;
 use crate::client::http::Http;
 use crate::limits;
 
-/// Whether the datacenter answers soon.
+/// Whether the datacenter responds soon.
 pub(super) async fn is_reachable(client: &Http, datacenter: &str) -> bool {
     soon_shows(client, datacenter, |_| true).await
 }

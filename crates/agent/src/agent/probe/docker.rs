@@ -59,7 +59,7 @@ async fn run(
     Ok(ended["ExitCode"].as_i64())
 }
 
-/// Sends one request on a new connection. `read` gets the body of a successful answer.
+/// Sends one request on a new connection. `read` gets the body of a successful response.
 async fn call<T>(
     world: &World,
     method: Method,
@@ -104,8 +104,8 @@ async fn connect(world: &World, timeout: Duration) -> io::Result<BoxStream> {
 async fn refusal(response: Response<Incoming>) -> io::Error {
     let status = response.status();
     match json_of(response.into_body()).await {
-        Ok(Value::Object(answer)) if answer.contains_key("message") => {
-            io::Error::other(answer["message"].as_str().unwrap_or_default().to_owned())
+        Ok(Value::Object(reply)) if reply.contains_key("message") => {
+            io::Error::other(reply["message"].as_str().unwrap_or_default().to_owned())
         }
         _ => io::Error::other(format!("the daemon answered {status}")),
     }
@@ -115,7 +115,7 @@ async fn json_of(mut body: Incoming) -> io::Result<Value> {
     let mut all = Vec::new();
     while let Some(frame) = body.frame().await {
         all.extend_from_slice(frame.map_err(io::Error::other)?.data_ref().map(Bytes::as_ref).unwrap_or_default());
-        if all.len() as u64 > limits::PROBE_ANSWER {
+        if all.len() as u64 > limits::PROBE_RESPONSE_BYTES {
             return Err(io::Error::other("the daemon's answer has no end"));
         }
     }

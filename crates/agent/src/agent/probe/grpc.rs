@@ -18,7 +18,7 @@ use crate::limits;
 use crate::tls;
 use crate::world::World;
 
-/// The most bytes of an answer. Its only field takes two.
+/// The most bytes of a response. Its only field takes two.
 const MOST: usize = 1024;
 /// The bytes before a message: a flag for compression, and the length.
 const HEAD: usize = 5;
@@ -30,7 +30,7 @@ const UNKNOWN: &str = "it does not know this service";
 /// Asks whether a service is serving. An empty name means the whole server.
 ///
 /// # Errors
-/// The service is not serving, or the server gives no valid answer.
+/// The service is not serving, or the server gives no valid response.
 pub async fn look(
     world: &World,
     address: &str,
@@ -50,7 +50,7 @@ pub async fn look(
         .body(())
         .map_err(io::Error::other)?;
     tokio::select! {
-        answer = ask(sender, request, question(service)) => judge(answer?),
+        response = ask(sender, request, question(service)) => judge(response?),
         ended = connection => Err(ended.err().map_or_else(closed, io::Error::other)),
     }
 }
@@ -75,7 +75,7 @@ fn question(service: &str) -> Bytes {
     message.into()
 }
 
-/// Sends the question, and returns the message of a successful answer.
+/// Sends the question, and returns the message of a successful response.
 async fn ask(sender: client::SendRequest<Bytes>, request: Request<()>, question: Bytes) -> io::Result<Vec<u8>> {
     let mut sender = sender.ready().await.map_err(io::Error::other)?;
     let (response, mut stream) = sender.send_request(request, false).map_err(io::Error::other)?;
@@ -108,8 +108,8 @@ fn went_well(headers: &HeaderMap) -> io::Result<()> {
     Err(io::Error::other(known))
 }
 
-fn judge(answer: Vec<u8>) -> io::Result<()> {
-    let known = match answer.get(HEAD..).and_then(status) {
+fn judge(response: Vec<u8>) -> io::Result<()> {
+    let known = match response.get(HEAD..).and_then(status) {
         Some(SERVING) => return Ok(()),
         Some(0) => "its health is unknown",
         Some(2) => "it is not serving",

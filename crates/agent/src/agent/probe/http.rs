@@ -72,7 +72,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
     let (mut status, mut body) = (None, Tail::new(output));
     let mut keep = |part: &[u8]| {
         body.push(part);
-        body.total() < limits::PROBE_ANSWER
+        body.total() < limits::PROBE_RESPONSE_BYTES
     };
     let asked = world.timeout(timeout, ask(world, question, Reach::AnyHost, timeout, &mut status, &mut keep)).await;
     let Some(Head { status, phrase, .. }) = status else {
@@ -158,7 +158,7 @@ impl Reach {
     }
 }
 
-/// Sends requests until the answer is not a redirect. Stores its status before it reads the body.
+/// Sends requests until the response is not a redirect. Stores its status before it reads the body.
 async fn ask(
     world: &World,
     question: &Question<'_>,
@@ -291,7 +291,7 @@ impl Message {
         Ok(request)
     }
 
-    /// Changes the request as a redirect asks for. Returns false if the answer is not a redirect or has no location.
+    /// Changes the request as a redirect asks for. Returns false if the response is not a redirect or has no location.
     fn follow(&mut self, response: &Response<Incoming>) -> io::Result<bool> {
         let again = match response.status().as_u16() {
             301..=303 => false,

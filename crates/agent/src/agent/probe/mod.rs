@@ -79,7 +79,7 @@ pub enum Target {
         /// `None` for no TLS.
         tls: Option<Tls>,
     },
-    /// A datagram. Critical if it is refused. No answer means passing.
+    /// A datagram. Critical if it is refused. No response means passing.
     Udp {
         /// `host:port`
         address: String,
@@ -185,8 +185,8 @@ pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> ProbeResu
             to_result(&format!("gRPC health {address}{of}{service}"), serving)
         }
         Target::H2Ping { address, tls } => {
-            let answered = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
-            to_result(&format!("HTTP/2 ping {address}"), answered)
+            let result = within(world, timeout, ping::look(world, address, client(tls).as_ref(), timeout)).await;
+            to_result(&format!("HTTP/2 ping {address}"), result)
         }
         Target::Command { words } => command::look(world, words, timeout, output).await,
         Target::Docker { container, words } => docker::look(world, container, words, timeout, output).await,

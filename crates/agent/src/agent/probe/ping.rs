@@ -9,7 +9,7 @@ use super::dial;
 use crate::tls;
 use crate::world::World;
 
-/// Sends a ping and waits for the answer.
+/// Sends a ping and waits for the response.
 ///
 /// # Errors
 /// There is no connection, or the server does not speak HTTP/2.

@@ -8,15 +8,15 @@ use crate::limits;
 use crate::state::catalog::Status;
 use crate::world::{Given, World};
 
-/// The most bytes of an answer, which is a word or an error message.
-const ANSWER: usize = 1024;
+/// The most bytes of a response, which is a word or an error message.
+const RESPONSE_BYTES: usize = 1024;
 
 /// Asks systemd. A service that is starting is critical too, because a service that fails again and again is in this
 /// state most of the time.
 pub async fn look(world: &World, name: &str, timeout: Duration) -> ProbeResult {
     let what = format!("OS service {name}");
     let words = ["systemctl", "is-active", "--", name].map(str::to_owned);
-    let mut said = Tail::new(ANSWER);
+    let mut said = Tail::new(RESPONSE_BYTES);
     let ask = async {
         let mut program = world.spawn.program(&words, &Given::default()).await?;
         said.read(&mut program, limits::COMMAND_PRINTS).await?;

@@ -1,5 +1,5 @@
 //! Sends the names of headers as the user wrote them. Some servers compare their case, and hyper keeps it only for
-//! messages that it has read itself. Also drops further spaces before the status of the answer, which hyper refuses.
+//! messages that it has read itself. Also drops further spaces before the status of the response, which hyper refuses.
 
 use std::io;
 use std::pin::Pin;
@@ -19,7 +19,7 @@ pub struct Respelled {
     status_line: StatusLine,
 }
 
-/// How far the answer has been read.
+/// How far the response has been read.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StatusLine {
     Version,

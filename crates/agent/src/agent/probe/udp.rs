@@ -1,4 +1,5 @@
-//! Sends a datagram, and fails if it is refused. Few services answer an empty datagram, so silence counts as success.
+//! Sends a datagram, and fails if it is refused. Few services respond to an empty datagram, so silence counts as
+//! success.
 
 use std::io;
 use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};

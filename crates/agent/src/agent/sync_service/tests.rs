@@ -84,7 +84,7 @@ fn ten_thousand_checks_with_their_output_arrive_in_pages() {
     let (read, pages) = read_pages(&catalog, &Authorizer::open(), limits::NODE_PAGE);
     assert!(read.checks().eq(catalog.checks()) && read.all_services().eq(catalog.all_services()));
     assert_eq!(read.node("n"), catalog.node("n"));
-    assert!(pages > 1 && pages <= limits::MAX_NODE_ANSWER / limits::NODE_PAGE, "{pages}");
+    assert!(pages > 1 && pages <= limits::MAX_NODE_RESPONSE / limits::NODE_PAGE, "{pages}");
 }
 
 #[test]

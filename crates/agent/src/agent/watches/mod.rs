@@ -1,6 +1,6 @@
 //! Watches: they repeat a query, and pass each new result to a handler.
 //!
-//! [`plan`] turns flags or configuration keys into a query, [`query`] sends it, and `result` converts the answers.
+//! [`plan`] turns flags or configuration keys into a query, [`query`] sends it, and `result` converts the responses.
 //! `quorate watch` has one watch. [`Watches`] are those in an agent's configuration. They send their queries to their
 //! own agent inside the process, and `handler` runs the programs and URLs.
 

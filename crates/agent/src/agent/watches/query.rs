@@ -1,7 +1,7 @@
 //! Repeats a blocking query, and returns each new result once.
 //!
 //! The next query is sent when the caller has handled the last result. If there was a change in the meantime, the
-//! answer comes at once, with the newest result. Older ones are skipped.
+//! response comes at once, with the newest result. Older ones are skipped.
 
 use std::time::Duration;
 
@@ -55,11 +55,11 @@ impl<'a> Query<'a> {
     /// If the query failed. The next call tries again.
     pub async fn next(&mut self) -> Result<News, Failed> {
         loop {
-            // After a failure, another server can answer, and it can be behind. So first read what it has.
+            // After a failure, another server can respond, and it can be behind. So first read what it has.
             let index = if self.failures == 0 { self.seen.index } else { 0 };
             let options = ReadOptions { index, wait: Some(limits::WATCH_WAIT), ..self.options.clone() };
-            let answer = match ask(self.http, self.question, &options).await {
-                Ok(answer) => answer,
+            let response = match ask(self.http, self.question, &options).await {
+                Ok(response) => response,
                 Err(error) => {
                     self.failures += 1;
                     let refused = matches!(error, Error::Request(_) | Error::TooLarge(_));
@@ -71,7 +71,7 @@ impl<'a> Query<'a> {
                 }
             };
             (self.failures, self.refusals) = (0, 0);
-            let mut result = result::extract(self.question.kind, answer.data);
+            let mut result = result::extract(self.question.kind, response.data);
             if self.question.kind == Kind::Event {
                 self.leave_unheard(&mut result);
             }
@@ -80,8 +80,8 @@ impl<'a> Query<'a> {
                 Some(last) if self.question.kind == Kind::Event && result == Value::Array(Vec::new()) => last.clone(),
                 _ => Bytes::from(result.to_string()),
             };
-            if self.seen.is_news(answer.index, &json) {
-                return Ok(News { index: answer.index, result, json });
+            if self.seen.is_news(response.index, &json) {
+                return Ok(News { index: response.index, result, json });
             }
         }
     }
@@ -99,12 +99,12 @@ impl Query<'_> {
 }
 
 async fn ask(http: &Http, question: &Question, options: &ReadOptions) -> Result<Answer<Value>> {
-    let answer: Answer<Value> = http.read(question.path.clone(), options).await?;
-    if answer.index == 0 {
+    let response: Answer<Value> = http.read(question.path.clone(), options).await?;
+    if response.index == 0 {
         // Without an index, the next query could not wait.
         return Err(Error::Retry(format!("{} gave no index", http.address())));
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// The pause after a failure. Only refusals in a row make it longer, so that a watch resumes soon after an outage.
@@ -123,7 +123,7 @@ struct Seen {
 impl Seen {
     /// Whether the content has changed. A change of permissions can change it at the same index.
     fn is_news(&mut self, index: u64, json: &Bytes) -> bool {
-        // If the index goes back, another server answers, or a backup was restored. Then read everything again.
+        // If the index goes back, another server responds, or a backup was restored. Then read everything again.
         self.index = if index < self.index { 0 } else { index };
         if self.last.as_ref() == Some(json) {
             return false;

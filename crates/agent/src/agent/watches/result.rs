@@ -5,19 +5,19 @@ use serde_json::{Value, json};
 
 use super::plan::Kind;
 
-/// Extracts the result from an answer. `null` if there is none.
-pub fn extract(kind: Kind, mut answer: Value) -> Value {
+/// Extracts the result from a response. `null` if there is none.
+pub fn extract(kind: Kind, mut response: Value) -> Value {
     let show = match kind {
         Kind::Key | Kind::KeyPrefix => key,
         Kind::Service => instance,
         Kind::Checks => check,
-        Kind::Services | Kind::Nodes | Kind::Events | Kind::Event => return answer,
+        Kind::Services | Kind::Nodes | Kind::Events | Kind::Event => return response,
     };
-    answer.as_array_mut().into_iter().flatten().for_each(show);
+    response.as_array_mut().into_iter().flatten().for_each(show);
     match kind {
-        // The answer is a list with one element.
-        Kind::Key => answer.get_mut(0).map(Value::take).unwrap_or_default(),
-        _ => answer,
+        // The response is a list with one element.
+        Kind::Key => response.get_mut(0).map(Value::take).unwrap_or_default(),
+        _ => response,
     }
 }
 

@@ -36,22 +36,22 @@ struct Inner {
     requests: Vec<String>,
     connections: usize,
     tasks: Vec<Task<()>>,
-    /// The next requests get these faults and not an answer.
+    /// The next requests get these faults and not a response.
     faults: Vec<Fault>,
-    /// Can answer any request.
+    /// Can respond to any request.
     script: Option<Script>,
 }
 
-/// Gets the request line and the body. `None` leaves the answer to the fake agent.
+/// Gets the request line and the body. `None` leaves the response to the fake agent.
 type Script = Box<dyn FnMut(&str, &str) -> Option<Said> + Send>;
 
-/// The answer of a script.
+/// The response of a script.
 pub(crate) enum Said {
     /// Status, header, body.
     This(u16, Option<(&'static str, String)>, String),
     /// The same after some milliseconds.
     Late(u64, Box<Said>),
-    /// No answer, as in a partition.
+    /// No response, as in a partition.
     Nothing,
     /// The connection breaks.
     Gone,
@@ -72,9 +72,9 @@ struct Row {
 pub(crate) enum Fault {
     /// The connection breaks after the request.
     Hangup,
-    /// There is never an answer.
+    /// There is never a response.
     Silence,
-    /// An answer with this status.
+    /// A response with this status.
     Status(u16, &'static str),
 }
 
@@ -111,7 +111,7 @@ impl Fake {
         self.0.lock().unwrap().rows.retain(|key, _| !key.contains(key_part));
     }
 
-    async fn answer(self, request: hyper::Request<Incoming>) -> Result<Response<Full<Bytes>>, io::Error> {
+    async fn respond(self, request: hyper::Request<Incoming>) -> Result<Response<Full<Bytes>>, io::Error> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.map_err(io::Error::other)?.to_bytes();
         let token = head.headers.get("x-consul-token").map(|t| format!(" token={}", t.to_str().unwrap()));
@@ -252,7 +252,7 @@ impl Inner {
         true
     }
 
-    /// Stores a grant or a release that a script has answered.
+    /// Stores a grant or a release that a script has responded.
     fn set_holder(&mut self, key: &str, session: Option<String>) {
         self.index += 1;
         let empty = Row { value: Bytes::new(), flags: 0, create: self.index, modify: 0, locks: 0, session: None };
@@ -289,7 +289,7 @@ impl Network for Fake {
         self.0.lock().unwrap().connections += 1;
         let (ours, theirs) = tokio::io::duplex(64 * 1024);
         let fake = self.clone();
-        let service = service_fn(move |request| fake.clone().answer(request));
+        let service = service_fn(move |request| fake.clone().respond(request));
         let task = real::world().spawn(async move {
             let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(theirs), service).await;
         });

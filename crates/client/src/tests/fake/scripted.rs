@@ -11,18 +11,18 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use super::Turns;
 use crate::world::{BoxListener, BoxStream, Interface, Network, World, real};
 
-/// An agent that answers each request with the next part of its script, and records the requests. After the end of the
-/// script it is silent.
+/// An agent that responds to each request with the next part of its script, and records the requests. After the end of
+/// the script it is silent.
 #[derive(Clone, Default)]
 pub(crate) struct Scripted(Arc<Mutex<Play>>);
 
 #[derive(Default)]
 struct Play {
-    answers: VecDeque<Vec<Act>>,
+    responses: VecDeque<Vec<Act>>,
     requests: Vec<String>,
 }
 
-/// A part of an answer.
+/// A part of a response.
 #[derive(Clone)]
 pub(crate) enum Act {
     Say(Vec<u8>),
@@ -35,10 +35,10 @@ impl Scripted {
     }
 
     pub(crate) fn then(&self, acts: Vec<Act>) {
-        self.0.lock().unwrap().answers.push_back(acts);
+        self.0.lock().unwrap().responses.push_back(acts);
     }
 
-    pub(crate) fn then_answer(&self, status: u16, headers: &str, body: &str) {
+    pub(crate) fn then_respond(&self, status: u16, headers: &str, body: &str) {
         let length = body.len();
         let text = format!("HTTP/1.1 {status} X\r\n{headers}Content-Length: {length}\r\n\r\n{body}");
         self.then(vec![Act::Say(text.into_bytes())]);
@@ -54,7 +54,7 @@ impl Scripted {
             let acts = {
                 let mut play = self.0.lock().unwrap();
                 play.requests.push(request);
-                play.answers.pop_front()
+                play.responses.pop_front()
             };
             let Some(acts) = acts else { return std::future::pending().await };
             for act in acts {

@@ -33,14 +33,14 @@ fn hear(core: &mut Core, update: Known, secs: u64) {
 }
 
 /// Makes the probes that are due, and returns their number.
-fn probe(core: &mut Core, answered: bool, secs: u64) -> usize {
+fn probe(core: &mut Core, responded: bool, secs: u64) -> usize {
     let output = &mut SwimOutput::default();
     let (probes, _) = core.due(at(secs), output);
     for probe in &probes {
         match probe {
-            Probe::Fallback(member) | Probe::Final(member) if answered => core.acquit(member),
+            Probe::Fallback(member) | Probe::Final(member) if responded => core.acquit(member),
             Probe::Final(member) => core.convict(member, at(secs), at(secs), output),
-            Probe::Incumbent { challenger, .. } => core.decide(challenger.id(), answered, output),
+            Probe::Incumbent { challenger, .. } => core.decide(challenger.id(), responded, output),
             Probe::Fallback(_) | Probe::Twin(_) | Probe::Caller(_) => {}
         }
         core.probed(probe.id());
@@ -63,15 +63,15 @@ fn with_failure() -> Core {
 #[test]
 fn hearsay_fails_only_a_member_that_neither_refutes_nor_answers() {
     for accused in [member_info(3), MemberInfo { generation: 2, ..member_info(3) }] {
-        for (refutes, answers) in [(true, false), (false, true), (false, false)] {
+        for (refutes, responses) in [(true, false), (false, true), (false, false)] {
             let mut core = node();
             hear(&mut core, Known::down(accused.clone()), 0);
             assert_eq!((probe(&mut core, false, 3), life(&core, 3)), (0, Some(Life::Alive)));
             if refutes {
                 hear(&mut core, Known::new(accused.clone(), 1, State::Alive), 3);
             }
-            probe(&mut core, answers, 4);
-            assert_eq!(life(&core, 3), Some(if refutes || answers { Life::Alive } else { Life::Failed }));
+            probe(&mut core, responses, 4);
+            assert_eq!(life(&core, 3), Some(if refutes || responses { Life::Alive } else { Life::Failed }));
         }
     }
 }
@@ -146,14 +146,14 @@ fn an_unknown_failed_member_is_probed_and_keeps_its_age() {
 #[test]
 fn an_id_moves_only_if_its_old_address_is_silent() {
     for gone in [Gone::No, Gone::Left] {
-        for answers in [true, false] {
+        for responses in [true, false] {
             let (mut core, other) =
                 (node(), MemberInfo { id: member_info(3).id, generation: 2, gone, ..member_info(4) });
             hear(&mut core, Known::alive(other.clone()), 0);
-            assert_eq!(probe(&mut core, answers, 0), 1);
+            assert_eq!(probe(&mut core, responses, 0), 1);
             hear(&mut core, Known::alive(other.clone()), 1);
             assert_eq!(probe(&mut core, false, 1), 0);
-            assert_eq!(*core.held(other.id).unwrap().id(), if answers { member_info(3) } else { other });
+            assert_eq!(*core.held(other.id).unwrap().id(), if responses { member_info(3) } else { other });
         }
     }
 }

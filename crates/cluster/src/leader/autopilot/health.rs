@@ -44,7 +44,7 @@ pub struct Look<'a> {
     pub contact: &'a Contact,
     /// What gossip says. `None` if the nodes do not gossip.
     pub life: Option<Life>,
-    /// Whether it is a read replica. `None` if it has not answered yet.
+    /// Whether it is a read replica. `None` if it has not responded yet.
     pub replica: Option<bool>,
 }
 

@@ -45,11 +45,11 @@ pub struct Condition {
     pub server: Server,
     /// Whether it is a read replica, which never votes.
     pub read_replica: bool,
-    /// Whether it answers, has almost all entries, and has not failed or left.
+    /// Whether it responds, has almost all entries, and has not failed or left.
     pub healthy: bool,
     /// Since when it has been healthy, or not healthy, in milliseconds since 1970.
     pub since: u64,
-    /// The time since its last answer to the leader. If it has never answered, the time that the leader has waited.
+    /// The time since its last response to the leader. If it has never responded, the time that the leader has waited.
     pub last_contact: Duration,
     /// The term of its last entry.
     pub last_term: u64,
@@ -119,8 +119,8 @@ impl Pilot {
         let Some(roster) = raft.roster() else { return Ok(false) };
         let servers = || roster.servers.iter().map(|contact| &contact.server);
         let due = self.replicas.due(servers(), &raft.alive(), world.clock.now());
-        let answers = if due.is_empty() { Vec::new() } else { raft.roles(&due).await };
-        self.replicas.learn(answers, |id| servers().any(|server| server.id == *id));
+        let responses = if due.is_empty() { Vec::new() } else { raft.roles(&due).await };
+        self.replicas.learn(responses, |id| servers().any(|server| server.id == *id));
 
         let members = inner.members.as_ref().map(|members| members.borrow().clone());
         let members = members.map(|members| match &inner.dismissals {

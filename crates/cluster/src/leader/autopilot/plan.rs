@@ -20,7 +20,7 @@ pub struct ServerStatus {
     pub id: Uuid,
     pub leader: bool,
     pub voter: bool,
-    /// Whether it is a read replica, which never votes. `None` if it has not answered yet.
+    /// Whether it is a read replica, which never votes. `None` if it has not responded yet.
     pub replica: Option<bool>,
     /// How long it has been healthy. `None` if it is not.
     pub healthy: Option<Duration>,

@@ -74,12 +74,12 @@ impl Progress {
     }
 }
 
-/// A message from one server to another, and its answer.
+/// A message from one server to another, and its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct DataLossCheckMessage {
     /// All members, with the sender.
     members: Vec<(Uuid, Progress)>,
-    /// A digest of the sender's state. The answer contains the digest after the same entry, if it is known.
+    /// A digest of the sender's state. The response contains the digest after the same entry, if it is known.
     state: Option<Fingerprint>,
 }
 
@@ -190,7 +190,7 @@ impl DataLossCheck {
 
     /// Adds what another server knows. `asked` says whether this server has asked for it.
     ///
-    /// Anybody who reaches the server port can send such a message. So only an answer from a member, at its address in
+    /// Anybody who reaches the server port can send such a message. So only a response from a member, at its address in
     /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
     /// so it cannot ask them, and has at most a vote to lose.
     fn take(&self, peer: Uuid, members: &[(Uuid, Progress)], asked: bool) -> Result<()> {
@@ -264,7 +264,7 @@ impl DataLossCheck {
         self.ask(peer, member, None, limits::HELLO_TIMEOUT).await.map(drop)
     }
 
-    /// Tells a server what this one knows, and adds its answer.
+    /// Tells a server what this one knows, and adds its response.
     async fn ask(
         &self,
         peer: Uuid,
@@ -334,7 +334,7 @@ impl DataLossCheck {
         }
     }
 
-    /// A follower has this number of committed entries on disk. It may not have answered a call of this module yet.
+    /// A follower has this number of committed entries on disk. It may not have responded to a call of this module yet.
     fn follows(&self, id: Uuid, committed: u64) {
         if committed > 0 && id != self.id() {
             let progress = Progress { vote: WireVote::of(&Vote::new(0, Uuid::nil())), committed };
@@ -358,7 +358,7 @@ impl DataLossCheck {
 }
 
 impl Raft {
-    /// Answers a server that tells what it knows.
+    /// Responds to a server that tells what it knows.
     pub(crate) fn handle_data_loss_check(&self, peer: Uuid, body: &[u8]) -> Result<bytes::Bytes> {
         let data_loss_check = &self.inner.data_loss_check;
         let DataLossCheckMessage { members, state } = DataLossCheckCall::decode_request(body)?;

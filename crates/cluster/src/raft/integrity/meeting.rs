@@ -13,7 +13,7 @@ use crate::rpc::supersedes;
 pub(super) struct Meeting {
     pub own_cluster: Uuid,
     pub other_cluster: Uuid,
-    /// The other server has answered at the address that this cluster's membership has for it.
+    /// The other server has responded at the address that this cluster's membership has for it.
     pub is_at_member_address: bool,
     /// The state of this server has the other cluster among those from which it was copied.
     pub is_copy_of_other: bool,

@@ -29,7 +29,7 @@ pub(in crate::raft) type StopReason = watch::Sender<Option<Error>>;
 enum Support {
     /// The server leads, and its log names no other voter.
     OnlyItself,
-    /// A majority of several voters has answered the leader lately.
+    /// A majority of several voters has responded to the leader lately.
     Majority,
     NoMajority,
 }

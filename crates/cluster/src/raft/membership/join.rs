@@ -42,9 +42,9 @@ pub struct Discovery {
     pub addresses: Vec<String>,
     /// The port for addresses without one.
     pub port: u16,
-    /// The pause between two rounds without an answer.
+    /// The pause between two rounds without a response.
     pub interval: Duration,
-    /// The server gives up after this many intervals without an answer. 0 means never.
+    /// The server gives up after this many intervals without a response. 0 means never.
     pub most: u32,
     /// Whether a server that has left its cluster joins it again by itself. Otherwise it uses only `addresses`.
     pub rejoin: bool,
@@ -64,23 +64,23 @@ pub(crate) struct Joining {
     /// Until when this server is leaving. Each round of joining holds the lock, so that an earlier request to join cannot
     /// take effect after the server has left.
     pub(crate) leaving: tokio::sync::Mutex<Instant>,
-    /// Other servers without a cluster, and when they last answered.
+    /// Other servers without a cluster, and when they last responded.
     met: Mutex<BTreeMap<Uuid, (Member, Instant)>>,
     /// Members of a cluster that have sent a hello to this server. It can ask them to join, even if the configuration
     /// does not name them.
     hosts: Mutex<BTreeMap<Uuid, Member>>,
-    /// While this server asks to join: the members of the cluster that have answered its last hellos.
-    answered: Mutex<Vec<(Uuid, Member)>>,
+    /// While this server asks to join: the members of the cluster that have responded to its last hellos.
+    responsive: Mutex<Vec<(Uuid, Member)>>,
     /// One permit for each check of a server that asks to join.
     visits: Semaphore,
 }
 
 impl Joining {
     pub(crate) fn new(id: Uuid, member: Member, discovery: Discovery) -> Self {
-        let (met, hosts, answered) = Default::default();
+        let (met, hosts, responsive) = Default::default();
         let (may_rejoin, gave_up) = (watch::Sender::new(discovery.rejoin), watch::Sender::new(None));
         let (leaving, visits) = (tokio::sync::Mutex::default(), Semaphore::new(limits::MAX_SERVERS));
-        Joining { id, member, discovery, may_rejoin, gave_up, leaving, met, hosts, answered, visits }
+        Joining { id, member, discovery, may_rejoin, gave_up, leaving, met, hosts, responsive, visits }
     }
 
     /// Remembers a member of a cluster.
@@ -96,14 +96,14 @@ impl Joining {
         self.hosts.locked().values().cloned().collect()
     }
 
-    pub(crate) fn answered(&self) -> Vec<(Uuid, Member)> {
-        self.answered.locked().clone()
+    pub(crate) fn responsive(&self) -> Vec<(Uuid, Member)> {
+        self.responsive.locked().clone()
     }
 
-    fn set_answered(&self, hellos: &[(SocketAddr, BootstrapHello)]) {
+    fn set_responsive(&self, hellos: &[(SocketAddr, BootstrapHello)]) {
         let members = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.initialized);
         let members = members.map(|hello| (hello.id, hello.member.clone())).collect();
-        *self.answered.locked() = members;
+        *self.responsive.locked() = members;
     }
 
     /// Remembers a server that can bootstrap a cluster, for a while. Ignores a server that only joins.
@@ -123,7 +123,7 @@ impl Joining {
         );
     }
 
-    /// Gives up if nobody has answered for as long as `retry_max` allows.
+    /// Gives up if nobody has responded for as long as `retry_max` allows.
     fn gives_up(&self, silence: Duration) -> bool {
         let Discovery { addresses, interval, most, .. } = &self.discovery;
         // Measures the time and not the rounds, because rounds can be closer together than the interval.
@@ -138,7 +138,7 @@ impl Joining {
         true
     }
 
-    /// This server, and all others without a cluster that have answered recently.
+    /// This server, and all others without a cluster that have responded recently.
     fn sees(&self, world: &World) -> BTreeMap<Uuid, Member> {
         let met = self.met.locked();
         let now = world.clock.now();
@@ -206,12 +206,12 @@ impl Raft {
         resolved
     }
 
-    /// Sends a hello to all addresses, once. Returns the answers with their addresses.
+    /// Sends a hello to all addresses, once. Returns the responses with their addresses.
     async fn send_hellos(&self) -> Vec<(SocketAddr, BootstrapHello)> {
         let own = self.hello();
         let send_hello = async |address: SocketAddr| {
-            let answer = self.inner.links.ask_at::<call::Hello>(address, &own, limits::HELLO_TIMEOUT).await;
-            match answer.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
+            let response = self.inner.links.ask_at::<call::Hello>(address, &own, limits::HELLO_TIMEOUT).await;
+            match response.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
                 Ok(hello) => Some((address, hello)),
                 Err(error) => {
                     tracing::debug!(%address, %error, "a server does not answer a greeting");
@@ -219,20 +219,20 @@ impl Raft {
                 }
             }
         };
-        let answers = join_all(self.addresses().await.into_iter().map(send_hello)).await;
-        let answers: Vec<_> = answers.into_iter().flatten().filter(|(_, hello)| hello.id != own.id).collect();
-        for (_, hello) in answers.iter().filter(|(_, hello)| !hello.initialized) {
+        let responses = join_all(self.addresses().await.into_iter().map(send_hello)).await;
+        let responses: Vec<_> = responses.into_iter().flatten().filter(|(_, hello)| hello.id != own.id).collect();
+        for (_, hello) in responses.iter().filter(|(_, hello)| !hello.initialized) {
             self.inner.joining.meet(&self.inner.world, hello);
         }
-        answers
+        responses
     }
 
-    pub(super) async fn answers_now(&self, server: &super::Server) -> bool {
+    pub(super) async fn responds_now(&self, server: &super::Server) -> bool {
         let (own, to) = (self.hello(), (server.id, &server.member));
         server.id == own.id || self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await.is_ok()
     }
 
-    /// Checks that a server answers at its new address. Anybody can ask to join, and a configuration can have a wrong
+    /// Checks that a server responds at its new address. Anybody can ask to join, and a configuration can have a wrong
     /// address. If the cluster counted on a voter that it cannot reach, it could lack the majority to correct this.
     pub(in crate::raft) async fn visit(&self, JoinRequest { id, member, .. }: &JoinRequest) -> Result<()> {
         if self.servers_here().iter().any(|server| server.id == *id && server.member == *member) {
@@ -241,14 +241,14 @@ impl Raft {
         let busy = |_| Error::Retry("too many servers ask to join at once".into());
         let _visit = self.inner.joining.visits.try_acquire().map_err(busy)?;
         let own = self.hello();
-        let answer = match *id == own.id {
+        let response = match *id == own.id {
             true => Ok(own),
             false => {
                 let at = crate::raft::links::address(member)?;
                 self.inner.links.ask_at::<call::Hello>(at, &own, limits::HELLO_TIMEOUT).await
             }
         };
-        match answer.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
+        match response.map_err(|failed| failed.error).and_then(BootstrapHello::check) {
             Ok(hello) if hello.id == *id && hello.member == *member => Ok(()),
             _ => Err(Error::Retry(format!(
                 "the leader cannot reach server {} at {}: check its advertise_addr and the network",
@@ -257,8 +257,8 @@ impl Raft {
         }
     }
 
-    /// Refuses a new or renamed server with the name of a member that answers. The catalog has one node for a name, so the two
-    /// would share their checks and sessions. The name of a dead member is free for its replacement.
+    /// Refuses a new or renamed server with the name of a member that responds. The catalog has one node for a name, so
+    /// the two would share their checks and sessions. The name of a dead member is free for its replacement.
     pub(in crate::raft) async fn check_name_of(&self, JoinRequest { id, member, moves }: &JoinRequest) -> Result<()> {
         let servers = self.servers_here();
         let known = servers.iter().find(|server| server.id == *id);
@@ -270,12 +270,12 @@ impl Raft {
             if !is_namesake(&other.member, member) {
                 continue;
             }
-            let answers = other.id == own.id || {
+            let responses = other.id == own.id || {
                 let to = (other.id, &other.member);
-                let answer = self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await;
-                answer.is_ok_and(|hello| hello.id == other.id && is_namesake(&hello.member, member))
+                let response = self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await;
+                response.is_ok_and(|hello| hello.id == other.id && is_namesake(&hello.member, member))
             };
-            if answers {
+            if responses {
                 return Err(Error::Request(format!(
                     "{NAME_TAKEN}: {} ({}) at {}. Give the server at {} another node_name (-node), or stop the other \
                      one first if it is to be replaced",
@@ -414,14 +414,14 @@ fn check_bootstrap_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapH
 fn initial_members(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Option<BTreeMap<Uuid, Member>> {
     let members: BTreeMap<Uuid, Member> = own.sees.iter().cloned().collect();
     // A server that only joins cannot bootstrap another cluster, so it does not matter whether others see it.
-    let answered = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.expect > 0);
-    let answered: BTreeMap<Uuid, &BootstrapHello> = answered.map(|hello| (hello.id, hello)).collect();
+    let responsive = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.expect > 0);
+    let responsive: BTreeMap<Uuid, &BootstrapHello> = responsive.map(|hello| (hello.id, hello)).collect();
     let agrees = |hello: &BootstrapHello| !hello.initialized && hello.expect == own.expect && hello.ids() == own.ids();
     let all = own.expect > 1
         && members.len() == own.expect as usize
-        && members.keys().filter(|id| **id != own.id).eq(answered.keys())
+        && members.keys().filter(|id| **id != own.id).eq(responsive.keys())
         && agrees(own)
-        && answered.values().all(|hello| agrees(hello));
+        && responsive.values().all(|hello| agrees(hello));
     (all && members.keys().next() == Some(&own.id)).then_some(members)
 }
 
@@ -439,13 +439,13 @@ pub(crate) async fn run(raft: Raft) {
         let _ = joining.may_rejoin.subscribe().wait_for(|may| *may).await;
     }
     let started = world.clock.now();
-    let mut answered = started;
+    let mut last_response = started;
     loop {
         let lost = raft.is_lost(started);
         let looks = has_left() || !raft.is_member(joining.id, &joining.member);
         if !looks && !lost {
-            joining.set_answered(&[]);
-            answered = world.clock.now();
+            joining.set_responsive(&[]);
+            last_response = world.clock.now();
             world.sleep(limits::HELLO_INTERVAL).await;
             continue;
         }
@@ -458,7 +458,7 @@ pub(crate) async fn run(raft: Raft) {
         }
         probe!(lost && !looks, "a member without a leader asks to join again");
         let hellos = raft.send_hellos().await;
-        joining.set_answered(&hellos);
+        joining.set_responsive(&hellos);
         let members: Vec<_> = hellos.iter().filter(|(_, hello)| hello.initialized).map(|(at, _)| *at).collect();
         let tried = match members.is_empty() {
             // The leader itself has a new address.
@@ -474,9 +474,9 @@ pub(crate) async fn run(raft: Raft) {
         world.problems().observe(ProblemKind::NotAdmitted, "raft", &tried);
         // A member never gives up.
         if !hellos.is_empty() || !looks {
-            answered = world.clock.now();
+            last_response = world.clock.now();
         }
-        if joining.gives_up(world.clock.now().since(answered)) {
+        if joining.gives_up(world.clock.now().since(last_response)) {
             return;
         }
         drop(leaving);

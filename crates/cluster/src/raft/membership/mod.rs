@@ -50,7 +50,7 @@ impl Raft {
     /// The servers in the committed membership, from the leader. With `stale`, as this server knows them.
     ///
     /// # Errors
-    /// [`Error::Retry`] if no leader answers.
+    /// [`Error::Retry`] if no leader responds.
     pub async fn servers(&self, stale: bool) -> Result<Vec<Server>> {
         if stale || self.lead().is_ok() {
             let mut servers = self.servers_agreed();
@@ -60,7 +60,7 @@ impl Raft {
             }
             return Ok(servers);
         }
-        // Asks all of them, and only the leader answers. A removed server would not know the leader.
+        // Asks all of them, and only the leader responds. A removed server would not know the leader.
         let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
         let ask = |Server { id, member, .. }: Server| {
             Box::pin(async move {
@@ -79,7 +79,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Request`] if there is no such server, or if it is the last voter. [`Error::Retry`], also if the voters
-    /// that answer would be no majority afterwards. [`Error::Unknown`].
+    /// that respond would be no majority afterwards. [`Error::Unknown`].
     pub async fn remove(&self, id: Uuid) -> Result<()> {
         if self.lead().is_ok() {
             self.remove_here(id).await
@@ -130,7 +130,7 @@ impl Raft {
     async fn try_to_leave(&self) -> Result<()> {
         self.step_down().await;
         let own = self.inner.joining.id;
-        // An earlier attempt may have succeeded without an answer.
+        // An earlier attempt may have succeeded without a response.
         match self.servers(false).await?.iter().any(|server| server.id == own) {
             true => self.remove(own).await,
             false => Ok(()),
@@ -148,7 +148,7 @@ impl Raft {
         }
         let before = self.whereabouts();
         let told = self.tell_leader::<call::HandOver>(&TargetServer(to)).await;
-        // The new leader may be known before the old leader answers. Then the transfer has succeeded, too.
+        // The new leader may be known before the old leader responds. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
             Some(Leader::Here) => to.is_none_or(|to| to == self.inner.joining.id),
             Some(Leader::There(id, _)) => to.is_none_or(|to| to == id),
@@ -180,9 +180,9 @@ impl Raft {
                 self.join_here(join).await
             }
             Some(Leader::There(leader, at)) => {
-                let answer = self.ask_leader::<call::Join>((leader, &at), &join).await;
+                let response = self.ask_leader::<call::Join>((leader, &at), &join).await;
                 // A request to join can be repeated safely.
-                answer.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
+                response.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
             }
             None => Err(no_leader()),
         }
@@ -191,8 +191,8 @@ impl Raft {
     async fn tell_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
             Some(Leader::There(id, member)) => {
-                let answer = self.ask_leader::<C>((id, &member), request).await;
-                answer.map(drop).map_err(|failed| failed.error)
+                let response = self.ask_leader::<C>((id, &member), request).await;
+                response.map(drop).map_err(|failed| failed.error)
             }
             _ => Err(no_leader()),
         }
@@ -229,14 +229,14 @@ impl Raft {
         servers.collect()
     }
 
-    /// The versions of these servers. `None` for one that does not answer.
+    /// The versions of these servers. `None` for one that does not respond.
     pub async fn versions(&self, servers: &[&Server]) -> Vec<(Uuid, Option<String>)> {
         let ask = async |server: &Server| {
             let to = (server.id, &server.member);
-            let answer =
+            let response =
                 self.inner.links.ask::<call::Version>(to, &VersionRequest::default(), limits::MEMBERS_WAIT).await;
             let known =
-                answer.ok().map(|VersionResponse { text, .. }| text).filter(|text| text.len() <= limits::MEMBER_TEXT);
+                response.ok().map(|VersionResponse { text, .. }| text).filter(|text| text.len() <= limits::MEMBER_TEXT);
             (server.id, known)
         };
         join_all(servers.iter().map(|server| ask(server))).await
@@ -333,9 +333,9 @@ impl Raft {
         let (alive, mut rest) = (self.alive(), self.servers_here());
         rest.retain(|server| server.voter && !removed.contains(&server.id));
         // One that has just died still counts as alive.
-        let answers = async |server: &Server| alive.contains(&server.id) && self.answers_now(server).await;
-        let answered = join_all(rest.iter().map(answers)).await;
-        let silent = rest.iter().zip(answered).filter(|(_, answered)| !answered);
+        let responds = async |server: &Server| alive.contains(&server.id) && self.responds_now(server).await;
+        let responded = join_all(rest.iter().map(responds)).await;
+        let silent = rest.iter().zip(responded).filter(|(_, responded)| !responded);
         let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
         if silent.len() * 2 < rest.len() {
             return Ok(());

@@ -27,13 +27,13 @@ pub struct Roster {
     membership: Option<LogId>,
 }
 
-/// When a server last answered the leader, and how far it is.
+/// When a server last responded to the leader, and how far it is.
 #[derive(Debug, Clone)]
 pub struct Contact {
     pub server: Server,
     /// The term of the last entry that it is known to have. 0 if none.
     pub last_term: u64,
-    /// The time since its last answer. `None` if it has never answered.
+    /// The time since its last response. `None` if it has never responded.
     pub silence: Option<Duration>,
 }
 
@@ -92,16 +92,16 @@ impl Raft {
         }
     }
 
-    /// The time since each server's last answer to this leader. Empty if this server does not lead.
+    /// The time since each server's last response to this leader. Empty if this server does not lead.
     fn silence(&self) -> BTreeMap<Uuid, Option<Duration>> {
         let heard = self.inner.raft.data_metrics().borrow_watched().heartbeat.clone().unwrap_or_default();
         let now = self.inner.world.clock.now();
-        // openraft knows when the answered message was sent. For a distant server that is long before the answer.
-        let silence = |id: &Uuid, sent| now.since(self.inner.links.answered(id).max(sent));
+        // openraft knows when the acknowledged message was sent. For a distant server that is long before the response.
+        let silence = |id: &Uuid, sent| now.since(self.inner.links.last_response(id).max(sent));
         heard.into_iter().map(|(id, at)| (id, at.map(|at| silence(&id, at.into_inner().0)))).collect()
     }
 
-    /// Whether a majority of the voters answers this leader's heartbeats.
+    /// Whether a majority of the voters responds to this leader's heartbeats.
     pub(crate) fn hears_majority(&self) -> bool {
         let (own, silence) = (self.inner.joining.id, self.silence());
         let most = 2 * self.heartbeat() + limits::MAJORITY_SILENCE;
@@ -110,7 +110,7 @@ impl Raft {
         voters.iter().filter(|id| heard(id)).count() > voters.len() / 2
     }
 
-    /// The servers that have answered this leader recently, and this server. Empty if it does not lead.
+    /// The servers that have responded to this leader recently, and this server. Empty if it does not lead.
     pub fn alive(&self) -> BTreeSet<Uuid> {
         let (own, max_silence) = (self.inner.joining.id, max_silence(self.inner.multiplier));
         let of_late = |silence: Option<Duration>| silence.is_some_and(|silence| silence <= max_silence);
@@ -123,7 +123,7 @@ impl Raft {
         limits::HEARTBEAT * self.inner.multiplier
     }
 
-    /// Asks servers whether they are read replicas. Servers that do not answer are missing in the result.
+    /// Asks servers whether they are read replicas. Servers that do not respond are missing in the result.
     pub async fn roles(&self, servers: &[&Server]) -> Vec<(Uuid, bool)> {
         let ask = async |server: &Server| {
             if server.id == self.inner.joining.id {

@@ -1,4 +1,4 @@
-//! The stream of entries, with a follower that answers when the test says so.
+//! The stream of entries, with a follower that responds when the test says so.
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
@@ -18,10 +18,10 @@ type Request = AppendEntriesRequest<TypeConfig>;
 
 const LEADER: Uuid = Uuid::from_u128(1);
 
-/// Reports what it gets, and sends the answers that the test gives it.
+/// Reports what it gets, and sends the responses that the test gives it.
 struct Follower {
     heard: mpsc::UnboundedSender<()>,
-    answers: Mutex<mpsc::UnboundedReceiver<u64>>,
+    responses: Mutex<mpsc::UnboundedReceiver<u64>>,
 }
 
 #[async_trait]
@@ -31,16 +31,16 @@ impl Service for Follower {
     }
 
     async fn stream(&self, _peer: Peer, _kind: u8, mut incoming: Receiver, outgoing: Sender) {
-        let mut answers = self.answers.lock().await;
+        let mut responses = self.responses.lock().await;
         loop {
             tokio::select! {
                 body = incoming.receive() => match body {
                     Ok(Some(_)) => drop(self.heard.send(())),
                     Ok(None) | Err(_) => break,
                 },
-                Some(index) = answers.recv() => {
-                    let answer = AppendResponse { appended: AppendOutcome::of(&Ok(Some(log_id((1, index))))), clock: 0, defers_commit: false };
-                    outgoing.send(message::encode(&answer).unwrap()).await.unwrap();
+                Some(index) = responses.recv() => {
+                    let response = AppendResponse { appended: AppendOutcome::of(&Ok(Some(log_id((1, index))))), clock: 0, defers_commit: false };
+                    outgoing.send(message::encode(&response).unwrap()).await.unwrap();
                 }
             }
         }
@@ -67,7 +67,7 @@ struct Ends {
     requests: mpsc::Sender<Request>,
     heard: mpsc::UnboundedReceiver<()>,
     tell: mpsc::UnboundedSender<u64>,
-    answers: mpsc::Receiver<AppendResult<TypeConfig>>,
+    responses: mpsc::Receiver<AppendResult<TypeConfig>>,
 }
 
 impl Ends {
@@ -75,27 +75,27 @@ impl Ends {
         self.requests.send(request(prev, last)).await.unwrap();
     }
 
-    async fn answered(&mut self) -> Option<u64> {
-        self.answers.recv().await.map(|answer| answer.unwrap().unwrap().index)
+    async fn next_response(&mut self) -> Option<u64> {
+        self.responses.recv().await.map(|response| response.unwrap().unwrap().index)
     }
 }
 
 fn run(test: impl AsyncFnOnce(Ends)) {
     let piped = async |world: World| {
         let ((heard, hears), (tell, told)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
-        let follower = Arc::new(Follower { heard, answers: Mutex::new(told) });
+        let follower = Arc::new(Follower { heard, responses: Mutex::new(told) });
         let (node, any) = (Uuid::from_u128(2), SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0));
         let server = serve(&world, any, &Identity::new(node), follower).await.unwrap();
         let client = Client::new(&world, &Identity::new(LEADER), server.addr, Some(node));
         let (sender, receiver) = client.stream(StreamType::Append.number()).await.unwrap();
         let (requests, mut asked) = mpsc::channel(8);
-        let (answer, answers) = mpsc::channel(1);
+        let (response, responses) = mpsc::channel(1);
         let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
-        let ends = Ends { requests, heard: hears, tell, answers };
+        let ends = Ends { requests, heard: hears, tell, responses };
         let pipe = async {
             let published = Arc::new(Published::new(View::default(), Vec::new()));
             let contact = Contact::new(&world, LEADER, published);
-            pipeline(&world, &contact, watch::Sender::new(false), sender, receiver, input, answer).await.unwrap();
+            pipeline(&world, &contact, watch::Sender::new(false), sender, receiver, input, response).await.unwrap();
             // The test decides when the stream ends.
             std::future::pending().await
         };
@@ -120,8 +120,8 @@ fn an_answer_speaks_for_its_own_request_where_the_next_asks_for_more() {
         ends.heard.recv().await;
         ends.heard.recv().await;
         ends.tell.send(2).unwrap();
-        assert_eq!(ends.answered().await, Some(2));
+        assert_eq!(ends.next_response().await, Some(2));
         ends.tell.send(4).unwrap();
-        assert_eq!(ends.answered().await, Some(4));
+        assert_eq!(ends.next_response().await, Some(4));
     });
 }

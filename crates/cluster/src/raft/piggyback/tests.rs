@@ -48,7 +48,7 @@ fn with_spare(test: impl FnOnce(Leader, &mut Requests<BoxStream<Request>>)) {
         assert_eq!(sent(requests.next()), Some([last - 1, last, last]));
     }
     let now = leader.clock.now();
-    race.note_answer(Sent { at: now, was_held: false }, Some(log_id((1, 2))), now);
+    race.note_response(Sent { at: now, was_held: false }, Some(log_id((1, 2))), now);
     test(leader, &mut requests);
 }
 

@@ -1,7 +1,7 @@
 //! Chooses the server with whose data a recovered cluster continues.
 //!
-//! Every listed server asks all others for the end of their logs. Nothing changes before all have answered with the same
-//! list, so all choose the same one. The others keep their data, and keep answering, until they see it run.
+//! Every listed server asks all others for the end of their logs. Nothing changes before all have responded with the
+//! same list, so all choose the same one. The others keep their data, and keep responding, until they see it run.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -121,7 +121,7 @@ impl<'a> Election<'a> {
         Election { world, identity, pool: Pool::new(world, identity), peers, own }
     }
 
-    /// Answers the other servers at this address. Keep the result until the recovery is stored: of two servers that
+    /// Responds to the other servers at this address. Keep the result until the recovery is stored: of two servers that
     /// each think that they are alone, at least one then sees the other.
     ///
     /// # Errors
@@ -157,7 +157,7 @@ impl<'a> Election<'a> {
         }
     }
 
-    /// Refuses a recovery while a server answers that the list calls lost. It could be part of a working majority.
+    /// Refuses a recovery while a server responds that the list calls lost. It could be part of a working majority.
     pub async fn check_lost(&self, survivor: &Survivor) -> Result<()> {
         self.ask_lost(survivor).await?;
         self.world.sleep(limits::RECOVERY_RECHECK).await;
@@ -194,7 +194,7 @@ impl<'a> Election<'a> {
             {
                 Ok(body) => return message::decode(&body).map_err(|error| error.to_string()),
                 // It is starting, or too old to know this call.
-                Err(RpcError::Answered(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
+                Err(RpcError::Remote(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
                 Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => {
                     return Ok(RecoveryResponse::Running { cluster: Some(server) });
                 }

@@ -1,4 +1,4 @@
-//! The cluster version, with servers that answer like an outdated release.
+//! The cluster version, with servers that respond like an outdated release.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};

@@ -111,13 +111,13 @@ pub(in crate::rpc) async fn serve(
     let of_host = unjudged.filter(|(_, proof)| proof.attachment.is_some());
     let federation =
         of_host.as_ref().and_then(|(hosts, proof)| Some((hosts.shared().federation.get()?.upgrade()?, proof)));
-    let answered = match federation {
-        Some((federation, proof)) => federation.answer(proof, &request).await,
+    let result = match federation {
+        Some((federation, proof)) => federation.handle(proof, &request).await,
         None => None,
     };
     let of_host = of_host.filter(|(hosts, _)| !hosts.is_for_wan());
     let registrar = of_host.and_then(|(hosts, proof)| Some((hosts.shared().registrar.get()?.upgrade()?, proof.key)));
-    let response = match (answered, registrar) {
+    let response = match (result, registrar) {
         (Some(response), _) => response,
         (None, Some((registrar, key))) => registrar.enroll(source.ip(), key, &request).await,
         (None, None) => service.enroll(&request).await,

@@ -17,17 +17,17 @@ use crate::state::enrollment::roll::{HostKeys, PublicKey, Roll};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::tls::enrollment::host::Proof;
 
-/// Answers the enrollments of hosts that have proven their keys.
+/// Serves the enrollments of hosts that have proven their keys.
 #[async_trait]
 pub trait Registrar: Send + Sync {
     async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8>;
 }
 
-/// Answers the servers of other datacenters, on the connections for enrollments.
+/// Serves the servers of other datacenters, on the connections for enrollments.
 #[async_trait]
 pub trait Federation: Send + Sync {
     /// `None` for another kind of request. Nobody has judged the proof yet.
-    async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
+    async fn handle(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
 }
 
 /// A server's call to fetch a version of the roll, and all else that the cluster issues.
@@ -157,7 +157,7 @@ impl Hosts {
         });
     }
 
-    /// Lets the port for servers answer enrollments, for as long as the registrar exists.
+    /// Lets the port for servers serve enrollments, for as long as the registrar exists.
     pub fn set_registrar(&self, registrar: Weak<dyn Registrar>) {
         let _ = self.0.registrar.set(registrar);
     }

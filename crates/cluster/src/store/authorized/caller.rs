@@ -31,10 +31,10 @@ pub struct Caller {
 pub enum Confirm {
     /// Without a leader, the request fails.
     Always,
-    /// For requests about the server itself. It decides alone if the leader does not answer at once, provided that it
+    /// For requests about the server itself. It decides alone if the leader does not respond at once, provided that it
     /// has heard one since its start.
     AtStart,
-    /// For stale reads. The server decides alone if the leader does not answer at once.
+    /// For stale reads. The server decides alone if the leader does not respond at once.
     IfPossible,
 }
 
@@ -63,7 +63,7 @@ impl Caller {
         Caller { is_agent: true, ..Caller::client(token, None, agent, datacenter) }
     }
 
-    /// Checks these permissions again in every state that the request sees, because a read can be answered from a newer
+    /// Checks these permissions again in every state that the request sees, because a read can be served from a newer
     /// state than the one that admitted it.
     pub fn needing(self, needs: &'static [Permission]) -> Caller {
         Caller { needs, ..self }
@@ -130,7 +130,7 @@ impl Caller {
         self.is_agent
     }
 
-    /// Set when something is left out of the answer because the caller may not see it.
+    /// Set when something is left out of the response because the caller may not see it.
     pub fn filtered(&self) -> &Filtered {
         &self.filtered
     }

@@ -72,7 +72,7 @@ impl Writer<'_> {
         written
     }
 
-    /// What [`Writer::commit`] would answer now, with the revision that the folder has. It writes nothing.
+    /// What [`Writer::commit`] would return now, with the revision that the folder has. It writes nothing.
     ///
     /// # Errors
     /// The same.

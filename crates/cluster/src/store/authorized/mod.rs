@@ -1,8 +1,8 @@
 //! The store as a client may use it: each read, wait, stream and write takes a [`Caller`], and checks its permissions
 //! (A1, A2).
 //!
-//! A read checks the permissions in the same state that answers it. If the permissions change while it waits, it is
-//! answered again. A write carries the index of the permissions that allowed it, and the state refuses it if they have
+//! A read checks the permissions in the same state that serves it. If the permissions change while it waits, it is
+//! served again. A write carries the index of the permissions that allowed it, and the state refuses it if they have
 //! changed since. So a permission that was taken away before a request came never counts for it.
 //!
 //! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`Writer::write`]. This file finds
@@ -208,11 +208,11 @@ impl AuthorizedStore {
     /// Whether this server hears a leader. `None` if it has heard none since its start.
     async fn leader_contact(&self) -> Option<bool> {
         let stale = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
-        let answer = self.0.store.glance(&stale, |_| ()).await.ok()?;
-        (answer.last_contact != Duration::MAX).then_some(answer.known_leader)
+        let response = self.0.store.glance(&stale, |_| ()).await.ok()?;
+        (response.last_contact != Duration::MAX).then_some(response.known_leader)
     }
 
-    /// Brings this server's state up to date if a leader answers at once, and says whether it did.
+    /// Brings this server's state up to date if a leader responds at once, and says whether it did.
     pub async fn catch_up(&self) -> bool {
         let store = &self.0.store;
         let newest = async { store.look(&ReadOptions::default()).await.is_ok() };

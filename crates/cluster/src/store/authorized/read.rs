@@ -11,7 +11,7 @@ use crate::acl::{AccessControl, Authorizer, Permissions, UnknownToken};
 use crate::error::Error;
 use crate::limits;
 use crate::state::{Key, KvTable, State};
-use crate::store::{Answer, Forgotten, ReadOptions, ReadResult, Scope, Store};
+use crate::store::{Forgotten, ReadOptions, ReadResponse, ReadResult, Scope, Store};
 
 /// What a read has found, without its type.
 type Erased = Box<dyn Any + Send>;
@@ -28,14 +28,14 @@ impl AuthorizedStore {
         options: &ReadOptions,
         scope: Scope,
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, E> + Sync,
-    ) -> Result<Answer<T>, E> {
+    ) -> Result<ReadResponse<T>, E> {
         let erased = |state: &State, authorizer: &Authorizer| {
             let ReadResult { value, index } = evaluate(state, authorizer)?;
             Ok::<_, E>(ReadResult { value: value.map(|value| Box::new(value) as Erased), index })
         };
-        let answer = self.read_erased(caller, options, &scope, &erased).await?;
+        let response = self.read_erased(caller, options, &scope, &erased).await?;
         // Every value comes from `erased`, so it has this type.
-        Ok(answer.map(|value| value.downcast().ok().map(|value| *value)))
+        Ok(response.map(|value| value.downcast().ok().map(|value| *value)))
     }
 
     /// The body of [`AuthorizedStore::read`]. It is compiled once for each protocol, and not for each handler.
@@ -45,7 +45,7 @@ impl AuthorizedStore {
         options: &ReadOptions,
         scope: &Scope,
         evaluate: Evaluate<'_, ReadResult<Erased>, E>,
-    ) -> Result<Answer<Erased>, E> {
+    ) -> Result<ReadResponse<Erased>, E> {
         // Access control is turned on a moment before the first tokens exist.
         let is_early = AtomicBool::new(false);
         let authorized = |state: &State| {
@@ -72,8 +72,8 @@ impl AuthorizedStore {
             let reading = pin!(store.read(options, scope.clone(), &authorized));
             tokio::select! {
                 biased;
-                answer = until_stopped(self.0.stopping.clone(), reading) => if !is_early.load(Ordering::Relaxed) {
-                    return settled(answer);
+                response = until_stopped(self.0.stopping.clone(), reading) => if !is_early.load(Ordering::Relaxed) {
+                    return settled(response);
                 },
                 () = changed => {}
             }
@@ -81,9 +81,9 @@ impl AuthorizedStore {
         let at_once = ReadOptions { index: 0, ..options.clone() };
         let mut waits = 0..limits::TOKEN_WAITS;
         loop {
-            let answer = store.read(&at_once, scope.clone(), &authorized).await;
+            let response = store.read(&at_once, scope.clone(), &authorized).await;
             if !is_early.load(Ordering::Relaxed) || waits.next().is_none() {
-                return settled(answer);
+                return settled(response);
             }
             Box::pin(self.wait_for_token(caller)).await.map_err(AccessError::from)?;
         }
@@ -110,11 +110,11 @@ impl AuthorizedStore {
         caller: &Caller,
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, E>,
-    ) -> Result<Answer<T>, E> {
+    ) -> Result<ReadResponse<T>, E> {
         let look = self.look(caller, options).await.map_err(AccessError::from)?;
         let state = &look.view.state;
         let value = evaluate(state, &self.authorizer(caller, state)?)?;
-        Ok(self.0.store.answer(ReadResult { value: Some(value), index: state.revision() }, &look))
+        Ok(self.0.store.read_response(ReadResult { value: Some(value), index: state.revision() }, &look))
     }
 
     /// The keys under a prefix as they were at a revision, and what the caller may see of them now.
@@ -127,7 +127,7 @@ impl AuthorizedStore {
         options: &ReadOptions,
         prefix: Key,
         at: u64,
-    ) -> Result<Result<(Answer<KvTable>, Authorizer), Forgotten>, AccessError> {
+    ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), Forgotten>, AccessError> {
         let then = self.0.store.past(options, prefix, at).await?;
         let authorizer = self.authorizer(caller, &self.look(caller, options).await?.view.state)?;
         Ok(then.map(|then| (then, authorizer)))
@@ -142,7 +142,7 @@ impl AuthorizedStore {
         caller: &Caller,
         options: &ReadOptions,
         at: u64,
-    ) -> Result<Result<(Answer<KvTable>, Authorizer), Forgotten>, AccessError> {
+    ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), Forgotten>, AccessError> {
         let now = self.0.store.remembering(options, at).await?;
         // That read has made this server's state as fresh as `options` say.
         let authorizer = self.authorizer_here(caller)?;
@@ -171,11 +171,14 @@ impl Store {
     }
 }
 
-/// Turns a refusal inside of an answer into an error.
-fn settled<E: From<AccessError>>(answer: Result<Answer<Result<Erased, E>>, Error>) -> Result<Answer<Erased>, E> {
+/// Turns a refusal inside of a response into an error.
+fn settled<E: From<AccessError>>(
+    response: Result<ReadResponse<Result<Erased, E>>, Error>,
+) -> Result<ReadResponse<Erased>, E> {
     let mut refused = None;
-    let answer = answer.map_err(AccessError::from)?.map(|result| result.map_err(|reason| refused = Some(reason)).ok());
-    refused.map_or(Ok(answer), Err)
+    let response =
+        response.map_err(AccessError::from)?.map(|result| result.map_err(|reason| refused = Some(reason)).ok());
+    refused.map_or(Ok(response), Err)
 }
 
 /// Ends a blocking query when the server stops, and tells its client to ask another server. Otherwise a rolling restart
@@ -186,7 +189,7 @@ async fn until_stopped<T>(
 ) -> Result<T, Error> {
     tokio::select! {
         biased;
-        answer = reading => answer,
+        response = reading => response,
         () = stopped(stopping) => {
             Err(Error::Retry("This server is shutting down; repeat the query at another one".into()))
         }

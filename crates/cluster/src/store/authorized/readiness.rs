@@ -81,7 +81,7 @@ impl AuthorizedStore {
             && (secret.is_empty() || !(self.0.is_recovery)(secret))
     }
 
-    /// In a secondary datacenter: waits for the newest tokens of the primary one, if it answers soon.
+    /// In a secondary datacenter: waits for the newest tokens of the primary one, if it responds soon.
     pub async fn catch_up_with_primary(&self) {
         if let Some(primary) = self.0.store.here(|state| self.0.access.followed(state)) {
             primary.catch_up().await;
@@ -109,7 +109,7 @@ impl AuthorizedStore {
     /// Asks the primary datacenter about a token, if this one gets no copy of the tokens. Returns whether it did.
     ///
     /// # Errors
-    /// The primary datacenter does not answer.
+    /// The primary datacenter does not respond.
     pub async fn resolve_in_primary(&self, secret: &str) -> Result<bool, Error> {
         match self.0.store.here(|state| self.0.access.resolver_for(state, secret).cloned()) {
             Some(resolver) if self.needs_primary(secret) => resolver.resolve(secret).await.map(|()| true),

@@ -20,7 +20,7 @@ use crate::state::txn::{KvVerb, Operation};
 use crate::state::{AutopilotConfig, ClusterChange, Command, Registration, Reply, STATE_FORMAT, Subject};
 use crate::storage::checkpoint::MemoryCheckpoint;
 use crate::storage::wal::Wal;
-use crate::store::{Answer, Event, ReadResult, Scope, WatchIndex, WriteError};
+use crate::store::{Event, ReadResponse, ReadResult, Scope, WatchIndex, WriteError};
 use crate::world::{MemoryDisk, World, real};
 
 /// The secret of the one token, and the ids of it and of its policy.
@@ -111,7 +111,7 @@ impl Server {
     }
 
     /// Reads the revision of the key `app/a`.
-    async fn get(&self, caller: &Caller, index: u64) -> Result<Answer<u64>, AccessError> {
+    async fn get(&self, caller: &Caller, index: u64) -> Result<ReadResponse<u64>, AccessError> {
         let options = ReadOptions { index, ..ReadOptions::default() };
         let evaluate = |state: &State, authorizer: &Authorizer| {
             authorizer.demand(Resource::Key, "app/a", Access::Read)?;
@@ -145,8 +145,8 @@ fn a_caller_reads_and_writes_what_its_token_allows() {
         assert_eq!(store.writer(&client(TOKEN)).write(set("app/a")).await, Ok(Reply::Done(true)));
         assert!(is_denied(store.writer(&client(TOKEN)).write(set("other")).await));
         assert_eq!(store.writer(&client("wrong")).write(set("app/a")).await, Err(UnknownToken.into()));
-        let answer = server.get(&client(TOKEN), 0).await.unwrap();
-        assert_eq!(answer.value, Some(answer.index));
+        let response = server.get(&client(TOKEN), 0).await.unwrap();
+        assert_eq!(response.value, Some(response.index));
         assert!(is_denied(server.get(&client(""), 0).await));
         assert!(is_denied(server.get(&client(""), u64::MAX).await), "a refusal does not wait");
         assert!(is_denied(server.get(&client(TOKEN).needing(&[Permission::Operator(Access::Read)]), 0).await));

@@ -27,7 +27,7 @@ pub(super) struct Permitted {
     token: Option<Uuid>,
     /// The index of the permissions that allow it.
     permissions_index: Option<u64>,
-    /// The state that answers the command, if it may not enter the log.
+    /// The state that responds to the command, if it may not enter the log.
     unlogged: Option<Box<State>>,
 }
 

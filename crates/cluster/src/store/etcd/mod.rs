@@ -43,7 +43,7 @@ impl<E: Into<AccessError>> From<E> for EtcdError {
     }
 }
 
-/// The answer to a transaction.
+/// The response to a transaction.
 pub struct Transacted {
     /// The revision after it.
     pub revision: u64,
@@ -124,7 +124,7 @@ impl EtcdStore {
             Some(results) => (results, None),
             None => Box::pin(self.evaluate(caller, account.cloned(), txn.clone(), executed.clone()))
                 .await
-                .ok_or_else(answer_lost)?,
+                .ok_or_else(response_lost)?,
         };
         Ok((Transacted { revision: executed.revision, results }, working))
     }
@@ -273,7 +273,7 @@ const TOO_MANY_LONG_READS: &str = "this client has too many long reads at this s
 const READS_TOO_MUCH: &str = "the transaction reads more than all keys together: split it, or read no key twice";
 const COMPARES_TOO_MUCH: &str = "the transaction compares the same keys too often: split it, or compare smaller ranges";
 
-fn answer_lost() -> Error {
+fn response_lost() -> Error {
     Error::Unknown("the transaction is done, but its answer is too large for the history or for this client".into())
 }
 

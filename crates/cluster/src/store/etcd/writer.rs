@@ -1,6 +1,6 @@
 //! Transactions and other changes of a caller. The files of leases, locks and elections add theirs to [`EtcdWriter`].
 
-use super::{EtcdError, EtcdStore, Transacted, answer_lost};
+use super::{EtcdError, EtcdStore, Transacted, response_lost};
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::state::etcd::{Change, Executed, OpResult, Txn};
@@ -25,8 +25,8 @@ impl EtcdWriter<'_> {
         Ok(self.keys.results((self.caller, None), &txn, consistency, executed.as_mut()).await?.0)
     }
 
-    /// [`EtcdWriter::transact`] that charges the answer to an account. `size` is the memory that the answer will take.
-    /// Results without room are dropped, and made again when there is. So waiting answers use no memory.
+    /// [`EtcdWriter::transact`] that charges the response to an account. `size` is the memory that the response will
+    /// take. Results without room are dropped, and made again when there is. So waiting responses use no memory.
     ///
     /// # Errors
     /// The same, or as [`Account::acquire`].
@@ -43,12 +43,12 @@ impl EtcdWriter<'_> {
             let (done, working) =
                 self.keys.results((self.caller, Some(account)), &txn, consistency, executed.as_mut()).await?;
             let size = size(&done.results);
-            if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Answers, size)) {
+            if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Responses, size)) {
                 return Ok((done, permit));
             }
             drop((done, working));
-            let acquired = account.acquire(Resource::Answers, size).await;
-            reserved = Some(acquired.map_err(|busy| if executed.is_some() { answer_lost() } else { busy })?);
+            let acquired = account.acquire(Resource::Responses, size).await;
+            reserved = Some(acquired.map_err(|busy| if executed.is_some() { response_lost() } else { busy })?);
         }
     }
 

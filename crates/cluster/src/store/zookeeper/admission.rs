@@ -111,8 +111,8 @@ impl ZooKeeperStore {
             .is_ok_and(|it| it.permissions().allows_some(Resource::Znode, "", Access::Read))
     }
 
-    /// Proposes a batch whose operations are authorized. If none of them writes, a read answers them, and only the end of
-    /// the session can get an entry.
+    /// Proposes a batch whose operations are authorized. If none of them writes, a read responds to them, and only the
+    /// end of the session can get an entry.
     pub(super) async fn propose_batch(&self, host: Host, origin: Origin, mut batch: Batch) -> Result<Option<Outcome>> {
         let command = |batch| Command::ZooKeeper(Change::Write(batch).into());
         if batch.requests.iter().any(writes) {

@@ -121,7 +121,7 @@ impl Lease {
         }
     }
 
-    /// The client closes its session, and relies on it no more. It gets some time for the answer.
+    /// The client closes its session, and relies on it no more. It gets some time for the response.
     pub fn release(&self) {
         self.is_released.store(true, Relaxed);
     }
@@ -260,8 +260,8 @@ impl Renewals {
     }
 
     async fn request(&self, timer: Uuid) -> bool {
-        let (sender, answer) = oneshot::channel();
-        self.0.send((timer, sender)).await.is_ok() && answer.await == Ok(true)
+        let (sender, response) = oneshot::channel();
+        self.0.send((timer, sender)).await.is_ok() && response.await == Ok(true)
     }
 }
 
@@ -294,6 +294,6 @@ async fn ask(store: &Store, batch: Vec<Renewal>) {
     let request = requests::RenewZooKeeper(batch.iter().map(|(timer, _)| *timer).collect());
     if let Ok(RenewZooKeeperResponse(granted)) = requests::send(&store.inner.raft, request).await {
         // The connection may have stopped waiting.
-        batch.into_iter().zip(granted).for_each(|((_, answer), is_granted)| _ = answer.send(is_granted));
+        batch.into_iter().zip(granted).for_each(|((_, responder), is_granted)| _ = responder.send(is_granted));
     }
 }

@@ -28,7 +28,7 @@ pub enum Query {
     Ephemerals,
 }
 
-/// The answer to a [`Query`]. Only [`ZnodeReadResult::Paths`] takes memory of its own.
+/// The response to a [`Query`]. Only [`ZnodeReadResult::Paths`] takes memory of its own.
 pub enum ZnodeReadResult {
     Stat(Stat),
     Data(Arc<Znode>),
@@ -93,7 +93,7 @@ impl Reader<'_> {
     }
 
     /// Whether a node is missing, and the client may list the last node on the way to it. Then "no node" tells it nothing
-    /// new. Clients rely on that answer when they probe for other servers, as ClickHouse does below `/keeper`.
+    /// new. Clients rely on that response when they probe for other servers, as ClickHouse does below `/keeper`.
     fn sees_absence(&self, path: &str) -> bool {
         // From the root down, so that a long path costs no more than the depth of the tree.
         let mut parent = path::ROOT;

@@ -128,26 +128,26 @@ impl Session {
         Err(busy::overload(self.store.store().world(), "changes of permissions", "rights change too often"))
     }
 
-    /// Answers reads from the newest state of this server, and returns its zxid.
+    /// Serves reads from the newest state of this server, and returns its zxid.
     pub fn read(&mut self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
-        let (zxid, results) = self.answer(reads)?;
+        let (zxid, results) = self.serve_reads(reads)?;
         let denied = reads.iter().zip(&results).find(|(_, result)| matches!(result, Err(Code::NoAuth)));
         self.report_denial(denied.map(|(read, _)| Need::to_read(&read.path)));
         Ok((zxid, results))
     }
 
-    fn answer(&self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
+    fn serve_reads(&self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
         if !reads.iter().any(|read| read.watch) {
             let view = self.store.store().inner.raft.view();
             let reader = self.reader(&view.state)?;
             return Ok((reader.namespace.zxid(), reads.iter().map(|read| reader.read(read)).collect()));
         }
         self.watching(|reader, table| {
-            let answer = |read: &Read| {
+            let response = |read: &Read| {
                 let result = reader.read(read);
                 read.watches(&result).map_or(Ok(()), |watches| table.add(&read.path, watches)).and(result)
             };
-            reads.iter().map(answer).collect()
+            reads.iter().map(response).collect()
         })
     }
 

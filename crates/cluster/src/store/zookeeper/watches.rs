@@ -1,7 +1,7 @@
 //! The watches of connections: a table from paths to connections, which follows the events of the state (Z2).
 //!
-//! A watch is set under the table's lock, after the table has reached the state that answers the read. So it gets exactly
-//! the events after that answer. Events wait in the table until their connection takes them.
+//! A watch is set under the table's lock, after the table has reached the state that serves the read. So it gets
+//! exactly the events after that response. Events wait in the table until their connection takes them.
 //!
 //! The table follows the state in bounded steps, because one entry can have any number of events.
 //!

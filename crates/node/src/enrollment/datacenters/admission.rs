@@ -1,4 +1,4 @@
-//! The primary datacenter's answer to a server with the join token of another datacenter.
+//! The primary datacenter's response to a server with the join token of another datacenter.
 //!
 //! Each server uses the token once, however often it asks: the first is known by its key, and the others by their tickets.
 //! [`next_step`] decides.

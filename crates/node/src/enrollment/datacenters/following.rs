@@ -1,7 +1,7 @@
 //! Decides when the fork of another datacenter takes its place here.
 //!
 //! A fork reports only if it is declared, or if this datacenter has called it. The leader then asks the addresses that it dials
-//! for that datacenter which cluster answers there. [`sighting`] says what the answers mean, and
+//! for that datacenter which cluster responds there. [`sighting`] says what the responses mean, and
 //! [`ForkSighting::may_follow`] decides, as it does for a client agent.
 
 use std::net::SocketAddr;
@@ -32,33 +32,36 @@ use crate::sync::MutexExt;
 use crate::tls::enrollment::host::Proof;
 
 /// A server that has finished its handshake.
-struct Answer {
+struct ContactedServer {
     proof: Proof,
     /// `None` if it has not said which cluster it belongs to.
     identity: Option<ClusterIdentity>,
 }
 
-/// `dialed` are the answers at the known addresses of a datacenter, and `offered` those at the addresses in the fork's report.
+/// `dialed` are the responses at the known addresses of a datacenter, and `offered` those at the addresses in the
+/// fork's report.
 fn sighting(
     original: &Roll,
     fork: &Roll,
     rejected: Option<&Roll>,
-    dialed: &[Answer],
-    offered: &[Answer],
+    dialed: &[ContactedServer],
+    offered: &[ContactedServer],
 ) -> ForkSighting {
     // A server with a key of the original counts for it unless it says otherwise, because it may be starting, or old.
-    let is_original = |answer: &Answer| {
-        server_in(original, &answer.proof).is_some()
-            && answer.identity.is_none_or(|it| it.recovered_at == original.recovered_at)
+    let is_original = |response: &ContactedServer| {
+        server_in(original, &response.proof).is_some()
+            && response.identity.is_none_or(|it| it.recovered_at == original.recovered_at)
     };
-    let is_fork = |answer: &Answer| {
-        server_in(fork, &answer.proof).is_some()
-            && answer.identity.is_some_and(|it| it.recovered_at == fork.recovered_at)
+    let is_fork = |response: &ContactedServer| {
+        server_in(fork, &response.proof).is_some()
+            && response.identity.is_some_and(|it| it.recovered_at == fork.recovered_at)
     };
     ForkSighting {
         has_original: dialed.iter().any(is_original),
         is_dialed: false,
-        is_declared: offered.iter().any(|answer| is_fork(answer) && answer.identity.is_some_and(|it| it.is_declared)),
+        is_declared: offered
+            .iter()
+            .any(|response| is_fork(response) && response.identity.is_some_and(|it| it.is_declared)),
         is_rejected: rejected.is_some_and(|roll| is_same_cluster(roll, fork)),
     }
 }
@@ -111,13 +114,13 @@ impl OtherDatacenters {
     }
 
     /// Asks the WAN ports at these addresses which cluster they belong to.
-    async fn identities(&self, datacenter: &Datacenter, addresses: &[String]) -> Vec<Answer> {
+    async fn identities(&self, datacenter: &Datacenter, addresses: &[String]) -> Vec<ContactedServer> {
         let addresses = addresses.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse().ok());
         let calls = Vec::from_iter(addresses.map(|address| self.identity_at(datacenter, address)));
         join_all(calls).await.into_iter().flatten().collect()
     }
 
-    async fn identity_at(&self, datacenter: &Datacenter, address: SocketAddr) -> Option<Answer> {
+    async fn identity_at(&self, datacenter: &Datacenter, address: SocketAddr) -> Option<ContactedServer> {
         let (own, name, proven) = (self.guards.presented(), server_name(&datacenter.name), OnceLock::new());
         let note = |proof: &Proof| {
             proven.get_or_init(|| proof.clone());
@@ -131,7 +134,7 @@ impl OtherDatacenters {
             Ok(DatacenterResponse::Identity(identity)) => Some(identity),
             _ => None,
         };
-        Some(Answer { proof: proven.into_inner()?, identity })
+        Some(ContactedServer { proof: proven.into_inner()?, identity })
     }
 
     /// Tells a server of another datacenter which cluster this is. It needs no leader.
@@ -169,30 +172,36 @@ mod tests {
             ..Roll::default()
         };
         // By the server's key, and what it says.
-        let answer = |key: u8, says: Option<(u64, bool)>| Answer {
+        let response = |key: u8, says: Option<(u64, bool)>| ContactedServer {
             proof: Proof { key: vec![key], ..Proof::default() },
             identity: says.map(|(recovered_at, is_declared)| ClusterIdentity { recovered_at, is_declared }),
         };
         let (original, recovered, rebuilt) = (roll(&[1, 2], 0), roll(&[1], 9), roll(&[3], 0));
-        let (drill, declared) = (|| vec![answer(1, Some((9, false)))], || vec![answer(1, Some((9, true)))]);
+        let (drill, declared) = (|| vec![response(1, Some((9, false)))], || vec![response(1, Some((9, true)))]);
         let another = roll(&[1, 5], 8);
         let cases = [
             ("a drill, while the original is down", &recovered, vec![], drill(), Err(Stay::Undeclared)),
             ("a recovery at an old address", &recovered, drill(), drill(), Err(Stay::Undeclared)),
-            ("a rebuild at an old address", &rebuilt, vec![answer(3, Some((0, false)))], vec![], Err(Stay::Undeclared)),
+            (
+                "a rebuild at an old address",
+                &rebuilt,
+                vec![response(3, Some((0, false)))],
+                vec![],
+                Err(Stay::Undeclared),
+            ),
             ("a declared recovery elsewhere", &recovered, vec![], declared(), Ok(())),
             (
                 "the same key still serves",
                 &recovered,
-                vec![answer(1, Some((0, false)))],
+                vec![response(1, Some((0, false)))],
                 declared(),
-                Err(Stay::OriginalAnswers),
+                Err(Stay::OriginalResponds),
             ),
-            ("an original is starting", &recovered, vec![answer(2, None)], declared(), Err(Stay::OriginalAnswers)),
+            ("an original is starting", &recovered, vec![response(2, None)], declared(), Err(Stay::OriginalResponds)),
             (
                 "a stranger has the old address",
                 &rebuilt,
-                vec![answer(4, Some((0, true)))],
+                vec![response(4, Some((0, true)))],
                 vec![],
                 Err(Stay::Undeclared),
             ),
@@ -200,7 +209,7 @@ mod tests {
                 "the fork names a declared stranger",
                 &rebuilt,
                 vec![],
-                vec![answer(4, Some((0, true)))],
+                vec![response(4, Some((0, true)))],
                 Err(Stay::Undeclared),
             ),
         ];

@@ -49,7 +49,7 @@ pub(in crate::enrollment) enum DatacenterResponse {
 /// Tells a fork from its original, whose servers can have the same keys.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(in crate::enrollment) struct ClusterIdentity {
-    /// As in the roll of the answering server.
+    /// As in the roll of the responding server.
     pub recovered_at: u64,
     pub is_declared: bool,
 }

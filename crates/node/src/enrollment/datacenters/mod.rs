@@ -52,19 +52,19 @@ pub(super) struct OtherDatacenters {
 
 #[async_trait]
 impl Federation for OtherDatacenters {
-    async fn answer(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>> {
+    async fn handle(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>> {
         let response = match serde_json::from_slice(request).ok()? {
             DatacenterRequest::Apply(application) => self.admit(proof, application).await,
             DatacenterRequest::Report(Base64Encoded((report, keys))) => self.hear(proof, report, &keys).await,
             DatacenterRequest::Identify => self.identify(proof),
-            DatacenterRequest::Meet(claim) => rivals::answer(&self.store, proof, claim).await,
+            DatacenterRequest::Meet(claim) => rivals::handle(&self.store, proof, claim).await,
         };
         serde_json::to_vec(&response).ok()
     }
 }
 
 impl OtherDatacenters {
-    /// Answers other datacenters for as long as it exists.
+    /// Serves other datacenters for as long as it exists.
     pub(super) fn start(
         store: &Store,
         wan: &Wan,
@@ -168,8 +168,8 @@ impl OtherDatacenters {
         }
     }
 
-    /// Sends this server's gossip keys to all datacenters. Returns those that have not answered, or in which a live member's
-    /// keys are not complete.
+    /// Sends this server's gossip keys to all datacenters. Returns those that have not responded, or in which a live
+    /// member's keys are not complete.
     pub(super) async fn without_keys(&self, is_complete: impl Fn(&Vec<Vec<u8>>) -> bool) -> Vec<String> {
         let mut names = Vec::from_iter(self.datacenters().admitted().map(|row| row.datacenter.name.clone()));
         if names.is_empty() {

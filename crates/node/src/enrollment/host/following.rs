@@ -82,7 +82,7 @@ pub(super) enum Step {
 
 /// What a host does after a round.
 pub(super) fn next_step(round: &Round, finished_rounds: u32, is_server: bool) -> Step {
-    // A server never changes its cluster, and no host asks a fork while its own cluster answers.
+    // A server never changes its cluster, and no host asks a fork while its own cluster responds.
     if is_server || round.has_original || round.forks().is_empty() {
         return Step::Stay;
     }

@@ -30,7 +30,7 @@ impl Host {
         self.guards.hosts.clone()
     }
 
-    /// Whether the cluster may still have servers that answer no enrollment.
+    /// Whether the cluster may still have servers that serve no enrollment.
     pub(super) fn is_moving(&self) -> bool {
         self.is_in_place() && self.guards.hosts.roll().is_none()
     }

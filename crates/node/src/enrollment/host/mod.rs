@@ -179,8 +179,8 @@ impl Host {
         self.guards.clone()
     }
 
-    /// Lets this server enroll hosts, and answer other datacenters. There is no issuer unless the server has the CA's key, or
-    /// finds that in its state.
+    /// Lets this server enroll hosts, and serve other datacenters. There is no issuer unless the server has the CA's
+    /// key, or finds that in its state.
     pub fn start_server(&mut self, config: &Config, store: &Store, (gossip, wan, keyring): (&Gossip, &Wan, &Keyring)) {
         self.datacenters =
             Some(OtherDatacenters::start(store, wan, keyring, &self.guards, config.other_primary.clone()));

@@ -56,8 +56,8 @@ impl From<Refusal> for EnrollError {
 }
 
 impl Issuer {
-    /// Answers enrollments for as long as it exists. `domain` is that of DNS, and `primary` the primary datacenter, if it is
-    /// another one.
+    /// Serves enrollments for as long as it exists. `domain` is that of DNS, and `primary` the primary datacenter, if
+    /// it is another one.
     pub(super) fn start(
         store: &Store,
         gossip: &Gossip,

@@ -17,7 +17,7 @@ use crate::state::enrollment::view::EnrollmentView;
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 
-/// What the members have answered to this server's notices.
+/// What the members have responded to this server's notices.
 #[derive(Default)]
 pub(super) struct Notices {
     /// The newest version that each member has acknowledged.
@@ -59,7 +59,7 @@ impl Duty for Announcer<'_> {
             return Ok(());
         }
         let notices = Vec::from_iter(waiting.iter().map(|member| self.notify(member, version)));
-        // A member that does not answer must not hold up the news of the next revocation.
+        // A member that does not respond must not hold up the news of the next revocation.
         let superseded = async {
             while self.version() == Some(version) {
                 self.store.world().sleep(limits::ROLL_POLL).await;

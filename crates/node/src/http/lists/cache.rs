@@ -181,7 +181,7 @@ impl ListQuery {
         let list = &mut *locked.list;
         let position = list.advance(call, self, permissions).await.map_err(|reason| match reason {
             NoRows::TooLarge => too_large(),
-            NoRows::NoRoom => call.account.refuse(Resource::Answers).into(),
+            NoRows::NoRoom => call.account.refuse(Resource::Responses).into(),
             NoRows::Failed(failure) => failure,
         })?;
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
@@ -310,7 +310,7 @@ impl List {
         let query = query.clone();
         let permissions = permissions.clone();
         let (style, most) = (call.style(), call.edge.max_whole_body);
-        let mut reservation = Reservation::new(&call.account, Resource::Answers);
+        let mut reservation = Reservation::new(&call.account, Resource::Responses);
         let encode = move || {
             let mut keys = keys;
             keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });

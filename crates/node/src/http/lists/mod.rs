@@ -4,8 +4,8 @@
 //! body for its own clients. A client agent has a materialized view of a list that its clients watch (`view.rs`). The
 //! view polls a server for deltas, and for the tokens whose permissions have changed (`messages.rs`, `subscription.rs`).
 //!
-//! An agent never decides about permissions or freshness. It answers a query only from the response to a poll that it
-//! has sent after the query arrived (`subscriber.rs`), and forwards the query if it gets no such response.
+//! An agent never decides about permissions or freshness. It responds to a query only from the response to a poll that
+//! it has sent after the query arrived (`subscriber.rs`), and forwards the query if it gets no such response.
 //!
 //! After a write, a server encodes every row again that the write could have touched, and sends those whose bytes
 //! differ from the cache. So a query with a new filter tests each instance once, and later only those that have

@@ -133,7 +133,7 @@ impl Source for Subscriber {
     }
 }
 
-/// Returns the queries that a response answers.
+/// Returns the queries that a response belongs to.
 pub fn receive(
     queries: &mut Queries<Subscriber>,
     poll: &Poll,
@@ -144,7 +144,7 @@ pub fn receive(
     queries.source.update_members(request, response, now);
     queries.update(|subscriber, query| subscriber.skip_unchanged(query, &request.digests, response));
     queries.source.positions = response.updates.iter().map(|(class, update)| (*class, update.position)).collect();
-    let mut answered = Vec::new();
+    let mut completed = Vec::new();
     queries.settle(poll, |subscriber, mut query, is_covered| {
         let Some(member) = subscriber.members.get_mut(&query.token.0) else { return Some(query) };
         member.used = now;
@@ -162,10 +162,10 @@ pub fn receive(
         if !is_ready || !is_covered {
             return Some(query);
         }
-        answered.push((query, grant.class, position));
+        completed.push((query, grant.class, position));
         None
     });
-    answered
+    completed
 }
 
 /// Forwards all queries after a poll has failed. If no server could serve it, those that it covers get the `error`

@@ -29,7 +29,7 @@ use crate::http::server::take_all;
 use crate::http::{Outcome, ServerCall};
 use crate::lru::Lru;
 use crate::state::State;
-use crate::store::{Answer, Caller, CallerGroup, ReadOptions, ReadResult};
+use crate::store::{Caller, CallerGroup, ReadOptions, ReadResponse, ReadResult};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant};
 use crate::{context, limits};
@@ -99,7 +99,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     let shared = known.unwrap_or_else(|| Subscription::shared(CallerGroup::new(&call.store, id)));
 
     let changes = shared.lock().await.prepare_wait(&request.leaves);
-    let answer = read(call, &query.table, changes).await?;
+    let reply = read(call, &query.table, changes).await?;
 
     let mut subscription = shared.lock().await;
     for (number, token) in &request.joins {
@@ -108,7 +108,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     let key = (id, call.head.uri.path().into());
     call.edge.subscriptions.insert(key, shared.clone(), subscription.members(), call.edge.world.clock.now());
     let mut updates = BTreeMap::new();
-    let (mut reservation, mut bytes) = (Reservation::new(&call.account, Resource::Answers), 0);
+    let (mut reservation, mut bytes) = (Reservation::new(&call.account, Resource::Responses), 0);
     for (class, (permissions, _)) in &subscription.classes {
         let update = Box::pin(query.update(call, permissions, request.digests.get(class).copied())).await?;
         bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
@@ -116,27 +116,31 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
             return Err(too_large());
         }
         if !reservation.grow_to(bytes) {
-            return Err(call.account.refuse(Resource::Answers).into());
+            return Err(call.account.refuse(Resource::Responses).into());
         }
         updates.insert(*class, update);
     }
     // After the rows, so that the remaining members had their permissions in the states of all of them (A1).
-    subscription.evict(answer.value.unwrap_or_default());
+    subscription.evict(reply.value.unwrap_or_default());
     updates.retain(|class, _| subscription.classes.contains_key(class));
-    if store.here(State::epoch) != answer.epoch {
+    if store.here(State::epoch) != reply.epoch {
         return Err(Error::Retry("A backup was restored during this read; repeat it".into()).into());
     }
     expensive_check(|| subscription.assert_consistent());
     let grants = request.joins.keys().filter_map(|number| Some((*number, *subscription.grants.get(number)?))).collect();
     let response = PollResponse { new_subscription, grants, evicted: subscription.evicted.clone(), updates };
-    let mut headers = reply::discovered(&answer);
+    let mut headers = reply::discovered(&reply);
     headers.insert(POLL, HeaderValue::from_static(""));
     Ok(reply::streamed(headers, Bytes::from(messages::encode(&response)).into()))
 }
 
 /// Makes this server's state as fresh as the poll says, and returns its revision. Only with `changes` does it wait, and
 /// at most until the permissions of a member change.
-async fn read(call: &ServerCall, table: &Table, changes: Option<watch::Receiver<()>>) -> Result<Answer<u64>, Failure> {
+async fn read(
+    call: &ServerCall,
+    table: &Table,
+    changes: Option<watch::Receiver<()>>,
+) -> Result<ReadResponse<u64>, Failure> {
     let store = call.store.unchecked();
     let subject = table.scope().subject();
     let options = call.discovery_options()?;
@@ -144,7 +148,7 @@ async fn read(call: &ServerCall, table: &Table, changes: Option<watch::Receiver<
     if let Some(mut changes) = changes.filter(|_| options.index > 0) {
         tokio::select! {
             biased;
-            answer = store.read(&options, table.scope(), &evaluate) => return Ok(answer?),
+            response = store.read(&options, table.scope(), &evaluate) => return Ok(response?),
             () = call.edge.stopped() => return Err(context::not_serving().into()),
             _ = changes.changed() => {}
         }

@@ -73,7 +73,7 @@ struct View {
     rows: AtomicUsize,
 }
 
-/// A request that a view can answer exactly as a server would.
+/// A request that a view can respond exactly as a server would.
 pub struct ViewRequest {
     target: String,
     token: Secret,
@@ -155,7 +155,7 @@ impl Views {
         Ok(std::mem::take(&mut arriving.bytes))
     }
 
-    /// Answers a request from a view. `None` if it must be forwarded, and then `head` has the rest of its wait.
+    /// Serves a request from a view. `None` if it must be forwarded, and then `head` has the rest of its wait.
     pub async fn respond(
         edge: &Edge,
         forwarder: &Forwarder,
@@ -281,7 +281,7 @@ impl Poller {
                 self.apply(&mut response).await.map(|()| (headers, response))
             };
             match applied.await {
-                Ok((headers, response)) => self.answer(&poll, &headers, &response).await,
+                Ok((headers, response)) => self.apply_response(&poll, &headers, &response).await,
                 Err(error @ PollError::Unavailable(_)) => self.fail(&poll, &error),
                 Err(error) => return self.suspend(&poll, &error).await,
             }
@@ -376,10 +376,10 @@ impl Poller {
         Ok(())
     }
 
-    async fn answer(&mut self, poll: &Poll, headers: &HeaderMap, response: &PollResponse) {
-        let answered = subscriber::receive(&mut self.view.line.queries(), poll, response, self.world.clock.now());
+    async fn apply_response(&mut self, poll: &Poll, headers: &HeaderMap, response: &PollResponse) {
+        let completed = subscriber::receive(&mut self.view.line.queries(), poll, response, self.world.clock.now());
         let mut is_busy = false;
-        for (query, class, position) in answered {
+        for (query, class, position) in completed {
             let body = match self.classes.get_mut(&class) {
                 Some(rows) if !is_busy => rows.body(&self.offload, query.gzip).await.ok(),
                 _ => None,

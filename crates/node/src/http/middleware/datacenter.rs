@@ -1,4 +1,4 @@
-//! Sends a request to the datacenter that must answer it (D1).
+//! Sends a request to the datacenter that must serve it (D1).
 //!
 //! That is the one in the body's `Datacenter`, or else in `?dc=`. Else the rule of its route can name the primary
 //! datacenter. A client agent leaves the way to its server. The other datacenter checks the permissions, with its own
@@ -29,7 +29,7 @@ use crate::limits;
 use crate::store::Store;
 use crate::wan::{NO_PATH, Wan};
 
-/// Answers a request in this datacenter.
+/// Serves a request in this datacenter.
 pub(in crate::http) type Local<'a> = Box<dyn FnOnce(Incoming, Body) -> BoxFuture<'static, Response> + Send + 'a>;
 
 /// A request at a server of a secondary datacenter, as the rule of its route sees it.

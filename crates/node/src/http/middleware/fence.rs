@@ -50,8 +50,8 @@ pub(in crate::http) fn check(caller: &Caller, state: &State) -> Result<(), Failu
     }
 }
 
-/// Checks a request that another server will answer, and adds the marker if an old one would drop its fence. Returns whether
-/// it has the marker.
+/// Checks a request that another server will respond, and adds the marker if an old one would drop its fence. Returns
+/// whether it has the marker.
 pub(super) fn mark(Incoming { route, head, query, .. }: &mut Incoming) -> Result<bool, Failure> {
     let needs_marker = of(route, query)?.is_some() && !route.path.starts_with(KV);
     if needs_marker && !head.headers.get_all(MARKER.0).iter().any(|value| value == MARKER.1) {

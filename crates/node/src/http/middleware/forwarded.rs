@@ -1,4 +1,4 @@
-//! Applies the settings of a client agent to a request that a server will answer.
+//! Applies the settings of a client agent to a request that a server will respond.
 //!
 //! `config/server_only.rs` warns about the settings that only count on servers.
 

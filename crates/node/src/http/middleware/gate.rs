@@ -3,9 +3,9 @@
 //! 1. It reads the parameters. A read ignores those that its route does not declare, and a write refuses them.
 //! 2. It refuses a request for a target that the route cannot act on, such as a peer ([`target`]), or with a fence that
 //!    it cannot honour ([`fence`]).
-//! 3. It finds out who may answer ([`By`]). A client agent has no data, so it sends the whole request to a server, also
-//!    if the answer waits or never ends. Clients that wait for the same change share one request or a view, and `?cached`
-//!    is answered from a cache (`carry`).
+//! 3. It finds out who may respond ([`By`]). A client agent has no data, so it sends the whole request to a server,
+//!    also if the response waits or never ends. Clients that wait for the same change share one request or a view, and
+//!    `?cached` is served from a cache (`carry`).
 //! 4. It builds the [`Caller`], with the token from the request, or else the agent's default token, and with the fence.
 
 use std::borrow::Cow;
@@ -26,7 +26,7 @@ use crate::error::Error;
 use crate::forward::{self, Age, Content, Forwarder};
 use crate::http::extract::Query;
 use crate::http::lists::{ViewRequest, Views};
-use crate::http::routes::{Answering, Handler, NodeHandler, ServerHandler};
+use crate::http::routes::{Handler, NodeHandler, ResponseFuture, ServerHandler};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
 use crate::http::transit::Transit;
@@ -44,9 +44,9 @@ pub const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 /// A request that passed the checks.
 #[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
 pub(in crate::http) enum Admitted<'a> {
-    /// The handler of this node answers it. The call is boxed, because each future on its way would hold it twice.
+    /// The handler of this node serves it. The call is boxed, because each future on its way would hold it twice.
     Here(Box<Call>, Bound),
-    /// A server answers it.
+    /// A server serves it.
     Elsewhere(&'a Forwarder, Incoming),
 }
 
@@ -58,7 +58,7 @@ pub enum Bound {
 
 impl Bound {
     /// Starts the handler.
-    pub fn run(self, call: Box<Call>, body: Body) -> Answering {
+    pub fn run(self, call: Box<Call>, body: Body) -> ResponseFuture {
         match self {
             Bound::Node(handler) => handler(*call, body),
             Bound::Server(handler, store) => handler(ServerCall { call, store }, body),
@@ -137,7 +137,7 @@ fn can_relay(Incoming { route, query, .. }: &Incoming) -> bool {
     !matches!(route.handler, Handler::Node(_)) && (!has("stale") || has("max_stale"))
 }
 
-/// The wait of a blocking query that this server answers, and must relay if it begins to lag (R8).
+/// The wait of a blocking query that this server serves, and must relay if it begins to lag (R8).
 pub(in crate::http) fn relayable_wait(edge: &Edge, incoming: &Incoming) -> Option<Duration> {
     let Incoming { route, head, query, .. } = incoming;
     let is_query = may_wait(&head.uri) && route.method == Method::GET && !ENDLESS.contains(&route.path);
@@ -186,12 +186,13 @@ fn borne(headers: &HeaderMap) -> Option<String> {
     Some(String::from_utf8_lossy(token).into_owned())
 }
 
-/// Whether a request can share its answer with others.
+/// Whether a request can share its response with others.
 enum Sharing {
     Nothing,
     /// With all requests that wait for the same change. They wait at most this long.
     Wait(Duration),
-    /// With a cached answer of this age. If the client names an index, the agent waits this long for a newer answer.
+    /// With a cached response of this age. If the client names an index, the agent waits this long for a newer
+    /// response.
     Cached(Age, (u64, Duration)),
 }
 
@@ -199,7 +200,7 @@ enum Sharing {
 fn sharing(edge: &Edge, incoming: &Incoming) -> Result<Sharing, Failure> {
     let Incoming { route, head, query, source } = incoming;
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
-    // Only the first agent has a cache. It would take an old answer of a second one for a new one.
+    // Only the first agent has a cache. It would take an old response of a second one for a new one.
     let is_first = source.peer.is_some() && !head.headers.contains_key(forward::RELAYED);
     let kept = route.declares("cached") && edge.config.cached && is_first;
     if route.method != Method::GET || !(waits || kept) {
@@ -226,7 +227,7 @@ pub fn add_default_token(edge: &Edge, head: &mut Parts) {
     }
 }
 
-/// Sends a request to a server, and returns its answer.
+/// Sends a request to a server, and returns its response.
 pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incoming: Incoming, body: Body) -> Response {
     let Incoming { head, source, .. } = &mut incoming;
     add_default_token(edge, head);
@@ -290,17 +291,17 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
             None => carrier.send(head, content).await,
         }
     };
-    let answer = transit.answer(Box::pin(first), again);
+    let reply = transit.respond(Box::pin(first), again);
     // A write runs to its end, because a server may have it already (R3). A wait for a lock is safe to repeat.
     let repeatable = route.method.is_safe() || route.declares("wait");
-    let answer = tokio::select! {
-        answer = answer => answer,
+    let reply = tokio::select! {
+        reply = reply => reply,
         () = edge.stopped(), if repeatable => {
             Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
         }
     };
-    let answer = answer.unwrap_or_else(|error| Failure::from(error).into_response());
-    if is_marked { Box::pin(fence::explained(answer)).await } else { answer }
+    let reply = reply.unwrap_or_else(|error| Failure::from(error).into_response());
+    if is_marked { Box::pin(fence::explained(reply)).await } else { reply }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Counts the requests of each route, and measures how long their answers took.
+//! Counts the requests of each route, and measures how long their responses took.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -11,19 +11,19 @@ use crate::http::routes::{self, Route};
 use crate::telemetry::metrics::{Latency, Metric, Value};
 
 /// The traffic of every route, in the order of [`routes::all`].
-pub struct Traffic(Vec<Answered>);
+pub struct Traffic(Vec<RouteTraffic>);
 
 /// The traffic of one route.
 #[derive(Default)]
-pub struct Answered {
-    /// The number of answers by the first digit of the status, from 1.
+pub struct RouteTraffic {
+    /// The number of responses by the first digit of the status, from 1.
     classes: [AtomicU64; 5],
-    /// The time of the answers that did not wait.
+    /// The time of the responses that did not wait.
     prompt: Arc<Latency>,
 }
 
-impl Answered {
-    /// Counts an answer. `took` is `None` if the request may have waited for a change, because then its time says
+impl RouteTraffic {
+    /// Counts a response. `took` is `None` if the request may have waited for a change, because then its time says
     /// nothing.
     pub fn add(&self, status: StatusCode, took: Option<Duration>) {
         if let Some(class) = self.classes.get(usize::from(status.as_u16() / 100).wrapping_sub(1)) {
@@ -38,18 +38,18 @@ impl Answered {
 impl Traffic {
     /// Counters that begin at zero.
     pub fn new() -> Traffic {
-        Traffic(routes::all().map(|_| Answered::default()).collect())
+        Traffic(routes::all().map(|_| RouteTraffic::default()).collect())
     }
 
     /// The counters of the route at this place in the table.
-    pub fn of(&self, place: usize) -> &Answered {
+    pub fn of(&self, place: usize) -> &RouteTraffic {
         &self.0[place]
     }
 
-    /// The number of answered reads.
+    /// The number of served reads.
     pub fn reads(&self) -> u64 {
         let asked = routes::all().zip(&self.0).filter(|(route, _)| route.method == Method::GET);
-        asked.flat_map(|(_, answered)| &answered.classes).map(|count| count.load(Relaxed)).sum()
+        asked.flat_map(|(_, traffic)| &traffic.classes).map(|count| count.load(Relaxed)).sum()
     }
 
     /// The times of the two routes that Consul measures by themselves.
@@ -59,17 +59,17 @@ impl Traffic {
             ("/v1/txn", "quorate_txn_seconds", "Latency of transactions."),
         ];
         wanted.into_iter().filter_map(|(path, name, help)| {
-            let (_, answered) =
+            let (_, traffic) =
                 routes::all().zip(&self.0).find(|(route, _)| route.method == Method::PUT && route.path == path)?;
-            Some(Metric::one(name, help, answered.prompt.times()))
+            Some(Metric::one(name, help, traffic.prompt.times()))
         })
     }
 
     /// The metrics of all routes that were used.
     pub fn metrics(&self) -> [Metric; 2] {
         let (mut requests, mut times) = (Vec::new(), Vec::new());
-        for (route, answered) in routes::all().zip(&self.0) {
-            for (class, count) in answered.classes.iter().enumerate() {
+        for (route, traffic) in routes::all().zip(&self.0) {
+            for (class, count) in traffic.classes.iter().enumerate() {
                 let count = count.load(Relaxed);
                 if count > 0 {
                     let mut labels = labels(route);
@@ -77,8 +77,8 @@ impl Traffic {
                     requests.push((labels, Value::Counter(count)));
                 }
             }
-            if answered.prompt.total().times > 0 {
-                times.push((labels(route), Value::Histogram(answered.prompt.clone())));
+            if traffic.prompt.total().times > 0 {
+                times.push((labels(route), Value::Histogram(traffic.prompt.clone())));
             }
         }
         [

@@ -1,7 +1,8 @@
 //! `translate_wan_addrs`: an agent shows the nodes and services of other datacenters with their WAN addresses.
 //!
-//! It is a setting of the agent that the client asks. So this agent rewrites the answer, and filters see the addresses
-//! of the catalog, as in Consul. The answer can have any size, so only one node or instance at a time is parsed.
+//! It is a setting of the agent that the client asks. So this agent rewrites the response, and filters see the
+//! addresses of the catalog, as in Consul. The response can have any size, so only one node or instance at a time is
+//! parsed.
 
 use axum::body::Body;
 use bytes::Bytes;
@@ -22,7 +23,7 @@ use crate::world::World;
 /// It can have instances of another datacenter without being asked for one.
 const EXECUTE: &str = "/v1/query/{name}/execute";
 
-/// The beginnings of the other routes whose answers have addresses.
+/// The beginnings of the other routes whose responses have addresses.
 const LISTS: [&str; 5] =
     ["/v1/catalog/node", "/v1/catalog/service/", "/v1/catalog/connect/", "/v1/health/service/", "/v1/health/connect/"];
 
@@ -30,7 +31,7 @@ pub fn applies(route: &Route, is_for_other_datacenter: bool) -> bool {
     route.path == EXECUTE || (is_for_other_datacenter && LISTS.iter().any(|list| route.path.starts_with(list)))
 }
 
-/// Rewrites an answer that is not compressed. `asked` are the headers of the client.
+/// Rewrites a response that is not compressed. `asked` are the headers of the client.
 pub async fn response(edge: &Edge, route: &Route, asked: &HeaderMap, response: Response) -> Outcome {
     if response.status() != StatusCode::OK {
         return Ok(response);
@@ -77,7 +78,7 @@ struct Chunks {
 }
 
 impl Chunks {
-    /// The next chunk of the original answer, and whether it is the last.
+    /// The next chunk of the original response, and whether it is the last.
     async fn read(&mut self) -> Result<(Vec<u8>, bool), Error> {
         let mut chunk = Vec::new();
         while chunk.len() < limits::LIST_CHUNK {
@@ -91,7 +92,7 @@ impl Chunks {
     }
 }
 
-/// Where the nodes and the instances of an answer are. A node always comes before its instances.
+/// Where the nodes and the instances of a response are. A node always comes before its instances.
 #[derive(Clone, Copy)]
 enum Shape {
     /// An array of nodes, each alone or with the fields of an instance.

@@ -9,7 +9,8 @@ use crate::http::parameters::{COMMON, Kind};
 use crate::http::routes::Route;
 use crate::http::server::reply::Failure;
 
-/// The options of Consul's client libraries that say how to answer a read. Some libraries add them to every request.
+/// The options of Consul's client libraries that say how to respond to a read. Some libraries add them to every
+/// request.
 const READ_OPTIONS: &[&str] = &[
     "stale",
     "max_stale",

@@ -12,8 +12,8 @@ pub use crate::acl::{Access, Permission};
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::server::reply::{Failure, Response};
 
-/// The future of a handler's answer.
-pub(in crate::http) type Answering = Pin<Box<dyn Future<Output = Result<Response, Failure>> + Send>>;
+/// The future of a handler's response.
+pub(in crate::http) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Response, Failure>> + Send>>;
 
 /// Starts the work of an endpoint.
 #[derive(Clone, Copy)]
@@ -22,13 +22,13 @@ pub(in crate::http) enum Handler {
     Node(NodeHandler),
     /// For [`By::Server`] and [`By::Leader`].
     Server(ServerHandler),
-    /// The same. In a secondary datacenter, the rule decides first whether the primary one answers.
+    /// The same. In a secondary datacenter, the rule decides first whether the primary one responses.
     Primary(PrimaryRule, ServerHandler),
 }
 
 pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, Failure>;
 
-/// The datacenter that answers a request which names none.
+/// The datacenter that serves a request which names none.
 pub(in crate::http) enum Owner {
     Here,
     /// With `awaits_copy`, the client can use here at once the tokens and permissions that it has written.
@@ -37,8 +37,8 @@ pub(in crate::http) enum Owner {
     },
 }
 
-pub(in crate::http) type NodeHandler = fn(Call, Body) -> Answering;
-pub(in crate::http) type ServerHandler = fn(ServerCall, Body) -> Answering;
+pub(in crate::http) type NodeHandler = fn(Call, Body) -> ResponseFuture;
+pub(in crate::http) type ServerHandler = fn(ServerCall, Body) -> ResponseFuture;
 
 /// An endpoint: one method on one path.
 pub struct Route {
@@ -54,13 +54,13 @@ pub struct Route {
     pub body: Content,
     /// The permissions that a client needs, all of them. If there are none, everybody may ask.
     pub needs: &'static [Permission],
-    /// Who may answer.
+    /// Who may respond.
     pub by: By,
     pub(in crate::http) handler: Handler,
 }
 
 impl Route {
-    /// A list for people, which any server can answer.
+    /// A list for people, which any server can respond.
     pub(in crate::http) const fn summary(
         path: &'static str,
         docs: &'static str,
@@ -118,13 +118,13 @@ pub enum Content {
     Bytes(&'static str),
 }
 
-/// Who may answer a request.
+/// Who may serve a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum By {
-    /// Only the node that the client asks, because the answer is about this node.
+    /// Only the node that the client asks, because the response is about this node.
     Node,
     /// Any server of the datacenter.
     Server,
-    /// The leader, because only it knows the answer. A server asks it.
+    /// The leader, because only it knows the response. A server asks it.
     Leader,
 }

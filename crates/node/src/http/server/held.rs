@@ -1,8 +1,8 @@
-//! Charges answers to their clients until they are sent, because slow clients must not use up the memory that the state
-//! needs.
+//! Charges responses to their clients until they are sent, because slow clients must not use up the memory that the
+//! state needs.
 //!
-//! An answer that is whole is made with [`make`]. Every other one passes [`metered`]. A [`Reservation`] pays for a body while
-//! it is being built.
+//! A response that is whole is made with [`make`]. Every other one passes [`metered`]. A [`Reservation`] pays for a
+//! body while it is being built.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -15,17 +15,17 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
 
 use super::reply::{Failure, Response};
-use crate::budget::Resource::{self, Answers};
+use crate::budget::Resource::{self, Responses};
 use crate::budget::{Account, Permit};
 use crate::limits;
 use crate::serve::body::{with_permit, with_whole_permit};
 
-/// Marks an answer that has its permit.
+/// Marks a response that has its permit.
 #[derive(Clone)]
 pub struct Charged;
 
-/// Makes an answer that can be made again, as reads can. If the client's share has no room for it, it is dropped, and
-/// made again when there is. So waiting answers use no memory.
+/// Makes a response that can be made again, as reads can. If the client's share has no room for it, it is dropped, and
+/// made again when there is. So waiting responses use no memory.
 ///
 /// # Errors
 /// 503 if there is no room for [`limits::BUDGET_WAIT`].
@@ -33,7 +33,7 @@ pub async fn make(account: &Account, make: impl Fn() -> Response) -> Result<Resp
     make_with(account, || std::future::ready(Ok(make()))).await
 }
 
-/// [`make`] for an answer that takes time.
+/// [`make`] for a response that takes time.
 ///
 /// # Errors
 /// The same, and those of `make`.
@@ -47,12 +47,12 @@ where
             return Ok(response);
         }
         let size = size(&response);
-        match account.try_acquire(Answers, size) {
+        match account.try_acquire(Responses, size) {
             Some(permit) => return charged(response, permit),
             None => size,
         }
     };
-    let permit = account.acquire(Answers, size).await?;
+    let permit = account.acquire(Responses, size).await?;
     charged(make().await?, permit)
 }
 
@@ -115,8 +115,8 @@ impl Reservation {
     }
 }
 
-/// Charges each piece of an answer, and makes the next one only while the share has room. Without room, a large answer
-/// that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
+/// Charges each piece of a response, and makes the next one only while the share has room. Without room, a large
+/// response that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
 pub fn metered(response: Response, account: Account, wait: Permit, is_read: bool) -> Response {
     let exact = response.body().size_hint().exact();
     if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
@@ -124,8 +124,8 @@ pub fn metered(response: Response, account: Account, wait: Permit, is_read: bool
     {
         return response;
     }
-    if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_room(Answers) {
-        return Failure::from(account.refuse(Answers)).into_response();
+    if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_room(Responses) {
+        return Failure::from(account.refuse(Responses)).into_response();
     }
     response.map(|body| Body::new(Metered { body, account, room: None, _wait: wait }))
 }
@@ -149,13 +149,13 @@ impl hyper::body::Body for Metered {
         }
         let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
         let charge = |bytes: Bytes| {
-            let permit = account.charge(Answers, account.event_charge(bytes.len()));
+            let permit = account.charge(Responses, account.event_charge(bytes.len()));
             with_whole_permit(bytes, permit)
         };
         let frame = frame.map(|frame| frame.map(|frame| frame.map_data(charge)));
-        if !body.is_end_stream() && !account.has_room(Answers) {
+        if !body.is_end_stream() && !account.has_room(Responses) {
             let account = account.clone();
-            *room = Some(async move { account.room(Answers).await }.boxed());
+            *room = Some(async move { account.room(Responses).await }.boxed());
         }
         Poll::Ready(frame)
     }
@@ -189,8 +189,8 @@ mod tests {
     async fn large_answers_wait_for_each_other_and_not_for_ever() {
         let (world, clock) = test_world();
         let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
-        let (account, held) = (account(&budgets), || budgets.usage(Answers).used);
-        let memory = Arc::new(vec![7; limits::ANSWER_BYTES]);
+        let (account, held) = (account(&budgets), || budgets.usage(Responses).used);
+        let memory = Arc::new(vec![7; limits::RESPONSE_BYTES]);
         struct Shared(Arc<Vec<u8>>);
         impl AsRef<[u8]> for Shared {
             fn as_ref(&self) -> &[u8] {
@@ -199,7 +199,7 @@ mod tests {
         }
         let whole = || Response::new(Body::from(Bytes::from_owner(Shared(memory.clone()))));
         let first = make(&account, whole).await.unwrap();
-        assert_eq!(held(), limits::ANSWER_BYTES);
+        assert_eq!(held(), limits::RESPONSE_BYTES);
         assert!(make(&account, || Response::new(Body::from("small"))).await.is_ok(), "small ones take no room");
         let in_use = Arc::strong_count(&memory);
         let (mut second, mut third) = (pin!(make(&account, whole)), pin!(make(&account, whole)));
@@ -209,7 +209,7 @@ mod tests {
         assert_eq!(Arc::strong_count(&memory), in_use, "who waits takes no memory");
         clock.advance(limits::BUDGET_WAIT / 2);
         assert!(second.now_or_never().expect("it has waited long enough").is_err());
-        assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::ANSWER_BYTES);
+        assert_eq!(first.into_body().collect().await.unwrap().to_bytes().len(), limits::RESPONSE_BYTES);
         assert!(third.now_or_never().expect("the room is free again").is_ok());
         assert_eq!(held(), 0);
     }
@@ -219,9 +219,9 @@ mod tests {
         let (world, clock) = test_world();
         let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
         let other = budgets.connection().account(Client::Host(Host::new(None, "other")));
-        let _all = Vec::from_iter((0..300).map(|_| other.charge(Answers, limits::MIB)));
+        let _all = Vec::from_iter((0..300).map(|_| other.charge(Responses, limits::MIB)));
         let own = account(&budgets);
-        let [mut first, mut again] = [&own, &other].map(|it| it.acquire_eventually(Answers, limits::MIB).boxed());
+        let [mut first, mut again] = [&own, &other].map(|it| it.acquire_eventually(Responses, limits::MIB).boxed());
         assert!((&mut first).now_or_never().is_none() && (&mut again).now_or_never().is_none());
         clock.advance(limits::BUDGET_WAIT);
         assert!(first.now_or_never().is_some() && again.now_or_never().is_none());

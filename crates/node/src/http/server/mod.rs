@@ -1,4 +1,4 @@
-//! Starts and stops the HTTP API of a node. The other files read bodies and write answers.
+//! Starts and stops the HTTP API of a node. The other files read bodies and write responses.
 
 pub(crate) mod body;
 pub(super) mod document;
@@ -33,7 +33,7 @@ use crate::budget::pace::paced;
 use crate::config::Config;
 use crate::context::{self, Context};
 use crate::error::{Error, Result};
-use crate::forward::{AnswerCache, SharedQueries};
+use crate::forward::{ResponseCache, SharedQueries};
 use crate::limits;
 use crate::lru::Lru;
 use crate::opaque::Opaque;
@@ -146,7 +146,7 @@ impl Edge {
             max_whole_body,
             views: Views::new(memory / limits::LIST_MEMORY_DIVISOR, max_whole_body),
             shared_queries: SharedQueries::default(),
-            cache: AnswerCache::with_capacity(scaled(limits::KEPT_ANSWERS_KIB)),
+            cache: ResponseCache::with_capacity(scaled(limits::CACHED_RESPONSES_KIB)),
             verifiers: Default::default(),
             leaves: Default::default(),
             canaries: Arc::new(Canaries::new(scaled(limits::CANARY_CACHE_BYTES))),
@@ -168,7 +168,7 @@ impl Edge {
 }
 
 impl Server {
-    /// What answers the requests of client agents.
+    /// What serves the requests of client agents.
     pub fn forwarded(&self) -> Forwarded {
         Forwarded(Arc::downgrade(&self.router))
     }
@@ -203,12 +203,12 @@ impl Protocol for Server {
     }
 }
 
-/// Answers requests that client agents send here. The default is that of a server that is starting: it refuses them.
+/// Serves requests that client agents send here. The default is that of a server that is starting: it refuses them.
 #[derive(Clone, Default)]
 pub(crate) struct Forwarded(Weak<Router>);
 
 impl Forwarded {
-    pub async fn answer(self, mut request: hyper::Request<Body>) -> Response {
+    pub async fn handle(self, mut request: hyper::Request<Body>) -> Response {
         // A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
         let Some(router) = self.0.upgrade().filter(|router| !router.edge.is_stopping()) else {
             return Failure::from(context::not_serving()).into_response();

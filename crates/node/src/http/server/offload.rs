@@ -1,4 +1,4 @@
-//! Makes long answers on background threads, and meters their patterns and filters.
+//! Makes long responses on background threads, and meters their patterns and filters.
 //!
 //! On a worker, one long list would delay all other clients of that worker. Here clients take turns, one piece of work at
 //! a time. The pieces of a request share one budget of steps. A piece stops when that is spent or nobody waits for it any

@@ -50,7 +50,7 @@ impl Failure {
     }
 }
 
-/// For the endpoints that answer an invalid request with 400.
+/// For the endpoints that respond to an invalid request with 400.
 impl From<WriteError> for Failure {
     fn from(error: WriteError) -> Failure {
         Failure::of_write(error, Failure::bad_request)
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
     use crate::state::{Key, Response};
 
-    /// The failure at a follower. The endpoint answers an invalid request with 418.
+    /// The failure at a follower. The endpoint responds to an invalid request with 418.
     fn forwarded(refusal: &Refusal) -> String {
         let response = Response { revision: 1, reply: Err(refusal.clone()) }.encode().decode();
         Failure::refused(&response.reply.unwrap_err(), |text| Failure::new(StatusCode::IM_A_TEAPOT, text)).to_string()

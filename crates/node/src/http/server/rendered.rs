@@ -22,7 +22,7 @@ use crate::limits;
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
-/// Everything beside its rows that decides the body of an answer.
+/// Everything beside its rows that decides the body of a response.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Question {
     /// The path and the parameters.

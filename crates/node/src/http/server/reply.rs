@@ -1,4 +1,4 @@
-//! Writes answers: Consul's headers, JSON, errors as text, gzip.
+//! Writes responses: Consul's headers, JSON, errors as text, gzip.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -22,21 +22,21 @@ use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
 use crate::limits;
-use crate::store::{AccessError, Answer, Consistency, Forgotten};
+use crate::store::{AccessError, Consistency, Forgotten, ReadResponse};
 
 pub(crate) use crate::serve::Response;
 
-/// The index of the answer, for `?index=`. Never 0.
+/// The index of the response, for `?index=`. Never 0.
 pub const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
 /// Whether this server knows a leader.
 pub const KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
 /// Milliseconds since this server heard from the leader.
 pub const LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
-/// How fresh the answer is: see [`freshness`].
+/// How fresh the response is: see [`freshness`].
 pub const EFFECTIVE_CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-consistency");
 /// Always `blocking-query`.
 pub const QUERY_BACKEND: HeaderName = HeaderName::from_static("x-consul-query-backend");
-/// What happens to a request that no policy covers. Every answer has this header.
+/// What happens to a request that no policy covers. Every response has this header.
 pub const DEFAULT_ACL_POLICY: HeaderName = HeaderName::from_static("x-consul-default-acl-policy");
 /// Whether something was left out because the client may not see it.
 pub const FILTERED: HeaderName = HeaderName::from_static("x-consul-results-filtered-by-acls");
@@ -69,7 +69,7 @@ const NOSNIFF: HeaderValue = HeaderValue::from_static("nosniff");
 /// because they count in nanoseconds.
 const FOREVER_MS: u64 = i64::MAX as u64 / 1_000_000;
 
-/// The number of headers of the largest answer, so that the map is allocated only once.
+/// The number of headers of the largest response, so that the map is allocated only once.
 const HEADERS: usize = 11;
 
 /// A failed request, as the client sees it.
@@ -79,7 +79,7 @@ pub struct Failure {
     text: Cow<'static, str>,
     /// The value of [`OLDEST`].
     oldest: Option<u64>,
-    /// Whether another server may be able to answer. Nothing was done here.
+    /// Whether another server may be able to respond. Nothing was done here.
     elsewhere: bool,
     /// Why access control has refused the request, if it has.
     pub(in crate::http) denial: Option<Box<AccessError>>,
@@ -113,7 +113,7 @@ impl Failure {
         Failure::new(StatusCode::BAD_REQUEST, text)
     }
 
-    /// 500. Also where 400 would be right, but Consul answers 500.
+    /// 500. Also where 400 would be right, but Consul responds with 500.
     pub fn internal(text: impl Into<Cow<'static, str>>) -> Self {
         Failure::new(StatusCode::INTERNAL_SERVER_ERROR, text)
     }
@@ -217,28 +217,28 @@ impl From<Error> for Failure {
 }
 
 /// The headers of a read.
-pub fn indexed<T>(answer: &Answer<T>) -> HeaderMap {
+pub fn indexed<T>(response: &ReadResponse<T>) -> HeaderMap {
     let mut headers = HeaderMap::with_capacity(HEADERS);
-    headers.insert(INDEX, HeaderValue::from(answer.index.max(1)));
-    headers.insert(KNOWN_LEADER, HeaderValue::from_static(if answer.known_leader { "true" } else { "false" }));
-    let last_contact = u64::try_from(answer.last_contact.as_millis()).unwrap_or(u64::MAX).min(FOREVER_MS);
-    // Most answers have 0, and a constant needs no allocation.
+    headers.insert(INDEX, HeaderValue::from(response.index.max(1)));
+    headers.insert(KNOWN_LEADER, HeaderValue::from_static(if response.known_leader { "true" } else { "false" }));
+    let last_contact = u64::try_from(response.last_contact.as_millis()).unwrap_or(u64::MAX).min(FOREVER_MS);
+    // Most responses have 0, and a constant needs no allocation.
     headers.insert(LAST_CONTACT, if last_contact == 0 { HeaderValue::from_static("0") } else { last_contact.into() });
     headers.insert(QUERY_BACKEND, HeaderValue::from_static("blocking-query"));
-    if answer.epoch > 0 {
-        headers.insert(EPOCH, answer.epoch.into());
+    if response.epoch > 0 {
+        headers.insert(EPOCH, response.epoch.into());
     }
     headers
 }
 
-/// The same for nodes, services and checks. These answers also say how fresh they are.
-pub fn discovered<T>(answer: &Answer<T>) -> HeaderMap {
-    let mut headers = indexed(answer);
-    headers.insert(EFFECTIVE_CONSISTENCY, HeaderValue::from_static(freshness(answer.consistency)));
+/// The same for nodes, services and checks. These responses also say how fresh they are.
+pub fn discovered<T>(response: &ReadResponse<T>) -> HeaderMap {
+    let mut headers = indexed(response);
+    headers.insert(EFFECTIVE_CONSISTENCY, HeaderValue::from_static(freshness(response.consistency)));
     headers
 }
 
-/// How fresh an answer is, in Consul's terms.
+/// How fresh a response is, in Consul's terms.
 pub fn freshness(consistency: Consistency) -> &'static str {
     match consistency {
         Consistency::Default => "leader",
@@ -247,7 +247,7 @@ pub fn freshness(consistency: Consistency) -> &'static str {
     }
 }
 
-/// An answer without a body.
+/// A response without a body.
 pub fn empty(status: StatusCode, headers: HeaderMap) -> Response {
     finish(status, headers, Body::empty())
 }
@@ -277,7 +277,7 @@ pub fn fenced(mut response: Response, fence: u64) -> Response {
     response
 }
 
-/// The headers of an answer about an existing session.
+/// The headers of a response about an existing session.
 pub fn leased(lease: Option<Duration>) -> HeaderMap {
     let millis = |lease: Duration| HeaderValue::from(u64::try_from(lease.as_millis()).unwrap_or(u64::MAX));
     let mut headers = HeaderMap::with_capacity(HEADERS);
@@ -313,13 +313,13 @@ pub fn json_stream(gzip: bool, mut headers: HeaderMap, body: Body) -> Response {
     finish(StatusCode::OK, headers, body)
 }
 
-/// An answer that does not end by itself.
+/// A response that does not end by itself.
 pub(in crate::http) fn endless(mut headers: HeaderMap, body: Body) -> Response {
     crate::serve::forbid_buffering(&mut headers);
     streamed(headers, body)
 }
 
-/// An answer that is sent as it is made.
+/// A response that is sent as it is made.
 pub fn streamed(headers: HeaderMap, body: Body) -> Response {
     finish(StatusCode::OK, headers, body)
 }
@@ -334,7 +334,7 @@ pub fn raw(request: &HeaderMap, mut headers: HeaderMap, value: Bytes) -> Respons
 
 /// Compresses the body if it is long enough and the client accepts gzip.
 pub fn whole(request: &HeaderMap, headers: HeaderMap, body: Bytes) -> Response {
-    Encoded::new(request, body).answer(headers)
+    Encoded::new(request, body).respond(headers)
 }
 
 /// A whole body as it is sent.
@@ -359,13 +359,13 @@ impl Encoded {
         Encoded { bytes: [compressor.push(Some(&body)), compressor.push(None)].concat().into(), gzip }
     }
 
-    /// The answer, if the body is JSON.
+    /// The response, if the body is JSON.
     pub fn json(self, mut headers: HeaderMap) -> Response {
         headers.insert(CONTENT_TYPE, JSON);
-        self.answer(headers)
+        self.respond(headers)
     }
 
-    fn answer(self, mut headers: HeaderMap) -> Response {
+    fn respond(self, mut headers: HeaderMap) -> Response {
         if self.gzip || self.bytes.len() >= limits::GZIP_MIN {
             headers.insert(VARY, HeaderValue::from_static("Accept-Encoding"));
         }
@@ -477,7 +477,7 @@ mod tests {
 
     #[test]
     fn the_index_header_is_never_zero() {
-        let answer = Answer {
+        let response = ReadResponse {
             value: Some(()),
             index: 0,
             known_leader: false,
@@ -485,7 +485,7 @@ mod tests {
             consistency: Consistency::Default,
             epoch: 0,
         };
-        let headers = indexed(&answer);
+        let headers = indexed(&response);
         let shown: Vec<(&str, &str)> =
             headers.iter().map(|(name, value)| (name.as_str(), value.to_str().unwrap())).collect();
         let expected = [
@@ -499,7 +499,7 @@ mod tests {
 
     #[test]
     fn a_server_that_never_heard_a_leader_says_a_time_that_clients_can_hold() {
-        let answer = Answer {
+        let response = ReadResponse {
             value: Some(()),
             index: 7,
             known_leader: false,
@@ -507,7 +507,7 @@ mod tests {
             consistency: Consistency::Stale,
             epoch: 0,
         };
-        let shown = indexed(&answer)[LAST_CONTACT].to_str().unwrap().parse::<i64>().unwrap();
+        let shown = indexed(&response)[LAST_CONTACT].to_str().unwrap().parse::<i64>().unwrap();
         assert!(shown.checked_mul(1_000_000).is_some() && shown > 1000 * 60 * 60 * 24 * 365 * 100, "{shown}");
     }
 

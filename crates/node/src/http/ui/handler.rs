@@ -19,7 +19,7 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; f
 
 pub const OFF: &str = "The web page is off: start the agent with -ui, or set ui_config.enabled";
 
-/// Answers a request for the page, or returns `None` if the path is outside of it.
+/// Handles a request for the page, or returns `None` if the path is outside of it.
 pub async fn get(ui: &Ui, head: &Parts) -> Option<Response> {
     if ![Method::GET, Method::HEAD].contains(&head.method) {
         return None;

@@ -261,10 +261,10 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     match reply.map_err(|refusal| Failure::refused(&refusal, Failure::internal))? {
         Reply::Done(true) => {
             tokens::has_reset(world, dir).await;
-            // Nobody else knows the secret, so the answer must not depend on another read.
+            // Nobody else knows the secret, so the response must not depend on another read.
             let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
             let created = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
-            answer(&call, &api::Token { id: secret, ..created.base })
+            respond(&call, &api::Token { id: secret, ..created.base })
         }
         Reply::Done(false) => {
             let index = call.store.unchecked().here(State::bootstrapped);
@@ -307,7 +307,7 @@ pub async fn tokens(call: ServerCall) -> Outcome {
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
         Document::list(rows, move |(id, row)| token_of(&acl, *id, row, has_secrets))
     };
-    call.answer_subject(everything(), Reuse::Never, all).await
+    call.respond_with_subject(everything(), Reuse::Never, all).await
 }
 
 /// The handles of rows for a [`Document`].
@@ -327,8 +327,8 @@ pub async fn own_token(call: ServerCall) -> Outcome {
         let body = if wants_subject { bodies::with_subject(acl, id, &token) } else { json_of(&token) };
         Ok(ReadResult { value: Some(body), index: state.index_of(Subject::Acl) })
     };
-    let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(&answer.value, call.style())))
+    let response = call.read(&call.query.read_options()?, everything(), look).await?;
+    Ok(reply::json(&call.head.headers, reply::indexed(&response), json::to_vec(&response.value, call.style())))
 }
 
 /// `GET /v1/acl/token/:accessor`
@@ -344,8 +344,8 @@ pub async fn token(call: ServerCall) -> Outcome {
         let body = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
         Ok(ReadResult { value: Some((body, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
     };
-    let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    let (headers, (body, etag)) = (reply::indexed(&answer), answer.value.ok_or_else(no_token)?);
+    let response = call.read(&call.query.read_options()?, everything(), look).await?;
+    let (headers, (body, etag)) = (reply::indexed(&response), response.value.ok_or_else(no_token)?);
     call.send(reply::with_etag(headers, etag.as_deref()), body).await
 }
 
@@ -446,7 +446,7 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
 async fn store_token(call: &ServerCall, change: Change, id: Uuid) -> Outcome {
     change_or_refuse(call, change).await?;
     let stored = made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?;
-    answer(call, &stored)
+    respond(call, &stored)
 }
 
 /// `DELETE /v1/acl/token/:accessor`
@@ -468,7 +468,7 @@ pub async fn policies(call: ServerCall) -> Outcome {
         rows.sort_by(|(_, a), (_, b)| a.policy.name.cmp(&b.policy.name));
         Document::list(rows, |(id, row)| api::PolicyHead::from(policy_of(*id, row)))
     };
-    call.answer_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), Reuse::Watchers, all).await
 }
 
 /// `GET /v1/acl/policy/:id`, and `name/:name`
@@ -513,7 +513,7 @@ pub async fn set_policy(call: ServerCall, body: Body) -> Outcome {
         ));
     }
     change_or_refuse(&call, Change::SetPolicy { id, new, policy }).await?;
-    answer(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
+    respond(&call, &made(&call, |acl| acl.policy(id).map(|row| policy_of(id, row))).await?)
 }
 
 /// `DELETE /v1/acl/policy/:id`
@@ -534,7 +534,7 @@ pub async fn roles(call: ServerCall) -> Outcome {
         rows.sort_by(|(_, a), (_, b)| a.role.name.cmp(&b.role.name));
         Document::list(rows, move |(id, row)| role_of(&acl, *id, row))
     };
-    call.answer_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), Reuse::Watchers, all).await
 }
 
 /// `GET /v1/acl/role/:id`, and `name/:name`
@@ -567,7 +567,7 @@ pub async fn set_role(call: ServerCall, body: Body) -> Outcome {
     let grants = resolve(&call, |acl| grants(acl, &links)).await?.map_err(Failure::internal)?;
     let role = Role { name: asked.name.clone(), description: asked.description, grants };
     change_or_refuse(&call, Change::SetRole { id, new, role }.extended(extension)).await?;
-    answer(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
+    respond(&call, &made(&call, |acl| acl.role(id).map(|row| role_of(acl, id, row))).await?)
 }
 
 /// `DELETE /v1/acl/role/:id`
@@ -614,7 +614,7 @@ fn no_token() -> Failure {
     Failure::new(StatusCode::FORBIDDEN, phrase::ACL_NOT_FOUND)
 }
 
-fn answer(call: &Call, body: &impl Serialize) -> Outcome {
+fn respond(call: &Call, body: &impl Serialize) -> Outcome {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())))
 }
 
@@ -650,11 +650,11 @@ async fn one<T: Serialize + Send + 'static>(
         let value = find(state.acl()).map(|(body, object)| (body, object.and_then(|object| state.etag(&object))));
         Ok(ReadResult { value, index: state.index_of(Subject::Acl) })
     };
-    let answer = call.read(&call.query.read_options()?, everything(), look).await?;
-    let Some((found, etag)) = &answer.value else {
+    let response = call.read(&call.query.read_options()?, everything(), look).await?;
+    let Some((found, etag)) = &response.value else {
         return Err(Failure::new(StatusCode::NOT_FOUND, "ACL not found: there is none with this id or name"));
     };
-    let headers = reply::with_etag(reply::indexed(&answer), etag.as_deref());
+    let headers = reply::with_etag(reply::indexed(&response), etag.as_deref());
     Ok(reply::json(&call.head.headers, headers, json::to_vec(found, call.style())))
 }
 
@@ -662,7 +662,7 @@ async fn change_or_refuse(call: &ServerCall, change: Change) -> Result<(), Failu
     super::kv::done(write_change(call, change).await?).map(drop)
 }
 
-/// Consul answers 500 to an invalid change.
+/// Consul responds with 500 to an invalid change.
 async fn write_change(call: &ServerCall, change: Change) -> Result<Reply, Failure> {
     call.write_or(Command::Acl(Box::new(change)), Failure::internal).await
 }
@@ -690,7 +690,7 @@ async fn id_to_set(call: &ServerCall, route: &str, asked: &str) -> Result<(Uuid,
     }
 }
 
-/// Parses an id. Consul answers 500 to an invalid one.
+/// Parses an id. Consul responds with 500 to an invalid one.
 fn accessor(text: &str) -> Result<Uuid, Failure> {
     let known = if text == "anonymous" { Some(ANONYMOUS) } else { Uuid::try_parse(text).ok() };
     known.ok_or_else(|| Failure::internal(format!("{text:?} is not an id: an id is a UUID with 36 characters")))

@@ -166,8 +166,8 @@ fn debug_config(edge: &Edge) -> DebugConfig {
 
 /// `PUT /v1/agent/reload`
 pub async fn reload(call: Call) -> Outcome {
-    let (answer, done) = oneshot::channel();
-    let asked = call.edge.node.asks.send(Ask::Reload(answer)).await.is_ok();
+    let (responder, done) = oneshot::channel();
+    let asked = call.edge.node.asks.send(Ask::Reload(responder)).await.is_ok();
     match done.await {
         Ok(done) if asked => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(Failure::from),
         _ => Err(Failure::internal("This agent has no configuration to reload")),

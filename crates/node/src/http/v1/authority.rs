@@ -93,7 +93,7 @@ pub static ROUTES: &[Route] = &[
 async fn roots(call: ServerCall) -> Outcome {
     let world = cluster_world(&call);
     let roots = move |state: &State, _: &Authorizer| Document::value(&to_api(&world, state.authority()));
-    call.answer_subject(Scope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
+    call.respond_with_subject(Scope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
 }
 
 /// `GET /v1/connect/ca/roots`
@@ -170,7 +170,7 @@ async fn rotate(call: ServerCall) -> Outcome {
 }
 
 async fn write(call: &ServerCall, command: Result<Command, Error>) -> Result<(), Failure> {
-    // Consul answers 500 to an invalid configuration.
+    // Consul responds with 500 to an invalid configuration.
     match call.write_or(command.map_err(|error| Failure::internal(error.to_string()))?, Failure::internal).await? {
         Reply::Done(true) => Ok(()),
         Reply::Done(false) => {

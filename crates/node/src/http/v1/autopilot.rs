@@ -67,8 +67,8 @@ pub static ROUTES: &[Route] = &[
 /// `GET /v1/operator/autopilot/configuration`
 pub async fn configuration(call: ServerCall) -> Outcome {
     let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
-    let answer = call.glance(&call.query.freshness()?, look).await?;
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
+    let response = call.glance(&call.query.freshness()?, look).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
 }
 
 fn to_api(row: &AutopilotRow) -> Configuration {

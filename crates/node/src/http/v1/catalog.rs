@@ -147,7 +147,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         let nodes = nodes.filter(|row| wanted.has_meta(&row.node.meta) && authorizer.node(&row.node.name));
         Document::rows(near.sorted(catalog, nodes.filter(|row| filter.wants(row)), |row| &row.node.name), to_api::node)
     };
-    call.answer_rows(table, nodes).await
+    call.respond_with_rows(table, nodes).await
 }
 
 /// `GET /v1/catalog/services`
@@ -172,7 +172,7 @@ pub async fn services(call: ServerCall) -> Outcome {
         })
     };
     // Checks do not change the list, so they end no wait. They do raise its index.
-    call.answer_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
+    call.respond_with_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
 }
 
 /// The name and the tag in one of [`Catalog::offers`].
@@ -222,7 +222,7 @@ async fn listed(call: &ServerCall, name: String) -> Outcome {
         let catalog = catalog.clone();
         Document::filter_list(rows.cloned(), move |row| to_api::catalog_service(&catalog, row))
     };
-    call.answer_rows(table, instances).await
+    call.respond_with_rows(table, instances).await
 }
 
 /// The name under which the catalog lists the instances that the client asks for.
@@ -249,7 +249,7 @@ pub async fn node(call: ServerCall) -> Outcome {
         let services = Document::map(services, |row| &row.service.id, |row| to_api::service(row));
         Document::envelope(&NodeServices { node, services: BTreeMap::new() }, [("Services", services)])
     };
-    call.answer_subject(scope, Reuse::Watchers, evaluate).await
+    call.respond_with_subject(scope, Reuse::Watchers, evaluate).await
 }
 
 /// `GET /v1/catalog/node-services/:node`
@@ -264,7 +264,7 @@ pub async fn node_services(call: ServerCall) -> Outcome {
         let services = Document::list(services, |row| to_api::service(row));
         Document::envelope(&NodeServiceList { node: Some(node), services: None }, [("Services", services)])
     };
-    call.answer_subject(scope, Reuse::Watchers, evaluate).await
+    call.respond_with_subject(scope, Reuse::Watchers, evaluate).await
 }
 
 /// A node and the services on it, as far as the client may see them and wants them.
@@ -299,7 +299,7 @@ pub async fn register(call: ServerCall, body: Body) -> Outcome {
     let body = read(&call, body).await?;
     let registration = body::json(&call, &body, Unknown::Refused)?;
     let datacenter = &call.edge.identity.datacenter;
-    // Consul answers 500 to an invalid registration.
+    // Consul responds with 500 to an invalid registration.
     let registration = to_state::registration(registration, datacenter).map_err(Failure::internal)?;
     write(&call, Command::Register(registration.into())).await
 }
@@ -325,7 +325,7 @@ async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
 
 async fn write(call: &ServerCall, command: Command) -> Outcome {
     let written = call.writer()?.write_catalog(command).await;
-    // Consul answers 500 to an invalid registration.
+    // Consul responds with 500 to an invalid registration.
     super::kv::done(written.map_err(|error| Failure::of_write(error, Failure::internal))?)
 }
 

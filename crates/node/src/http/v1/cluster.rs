@@ -68,8 +68,8 @@ pub async fn status(call: ServerCall) -> Outcome {
         status.lock_delay_chosen = state.is_lock_delay_chosen();
         Ok(status)
     };
-    let answer = call.glance(&options, status).await?;
-    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&answer.value, call.style())))
+    let response = call.glance(&options, status).await?;
+    Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
 }
 
 /// `PUT /v1/operator/cluster`

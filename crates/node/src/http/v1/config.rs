@@ -105,7 +105,7 @@ async fn get(call: ServerCall) -> Outcome {
             let to_body = move |name: &String| table.get(&kind, name).map(|own| own.entry.shown(own.indexes));
             Document::filter_list(names, to_body).holding(bytes)
         };
-        return call.answer_subject(scope, Reuse::Watchers, all).await;
+        return call.respond_with_subject(scope, Reuse::Watchers, all).await;
     }
     let one = |state: &State, authorizer: &Authorizer| {
         match acl::guarding(&kind) {
@@ -115,7 +115,7 @@ async fn get(call: ServerCall) -> Outcome {
         Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
     };
     let missing = || Failure::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
-    call.answer_checked(&[Scope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
+    call.respond_checked(&[Scope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
 }
 
 /// `PUT /v1/config`
@@ -136,7 +136,7 @@ async fn delete(call: ServerCall) -> Outcome {
 }
 
 pub async fn write(call: &ServerCall, change: ConfigChange) -> Result<bool, Failure> {
-    // Consul answers 500 to an entry that does not fit the others.
+    // Consul responds with 500 to an entry that does not fit the others.
     match call.write_or(Command::Config(change.into()), Failure::internal).await? {
         Reply::Done(done) => Ok(done),
         other => super::kv::done(other).map(|_| true),

@@ -115,7 +115,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         let names = all.iter().map(|(node, _)| node.len()).sum();
         Document::list(all, |(node, at)| to_api(node, at)).holding(names)
     };
-    call.answer_subject(Scope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
+    call.respond_with_subject(Scope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
 }
 
 /// `GET /v1/coordinate/node/:node`
@@ -133,10 +133,10 @@ pub async fn node(call: ServerCall) -> Outcome {
         Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Place) })
     };
     let scope = Scope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
-    let answer = call.read(&call.query.read_options()?, scope, look).await?;
+    let response = call.read(&call.query.read_options()?, scope, look).await?;
     let unknown = || Failure::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
-    let found = answer.value.as_ref().ok_or_else(unknown)?;
-    Ok(reply::json(&call.head.headers, reply::indexed(&answer), json::to_vec(found, call.style())))
+    let found = response.value.as_ref().ok_or_else(unknown)?;
+    Ok(reply::json(&call.head.headers, reply::indexed(&response), json::to_vec(found, call.style())))
 }
 
 /// `PUT /v1/coordinate/update`
@@ -151,7 +151,7 @@ pub async fn update(call: ServerCall, body: Body) -> Outcome {
     if !segment.is_empty() {
         return Err(Failure::bad_request("Segment must be empty: there are no network segments"));
     }
-    // Consul answers 500 here.
+    // Consul responds with 500 here.
     let at =
         Coordinate::try_from(coord).map_err(|reason| Failure::internal(format!("Invalid coordinate: {reason}")))?;
     call.store.update_coordinate(&call.caller, node, at).await?;

@@ -70,8 +70,8 @@ async fn keys(call: ServerCall) -> Outcome {
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
     };
     let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());
-    let answer = call.read(&call.query.read_options()?, scope, authorized).await?;
-    let (headers, is_one) = (reply::indexed(&answer), one.is_some());
+    let response = call.read(&call.query.read_options()?, scope, authorized).await?;
+    let (headers, is_one) = (reply::indexed(&response), one.is_some());
     let select = move |state: &State, _: &Authorizer| {
         let space = state.etcd();
         let page = space.snapshot().read(&query);
@@ -79,7 +79,7 @@ async fn keys(call: ServerCall) -> Outcome {
             Keys { revision: space.revision(), compacted: space.compacted(), count: page.count, keys: Vec::new() };
         Ok(Document::envelope(&keys, [("Keys", Document::list(page.rows, move |(key, row)| entry(key, row, is_one)))]))
     };
-    call.show((answer, headers), !is_one, Reuse::Watchers, select).await
+    call.show((response, headers), !is_one, Reuse::Watchers, select).await
 }
 
 fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
@@ -89,7 +89,7 @@ fn entry(key: &Key, row: &KeyRow, with_value: bool) -> Entry {
     Entry { key, value, size, create_revision, mod_revision, version, lease }
 }
 
-/// `PUT /v1/etcd/import`. The answer is the new revision.
+/// `PUT /v1/etcd/import`. The response is the new revision.
 async fn import(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", limits::ETCD_JSON_REQUEST, "send fewer keys at once");
     let body = call.read_body(body, &limit).await?;

@@ -97,7 +97,7 @@ pub async fn node(call: ServerCall) -> Outcome {
         let checks = state.catalog().checks_on(&name).filter(|row| visible.check(row) && filter.wants(row));
         Document::rows(checks, to_api::check)
     };
-    call.answer_subject(scope, Reuse::Watchers, checks).await
+    call.respond_with_subject(scope, Reuse::Watchers, checks).await
 }
 
 /// `GET /v1/health/checks/:service`
@@ -111,7 +111,7 @@ pub async fn checks(call: ServerCall) -> Outcome {
         let own = rows.flat_map(|row| catalog.own_checks(&row.node_name, &row.service.id));
         Document::rows(near.sorted(catalog, own.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.answer_rows(table, checks).await
+    call.respond_with_rows(table, checks).await
 }
 
 /// `GET /v1/health/service/:service`
@@ -146,7 +146,7 @@ async fn instances(call: &ServerCall, name: String) -> Outcome {
         let rows = near.sorted(catalog, rows.filter(selector(&filter, catalog)), |row| &row.node_name);
         service_entries(catalog, rows.cloned())
     };
-    call.answer_rows(table, instances).await
+    call.respond_with_rows(table, instances).await
 }
 
 /// The list of [`to_api::service_entry`]. Each instance repeats all checks of its node, so these are a list of their own.
@@ -184,7 +184,7 @@ pub async fn state(call: ServerCall) -> Outcome {
             candidates.filter(|row| in_state(row) && wanted.has_node(catalog, &row.node_name) && visible.check(row));
         Document::rows(near.sorted(catalog, rows.filter(|row| filter.wants(row)), |row| &row.node_name), to_api::check)
     };
-    call.answer_list((scope, Subject::Check), checks).await
+    call.respond_with_list((scope, Subject::Check), checks).await
 }
 
 fn named(call: &Call, route: &str, missing: &'static str) -> Result<String, Failure> {

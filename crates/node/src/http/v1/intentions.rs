@@ -154,7 +154,7 @@ fn scope() -> Scope {
     Scope::Prefix(Subject::Config, config::key(SERVICE_INTENTIONS, ""))
 }
 
-fn answer(call: &Call, body: &impl serde::Serialize) -> Outcome {
+fn respond(call: &Call, body: &impl serde::Serialize) -> Outcome {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(body, call.style())))
 }
 
@@ -227,7 +227,7 @@ async fn list(call: ServerCall) -> Outcome {
     let all = move |state: &State, authorizer: &Authorizer| {
         document(state, state.config().intentions().filter(|own| filter.wants(own) && authorizer.intention(own)))
     };
-    call.answer_subject(scope(), Reuse::Watchers, all).await
+    call.respond_with_subject(scope(), Reuse::Watchers, all).await
 }
 
 /// `GET /v1/connect/intentions/match`
@@ -250,9 +250,9 @@ async fn matching(call: ServerCall) -> Outcome {
         }
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(scopes[0].subject()) })
     };
-    let answer = call.read_any(&call.query.read_options()?, &scopes, authorized).await?;
-    let (state, _) = answer.value.as_deref().ok_or_else(no_state)?;
-    let mut headers = reply::discovered(&answer);
+    let response = call.read_any(&call.query.read_options()?, &scopes, authorized).await?;
+    let (state, _) = response.value.as_deref().ok_or_else(no_state)?;
+    let mut headers = reply::discovered(&response);
     let default = if allows_by_default(&call.edge, state) { ALLOW } else { DENY };
     headers.insert(DEFAULT_HEADER, HeaderValue::from_static(default));
     let count = |text: &String| matches(state, text, is_by_source).take(crate::limits::INLINE_ROWS + 1).count();
@@ -262,7 +262,7 @@ async fn matching(call: ServerCall) -> Outcome {
         let of = |text: &String| (text.clone(), document(state, matches(state, text, is_by_source)));
         Ok(Document::object(names.iter().map(of)))
     };
-    call.show((answer, headers), is_long, Reuse::Watchers, select).await
+    call.show((response, headers), is_long, Reuse::Watchers, select).await
 }
 
 fn matches<'a>(state: &'a State, text: &'a str, is_by_source: bool) -> Box<dyn Iterator<Item = &'a Intention> + 'a> {
@@ -281,7 +281,7 @@ async fn check(call: ServerCall) -> Outcome {
         let intentions = Vec::from_iter(sorted(state.config().intentions_to(&destination)).into_iter().cloned());
         Ok(decide(&intentions, &source, allows_by_default(&call.edge, state)).authorized)
     };
-    answer(&call, &json!({"Allowed": call.glance(&call.query.freshness()?, allowed).await?.value == Some(true)}))
+    respond(&call, &json!({"Allowed": call.glance(&call.query.freshness()?, allowed).await?.value == Some(true)}))
 }
 
 /// The intention that the path or the parameters name, with its ETag.
@@ -339,7 +339,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     let id = call.new_id()?.to_string();
     (new.id, new.created_at, new.updated_at) = (id.clone(), now(&call), now(&call));
     replace(&call, None, new).await?;
-    answer(&call, &json!({"ID": id}))
+    respond(&call, &json!({"ID": id}))
 }
 
 /// `PUT /v1/connect/intentions/exact`
@@ -358,7 +358,7 @@ async fn update(call: ServerCall, body: Body) -> Outcome {
     }
     (new.id, new.created_at, new.updated_at) = (old.id.clone(), old.created_at, now(&call));
     replace(&call, Some(Selector::Id(old.id.clone())), new).await?;
-    answer(&call, &json!({"ID": old.id}))
+    respond(&call, &json!({"ID": old.id}))
 }
 
 /// `DELETE /v1/connect/intentions/exact`
@@ -375,7 +375,7 @@ async fn delete_by_id(call: ServerCall) -> Outcome {
     write(&call, ConfigChange::Intention { destination, old: Some(Selector::Id(id)), new: None }).await.map(reply::done)
 }
 
-/// `POST /v1/agent/connect/authorize`. A client agent answers from its cache, also while no server does.
+/// `POST /v1/agent/connect/authorize`. A client agent responds from its cache, also while no server does.
 async fn authorize(call: Call, body: Body) -> Outcome {
     call.require_mesh()?;
     let AuthorizeRequest { target, client_cert_uri, .. } = read(&call, body).await?;
@@ -387,7 +387,7 @@ async fn authorize(call: Call, body: Body) -> Outcome {
     call.demand(&|authorizer| authorizer.demand(Resource::Service, &target, Access::Write)).await?;
     let (_, roots) = call.subrequest::<Roots>(Method::GET, &format!("{ROOTS}?cached&stale"), Vec::new()).await?;
     if client.trust_domain != roots.trust_domain {
-        return answer(&call, &Decision { authorized: false, reason: "The client is of another trust domain".into() });
+        return respond(&call, &Decision { authorized: false, reason: "The client is of another trust domain".into() });
     }
     let path = String::from(
         Path::new(MATCH.into()).with("by", Some("destination")).with("name", Some(&target)).with("cached", None),
@@ -396,5 +396,5 @@ async fn authorize(call: Call, body: Body) -> Outcome {
         call.subrequest::<BTreeMap<String, Vec<Intention>>>(Method::GET, &path, Vec::new()).await?;
     let allows = headers.get(DEFAULT_HEADER).is_some_and(|default| default == ALLOW)
         && !call.edge.config.mesh.overrides_default();
-    answer(&call, &decide(&Vec::from_iter(by_name.into_values().flatten()), &client.name, allows))
+    respond(&call, &decide(&Vec::from_iter(by_name.into_values().flatten()), &client.name, allows))
 }

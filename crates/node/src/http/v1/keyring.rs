@@ -124,7 +124,7 @@ pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
     let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
     let key =
         quorate_api::text::decode_base64(key).map_err(|_| Failure::internal("The key is not written in base64"))?;
-    // Consul answers 500 to any error with a key.
+    // Consul responds with 500 to any error with a key.
     if key.is_empty() {
         return Err(Failure::internal("The key is empty: send it in the field Key"));
     }

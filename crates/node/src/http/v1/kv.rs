@@ -19,7 +19,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
-use crate::store::{Answer, ReadResult, Scope};
+use crate::store::{ReadResponse, ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -148,7 +148,7 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         let next = is_exact.then(|| [changed.as_bytes(), b"\0"].concat());
         now.as_of_between(at, changed.as_bytes(), b"", next.as_deref())
     };
-    let answer = if let Some((then, authorizer)) = past(call, (&prefix, !is_exact), undo).await? {
+    let response = if let Some((then, authorizer)) = past(call, (&prefix, !is_exact), undo).await? {
         let entry = find(then.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
         then.map(|_| entry)
     } else {
@@ -163,8 +163,8 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         });
         reading.await?
     };
-    let mut headers = reply::indexed(&answer);
-    let Some((key, row)) = answer.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
+    let mut headers = reply::indexed(&response);
+    let Some((key, row)) = response.value else { return Ok(reply::empty(StatusCode::NOT_FOUND, headers)) };
     if let Some(holder) = row.holder {
         headers.insert(reply::FENCE, holder.fence.into());
     }
@@ -187,13 +187,14 @@ fn key_response(call: &ServerCall, headers: HeaderMap, key: &Key, row: &KvRow) -
 }
 
 /// Lists the keys with a prefix. A blocking query waits for the index of the prefix. The body is written only once, at
-/// the end, from the snapshot in the answer.
+/// the end, from the snapshot in the response.
 async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
     let (query, prefix) = (&call.query, name.prefix());
     let options = query.read_options()?;
     let limit = page_limit(query)?;
     let start_after = query.bytes("start_after").map(<[u8]>::to_vec);
-    // Consul answers `?keys` on an empty store with an empty list, and all other listings without a result with 404.
+    // Consul responds to `?keys` on an empty store with an empty list, and all other listings without a result with
+    // 404.
     let never_missing = matches!(shape, Shape::Names { .. }) && name.exact.as_bytes().is_empty();
     let selected = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|prefix| {
@@ -208,7 +209,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         let (prefix, shape, start_after, limit) = page;
         Selection { prefix, shape, start_after, authorizer: authorizer.clone() }.as_of(now, at, limit)
     };
-    let answer = if let Some((then, authorizer)) = past(call, (&prefix, true), undo).await? {
+    let reply = if let Some((then, authorizer)) = past(call, (&prefix, true), undo).await? {
         let listed = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
         then.map(|_| listed)
     } else {
@@ -220,12 +221,12 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         });
         reading.await?
     };
-    let mut headers = reply::indexed(&answer);
-    let sharing = answer
+    let mut headers = reply::indexed(&reply);
+    let sharing = reply
         .value
         .as_ref()
-        .and_then(|(_, selection)| call.sharing_at((answer.epoch, answer.index), &selection.authorizer));
-    let (table, selection) = match answer.value {
+        .and_then(|(_, selection)| call.sharing_at((reply.epoch, reply.index), &selection.authorizer));
+    let (table, selection) = match reply.value {
         Some(listed) => listed,
         None if never_missing => {
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&[(); 0], call.style())));
@@ -250,12 +251,12 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
 
 /// The keys as they were at `?at=`, and what the client may see of them now. `None` without `?at=`. `undo` gets the
 /// keys of now and the revision, and takes back the changes that matter. Beyond the history, the versions
-/// of the key answer, or with `recurse` those under the prefix.
+/// of the key respond, or with `recurse` those under the prefix.
 async fn past(
     call: &ServerCall,
     (prefix, recurse): (&Key, bool),
     undo: impl FnOnce(&KvTable, u64, &Authorizer) -> KvTable + Send + 'static,
-) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
+) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, Failure> {
     let query = &call.query;
     query.check_exclusive(&["at", "index"])?;
     let Some(at) = query.index("at")? else { return Ok(None) };
@@ -278,12 +279,12 @@ async fn versioned(
     call: &ServerCall,
     (prefix, recurse): (Key, bool),
     at: u64,
-) -> Result<Option<(Answer<KvTable>, Authorizer)>, Failure> {
+) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, Failure> {
     let seen = |state: &State, authorizer: &Authorizer| Ok((state.clone(), authorizer.clone()));
-    let mut answer = call.glance(&call.query.freshness()?, seen).await?;
-    let Some((state, authorizer)) = answer.value.take() else { return Ok(None) };
+    let mut response = call.glance(&call.query.freshness()?, seen).await?;
+    let Some((state, authorizer)) = response.value.take() else { return Ok(None) };
     let then = Box::pin(call.offload().run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
-    Ok(then.map(|then| (Answer { value: Some(then), index: at, ..answer.map(|_| None) }, authorizer)))
+    Ok(then.map(|then| (ReadResponse { value: Some(then), index: at, ..response.map(|_| None) }, authorizer)))
 }
 
 /// `PUT /v1/kv/:key`
@@ -313,7 +314,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         // No session has such an id, so none holds the key.
         Some(Lock::ReleaseNothing) => return Ok(reply::done(false)),
     };
-    // Consul answers 500 for a session that does not exist.
+    // Consul responds with 500 for a session that does not exist.
     let invalid = if matches!(lock, Some(Lock::Acquire(_))) { Failure::internal } else { Failure::bad_request };
     match call.write_or(command, invalid).await? {
         Reply::Done(false) if is_delayed => {
@@ -363,7 +364,7 @@ pub async fn delete(call: ServerCall) -> Outcome {
     done(call.write(command).await?)
 }
 
-/// Turns the result of a write into an answer.
+/// Turns the result of a write into a response.
 pub fn done(reply: Reply) -> Outcome {
     match reply {
         Reply::Done(done) => Ok(reply::done(done)),

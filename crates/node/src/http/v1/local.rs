@@ -408,15 +408,15 @@ fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
 
 fn healthy(call: &Call, status: &'static str, body: &impl serde::Serialize) -> Outcome {
     let code = rank(status).map_or(StatusCode::SERVICE_UNAVAILABLE, |rank| AGGREGATED[rank].1);
-    health_answer(call, code, status.into(), body)
+    health_response(call, code, status.into(), body)
 }
 
 fn unknown(call: &Call, reason: String, body: &impl serde::Serialize) -> Outcome {
-    health_answer(call, StatusCode::NOT_FOUND, reason, body)
+    health_response(call, StatusCode::NOT_FOUND, reason, body)
 }
 
-/// Answers with JSON, or with the reason alone if the client wants text.
-fn health_answer(call: &Call, status: StatusCode, reason: String, body: &impl serde::Serialize) -> Outcome {
+/// Responds with JSON, or with the reason alone if the client wants text.
+fn health_response(call: &Call, status: StatusCode, reason: String, body: &impl serde::Serialize) -> Outcome {
     let query = &call.query;
     let accepts = call.head.headers.get(ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let text = query.text("format").is_some_and(|format| format == "text") || accepts.starts_with("text/plain");

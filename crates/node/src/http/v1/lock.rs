@@ -68,9 +68,9 @@ pub async fn get(call: ServerCall) -> Outcome {
         authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
         Ok(ReadResult { value: to_api(state, &key), index: state.index_of(Subject::Lock) })
     };
-    let answer = call.read(&options, scope, look).await?;
-    let headers = reply::indexed(&answer);
-    match answer.value {
+    let response = call.read(&options, scope, look).await?;
+    let headers = reply::indexed(&response);
+    match response.value {
         Some(lock) => Ok(reply::json(&call.head.headers, headers, json::to_vec(&lock, call.style()))),
         None => Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
     }
@@ -98,9 +98,9 @@ pub async fn put(call: ServerCall) -> Outcome {
         }
         _ => NotGranted { key: key.to_string(), session: None, queue: Vec::new(), revoked_session: None },
     };
-    let mut answer = reply::json(&call.head.headers, headers, json::to_vec(&lock, style));
-    *answer.status_mut() = StatusCode::LOCKED;
-    Ok(answer)
+    let mut response = reply::json(&call.head.headers, headers, json::to_vec(&lock, style));
+    *response.status_mut() = StatusCode::LOCKED;
+    Ok(response)
 }
 
 /// `DELETE /v1/lock/:key`
@@ -111,7 +111,8 @@ pub async fn delete(call: ServerCall) -> Outcome {
     super::kv::done(call.write(Command::LockRelease { lock: key, session, fence }).await?)
 }
 
-/// Answers 500 if the session does not exist, as `?acquire=` does. A refusal by a rule or a copy is final, and 400.
+/// Responds with 500 if the session does not exist, as `?acquire=` does. A refusal by a rule or a copy is final, and
+/// 400.
 fn not_granted(error: WriteError) -> Failure {
     Failure::of_write(error, Failure::internal)
 }

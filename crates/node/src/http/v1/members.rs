@@ -209,8 +209,8 @@ pub async fn force_leave(call: Call) -> Outcome {
 
 /// `PUT /v1/agent/leave`
 pub async fn leave(call: Call) -> Outcome {
-    let (answer, left) = oneshot::channel();
-    let asked = call.edge.node.asks.send(Ask::Leave(answer)).await.is_ok();
+    let (responder, left) = oneshot::channel();
+    let asked = call.edge.node.asks.send(Ask::Leave(responder)).await.is_ok();
     match left.await {
         Ok(left) if asked => left.map_err(Failure::from).and_then(|()| done()),
         _ => Err(Failure::internal("This agent runs inside another program, which decides when it ends")),

@@ -68,7 +68,7 @@ pub async fn get(call: Call) -> Outcome {
 pub struct Autopilot {
     /// Whether all servers are healthy, and how many may fail.
     health: ArcSwapOption<(bool, usize)>,
-    /// How long ago each follower had answered, whenever the metrics were read.
+    /// How long ago each follower had responded, whenever the metrics were read.
     contacts: Meter,
 }
 
@@ -241,7 +241,7 @@ fn of_http(edge: &Edge) -> Vec<Metric> {
     let mut metrics = vec![Metric::one(
         "quorate_http_held_bytes",
         help,
-        Gauge((edge.budgets.usage(budget::Resource::Answers).used + shared) as u64),
+        Gauge((edge.budgets.usage(budget::Resource::Responses).used + shared) as u64),
     )];
     metrics.extend(of_budgets(&edge.budgets, budget::Memory::of(&edge.world)));
     metrics.extend(edge.traffic.metrics());

@@ -121,8 +121,8 @@ async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State
         authorize(authorizer, protocol, Access::Read)?;
         Ok(find(state))
     };
-    let answer = call.glance(&ReadOptions::default(), authorized).await?;
-    answer.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
+    let response = call.glance(&ReadOptions::default(), authorized).await?;
+    response.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
 }
 
 async fn status(call: ServerCall, protocol: Protocol) -> Outcome {

@@ -35,8 +35,8 @@ pub async fn get(call: Call) -> Outcome {
     let name = call.query.text("loglevel").filter(|name| !name.is_empty()).unwrap_or("info".into());
     let level =
         log::level_named(&name).map_err(|reason| Failure::bad_request(format!("Invalid loglevel: {reason}")))?;
-    let (answer, logs) = oneshot::channel();
-    let asked = call.edge.node.asks.send(Ask::Logs(answer)).await;
+    let (responder, logs) = oneshot::channel();
+    let asked = call.edge.node.asks.send(Ask::Logs(responder)).await;
     let (Ok(()), Ok(logs)) = (asked, logs.await) else {
         return Err(Failure::internal("This agent runs inside another program, which keeps the log to itself"));
     };

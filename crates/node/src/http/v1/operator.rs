@@ -145,9 +145,9 @@ pub async fn usage(call: ServerCall) -> Outcome {
         let index = subjects.iter().map(|subject| state.index_of(*subject)).fold(0, u64::max);
         Ok(ReadResult { value: Some(state.catalog().clone()), index })
     };
-    let answer = call.read_any(&call.query.read_options()?, &subjects.map(whole), look).await?;
-    let (origin, headers) = (super::query::origin(&answer), reply::discovered(&answer));
-    let catalog = answer.value.ok_or_else(no_state)?;
+    let response = call.read_any(&call.query.read_options()?, &subjects.map(whole), look).await?;
+    let (origin, headers) = (super::query::origin(&response), reply::discovered(&response));
+    let catalog = response.value.ok_or_else(no_state)?;
     let counts = call.offload().run_if(call.is_long(catalog.counts().instances), move || counts(&catalog)).await?;
     let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), counts)]);
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&Usage { usage, origin }, call.style())))

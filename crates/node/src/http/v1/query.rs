@@ -20,7 +20,7 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::prepared_query::near::Asking;
 use crate::prepared_query::{self};
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
-use crate::store::{Answer, ReadResult, Scope};
+use crate::store::{ReadResponse, ReadResult, Scope};
 use crate::wan::instances::find_instances;
 use crate::wan::query::{fail_over, resolve_token};
 
@@ -115,7 +115,7 @@ pub async fn all(call: ServerCall) -> Outcome {
         let own = authorizer.clone();
         Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
     };
-    call.answer_subject(Scope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
+    call.respond_with_subject(Scope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
 }
 
 /// `POST /v1/query`
@@ -140,9 +140,9 @@ pub async fn get(call: ServerCall) -> Outcome {
         })
     };
     let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
-    let answer = call.read(&call.query.read_options()?, scope, one).await?;
-    let Some(query) = &answer.value else { return Err(unknown()) };
-    Ok(reply::json(&call.head.headers, reply::discovered(&answer), json::to_vec(query, call.style())))
+    let response = call.read(&call.query.read_options()?, scope, one).await?;
+    let Some(query) = &response.value else { return Err(unknown()) };
+    Ok(reply::json(&call.head.headers, reply::discovered(&response), json::to_vec(query, call.style())))
 }
 
 /// `PUT /v1/query/:id`
@@ -158,7 +158,7 @@ pub async fn delete(call: ServerCall) -> Outcome {
     let id = id(&call)?;
     match call.write(Command::QueryDelete { id }).await? {
         Reply::Done(true) => Ok(reply::empty(StatusCode::OK, HeaderMap::new())),
-        // Consul answers 500 here.
+        // Consul responds with 500 here.
         Reply::Done(false) => Err(Failure::internal(format!("There is no query {id} to delete"))),
         reply => super::kv::done(reply),
     }
@@ -215,7 +215,7 @@ pub async fn explain(call: ServerCall) -> Outcome {
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&Explanation { query, origin }, call.style())))
 }
 
-/// Finds the query for the name in the path, and describes how fresh the answer is.
+/// Finds the query for the name in the path, and describes how fresh the response is.
 async fn resolved<T>(
     call: &ServerCall,
     end: &str,
@@ -227,12 +227,12 @@ async fn resolved<T>(
         let query = prepared_query::resolve(state, name).map_err(Failure::internal)?;
         query.map(|query| look(state, authorizer, query)).transpose()
     };
-    let answer = call.glance(&call.query.freshness()?, resolve).await?;
+    let response = call.glance(&call.query.freshness()?, resolve).await?;
     // This is no blocking query, so the index is always 1.
-    let answer = Answer { index: 1, ..answer };
-    let origin = origin(&answer);
-    let headers = reply::discovered(&answer);
-    Ok((origin, headers, answer.value.flatten()))
+    let response = ReadResponse { index: 1, ..response };
+    let origin = origin(&response);
+    let headers = reply::discovered(&response);
+    Ok((origin, headers, response.value.flatten()))
 }
 
 /// A server that lags may only not know the query yet, so it says how old its state can be (R7).
@@ -244,13 +244,13 @@ fn missing(origin: &Origin, headers: HeaderMap) -> reply::Response {
     response
 }
 
-/// How fresh an answer is, for bodies that repeat their headers.
-pub fn origin<T>(answer: &Answer<T>) -> Origin {
+/// How fresh a response is, for bodies that repeat their headers.
+pub fn origin<T>(response: &ReadResponse<T>) -> Origin {
     Origin {
-        consistency_level: reply::freshness(answer.consistency).into(),
-        index: answer.index,
-        known_leader: answer.known_leader,
-        last_contact: i64::try_from(answer.last_contact.as_nanos()).unwrap_or(i64::MAX).unsigned_abs(),
+        consistency_level: reply::freshness(response.consistency).into(),
+        index: response.index,
+        known_leader: response.known_leader,
+        last_contact: i64::try_from(response.last_contact.as_nanos()).unwrap_or(i64::MAX).unsigned_abs(),
         ..Origin::default()
     }
 }
@@ -284,7 +284,7 @@ fn unknown() -> Failure {
 /// The id in the path.
 fn id(call: &Call) -> Result<Uuid, Failure> {
     let text = extract::rest(&call.head.uri, QUERY)?;
-    // Consul answers 500 here.
+    // Consul responds with 500 here.
     prepared_query::id(&text)
         .ok_or_else(|| Failure::internal(format!("{text:?} is not an id: GET /v1/query shows all ids")))
 }
@@ -298,7 +298,7 @@ async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
 /// Stores a query and returns its id. If the request is a repeat, that is the id from the first time.
 async fn store(call: &ServerCall, id: Uuid, new: bool, query: Query) -> Result<Uuid, Failure> {
     acl::check_not_hidden(&query.token)?;
-    // Consul answers 500 to an invalid query.
+    // Consul responds with 500 to an invalid query.
     let wrong = |reason: String| Failure::internal(format!("Invalid prepared query: {reason}"));
     let query = Box::new(prepared_query::checked(query).map_err(wrong)?);
     match call.write_or(Command::QuerySet { id, new, query }, wrong).await? {

@@ -128,7 +128,7 @@ fn quota(call: &Call) -> Option<Quota> {
     Some(Quota { client: address.map_or_else(|| call.caller.agent().into(), |address| address.to_string()), sessions })
 }
 
-/// Consul answers 500 to an invalid session.
+/// Consul responds with 500 to an invalid session.
 fn not_created(error: WriteError) -> Failure {
     match error {
         WriteError::Failed(AccessError::Failed(Error::Request(text))) => Failure::internal(text),
@@ -169,7 +169,7 @@ pub async fn info(call: ServerCall) -> Outcome {
     let one =
         move |state: &State, authorizer: &Authorizer| list(authorizer, state.sessions().get(id).map(|row| (id, row)));
     // A session has one owner, so its watchers have nothing to share.
-    call.answer_subject(scope, Reuse::Never, one).await
+    call.respond_with_subject(scope, Reuse::Never, one).await
 }
 
 /// `GET /v1/session/node/:node`
@@ -179,7 +179,7 @@ pub async fn node(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Missing node name"));
     }
     let scope = Scope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
-    call.answer_subject(scope, Reuse::Watchers, move |state, authorizer| {
+    call.respond_with_subject(scope, Reuse::Watchers, move |state, authorizer| {
         list(authorizer, state.sessions().on_node(&node))
     })
     .await
@@ -188,7 +188,8 @@ pub async fn node(call: ServerCall) -> Outcome {
 /// `GET /v1/session/list`
 pub async fn all(call: ServerCall) -> Outcome {
     let scope = Scope::Prefix(Subject::Session, "".into());
-    call.answer_subject(scope, Reuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter())).await
+    call.respond_with_subject(scope, Reuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter()))
+        .await
 }
 
 fn list<'a>(authorizer: &Authorizer, rows: impl IntoIterator<Item = (Uuid, &'a Arc<SessionRow>)>) -> Document {

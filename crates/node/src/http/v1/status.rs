@@ -62,7 +62,7 @@ async fn ready(call: Call) -> Outcome {
         Some(store) => store.require_ready().await.err().map(Failure::from),
         None => {
             let read = call.subrequest::<IgnoredAny>(Method::GET, "/v1/catalog/service/consul?consistent", Vec::new());
-            // A server that refuses the token has answered, too.
+            // A server that refuses the token has responded, too.
             read.await.err().filter(|failure| !failure.is_forbidden())
         }
     };

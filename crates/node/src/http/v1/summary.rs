@@ -1,7 +1,8 @@
 //! `/v1/summary` and `/v1/versions`: lists for people.
 //!
 //! People look at fifty of a hundred thousand rows, want to know the total, and search for a part of a name. So each
-//! answer counts all rows and has a part of them. This takes time in proportion to the list, so another thread does it.
+//! response counts all rows and has a part of them. This takes time in proportion to the list, so another thread does
+//! it.
 
 mod health;
 
@@ -32,7 +33,7 @@ use crate::limits;
 use crate::state::catalog::{NodeRow, Status};
 use crate::state::folder::Content;
 use crate::state::{Key, KvRow, State, Subject};
-use crate::store::{Answer, ReadResult, Scope};
+use crate::store::{ReadResponse, ReadResult, Scope};
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
@@ -221,8 +222,8 @@ pub async fn locks(call: ServerCall) -> Outcome {
     let part = Part::of(&call)?;
     let prefix = extract::bounded(call.query.bytes("prefix").unwrap_or_default())?;
     let listing = KeyListing::new(&call, prefix.clone());
-    let (answer, headers) = Box::pin(wait(&call, &[whole(Subject::Lock)])).await?;
-    let seen = answer.value.clone().ok_or_else(no_state)?;
+    let (response, headers) = Box::pin(wait(&call, &[whole(Subject::Lock)])).await?;
+    let seen = response.value.clone().ok_or_else(no_state)?;
     let own_part = part.clone();
     let select = move || {
         let ((state, authorizer), part) = (&*seen, own_part);
@@ -266,7 +267,7 @@ pub async fn locks(call: ServerCall) -> Outcome {
             queue: queue(state, authorizer, key).into_iter().filter_map(session).collect(),
         })
     };
-    call.show((answer, headers), true, Reuse::Never, locks).await
+    call.show((response, headers), true, Reuse::Never, locks).await
 }
 
 fn holder(state: &State, key: &Key) -> Option<Uuid> {
@@ -287,8 +288,8 @@ fn is_visible(state: &State, authorizer: &Authorizer, session: Uuid) -> bool {
 pub async fn sessions(call: ServerCall) -> Outcome {
     let part = Part::of(&call)?;
     let listing = KeyListing::new(&call, "".into());
-    let (answer, headers) = wait(&call, &[Subject::Session, Subject::Lock].map(whole)).await?;
-    let (seen, own) = (answer.value.clone().ok_or_else(no_state)?, part.clone());
+    let (response, headers) = wait(&call, &[Subject::Session, Subject::Lock].map(whole)).await?;
+    let (seen, own) = (response.value.clone().ok_or_else(no_state)?, part.clone());
     let select = move || {
         let (state, authorizer) = &*seen;
         own.page(state.sessions().iter().map(|(id, _)| id).filter(|id| own.has_session(state, authorizer, *id)))
@@ -300,7 +301,7 @@ pub async fn sessions(call: ServerCall) -> Outcome {
             session(state, authorizer, (&Holds::of(state, authorizer, &listing, *id), &leases), *id)
         })
     };
-    call.show((answer, headers), true, Reuse::Never, sessions).await
+    call.show((response, headers), true, Reuse::Never, sessions).await
 }
 
 /// `GET /v1/versions/:key`
@@ -381,7 +382,7 @@ async fn look(
     call.show(wait(call, scopes).await?, true, reuse, look).await
 }
 
-async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(Answer<Seen>, HeaderMap), Failure> {
+async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
     let options = call.query.read_options()?;
     let index = |state: &State, scope: &Scope| match scope {
         Scope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
@@ -395,9 +396,9 @@ async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(Answer<Seen>, Head
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
         Ok(ReadResult { value: Some(seen(state, authorizer)), index })
     };
-    let answer = call.read_any(&options, scopes, evaluate).await?;
-    let headers = reply::indexed(&answer);
-    Ok((answer, headers))
+    let response = call.read_any(&options, scopes, evaluate).await?;
+    let headers = reply::indexed(&response);
+    Ok((response, headers))
 }
 
 /// Decides which keys a summary of other things may name or count.

@@ -59,14 +59,14 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     }
     let operations = match translated(&call, asked)? {
         Ok(operations) => operations,
-        Err(failures) => return Ok(answer(&call, Err(failures))),
+        Err(failures) => return Ok(respond(&call, Err(failures))),
     };
     let only_reads = operations.iter().all(Operation::only_reads);
     let options = if only_reads { call.query.freshness()? } else { ReadOptions::default() };
     let refused = call.store.refused_parts(&call.caller, &options, &operations).await?;
     if !refused.is_empty() {
         report_denial(&call, operations);
-        return Ok(answer(&call, Err(refused)));
+        return Ok(respond(&call, Err(refused)));
     }
     if only_reads {
         let look = |state: &State, authorizer: &Authorizer| {
@@ -111,18 +111,18 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     };
     let (seen, plan) = call.glance(&here, look).await?.value.ok_or_else(no_state)?;
     let size = measure(&call, seen, plan).await?.size;
-    // The answer is owed once the transaction is done, so its room comes first.
+    // The response is owed once the transaction is done, so its room comes first.
     let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
-    let _reserved = call.account.acquire(Resource::Answers, memory).await?;
+    let _reserved = call.account.acquire(Resource::Responses, memory).await?;
     let command = Command::Txn(operations.clone());
     match call.writer()?.with_options(&call.write_options()?).write(command).await {
         // The write has seen a newer state, in which a permission is gone.
         Err(WriteError::Failed(denied @ (AccessError::Denied(_) | AccessError::UnknownToken(_)))) => {
             let refused = Box::pin(call.store.refused_parts(&call.caller, &options, &operations)).await?;
-            if refused.is_empty() { Err(denied.into()) } else { Ok(answer(&call, Err(refused))) }
+            if refused.is_empty() { Err(denied.into()) } else { Ok(respond(&call, Err(refused))) }
         }
         Err(WriteError::Refused(Refusal::RolledBack(failed))) => {
-            Ok(answer(&call, Err(failed.iter().map(worded).collect())))
+            Ok(respond(&call, Err(failed.iter().map(worded).collect())))
         }
         // The transaction is done. An error because other clients read slowly would be wrong.
         Ok(Reply::Committed(mut given)) => {
@@ -131,7 +131,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
                 Err(_) => given.clear(),
             }
-            Ok(answer(&call, Ok(given)))
+            Ok(respond(&call, Ok(given)))
         }
         reply => super::kv::done(reply?),
     }
@@ -193,8 +193,8 @@ fn worded(failed: &FailedOperation) -> txn::Failure {
     }
 }
 
-/// The whole answer, if it is small: that of a write, or the operations that have failed.
-fn answer(call: &Call, outcome: Result<Vec<Given>, Vec<txn::Failure>>) -> reply::Response {
+/// The whole response, if it is small: that of a write, or the operations that have failed.
+fn respond(call: &Call, outcome: Result<Vec<Given>, Vec<txn::Failure>>) -> reply::Response {
     let (status, body) = match outcome {
         Ok(given) => (StatusCode::OK, committed(Document::list(given, result), None)),
         Err(failures) => (StatusCode::CONFLICT, Document::value(&rolled_back(failures, None))),

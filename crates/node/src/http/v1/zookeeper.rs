@@ -63,8 +63,8 @@ async fn nodes(call: ServerCall) -> Outcome {
         readable(state, authorizer, &path)?;
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Znode) })
     };
-    let answer = call.read(&call.query.read_options()?, Scope::Key(Subject::Znode, "".into()), authorized).await?;
-    let (headers, account) = (reply::indexed(&answer), call.account.clone());
+    let response = call.read(&call.query.read_options()?, Scope::Key(Subject::Znode, "".into()), authorized).await?;
+    let (headers, account) = (reply::indexed(&response), call.account.clone());
     let select = move |state: &State, authorizer: &Authorizer| {
         let namespace = state.zookeeper();
         let mut listing = Listing { zxid: namespace.zxid(), ..Listing::default() };
@@ -75,7 +75,7 @@ async fn nodes(call: ServerCall) -> Outcome {
         (listing.node, listing.has_more) = (Some(to_api(&path, node, &acl)), names.next().is_some());
         Ok(Document::envelope(&listing, [("Children", children)]))
     };
-    call.show((answer, headers), call.is_long(limit), Reuse::Watchers, select).await
+    call.show((response, headers), call.is_long(limit), Reuse::Watchers, select).await
 }
 
 /// A node, and what the client may see of its access list.
@@ -101,7 +101,7 @@ fn to_api(path: &str, node: &Znode, acl: &Acl) -> Node {
     Node { kind: kind.into(), session, ..node.stat().describe(path, node.data.as_deref(), acl) }
 }
 
-/// `PUT /v1/zookeeper/import`. The answer is the new zxid.
+/// `PUT /v1/zookeeper/import`. The response is the new zxid.
 async fn import(call: ServerCall, body: Body) -> Outcome {
     let limit = Limit::new("Request body", limits::ZOOKEEPER_IMPORT_REQUEST, "send fewer nodes at once");
     let body = call.read_body(body, &limit).await?;

@@ -37,7 +37,7 @@ impl Listener for Queue {
     }
 }
 
-/// A server with two paths: `/` answers at once, `/slow` when the test says so.
+/// A server with two paths: `/` responds at once, `/slow` when the test says so.
 struct Bench {
     clock: Arc<HandClock>,
     connect: mpsc::UnboundedSender<(BoxStream, SocketAddr)>,
@@ -104,12 +104,12 @@ impl Bench {
 }
 
 /// Handlers that replace the router.
-impl Answers for Router {
+impl RequestHandler for Router {
     fn may_wait(uri: &http::Uri) -> bool {
         uri.query().is_some()
     }
 
-    async fn answer(&self, request: hyper::Request<Body>, _: Client) -> Response {
+    async fn handle(&self, request: hyper::Request<Body>, _: Client) -> Response {
         tower::ServiceExt::oneshot(self.clone(), request).await.unwrap_or_else(|never| match never {})
     }
 }
@@ -126,14 +126,14 @@ async fn soon<T>(future: impl Future<Output = T>) -> T {
     real::world().timeout(Duration::from_secs(60), future).await.expect("the test hangs")
 }
 
-async fn answer(client: &mut DuplexStream, end: &str) -> String {
+async fn read_response(client: &mut DuplexStream, end: &str) -> String {
     soon(async {
-        let mut answer = Vec::new();
-        while !answer.ends_with(end.as_bytes()) {
-            let read = client.read_buf(&mut answer).await.unwrap();
-            assert!(read > 0, "closed after {}", answer.escape_ascii());
+        let mut response = Vec::new();
+        while !response.ends_with(end.as_bytes()) {
+            let read = client.read_buf(&mut response).await.unwrap();
+            assert!(read > 0, "closed after {}", response.escape_ascii());
         }
-        String::from_utf8(answer).unwrap()
+        String::from_utf8(response).unwrap()
     })
     .await
 }
@@ -150,8 +150,11 @@ async fn answers_show_go_style_header_names_and_no_date() {
     let bench = bench(1);
     let mut client = bench.client("10.0.0.1");
     client.write_all(GET).await.unwrap();
-    let answer = answer(&mut client, "hello").await;
-    assert_eq!(answer, "HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 5\r\n\r\nhello");
+    let response = read_response(&mut client, "hello").await;
+    assert_eq!(
+        response,
+        "HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 5\r\n\r\nhello"
+    );
 }
 
 #[tokio::test]
@@ -183,7 +186,7 @@ async fn a_trickled_head_after_an_answer_has_no_more_time_than_the_first() {
     let bench = bench(1);
     let mut client = bench.client("10.0.0.1");
     client.write_all(GET).await.unwrap();
-    answer(&mut client, "hello").await;
+    read_response(&mut client, "hello").await;
     client.write_all(b"G").await.unwrap();
     bench.pass(limits::HEAD_TIMEOUT + Duration::from_secs(3)).await;
     assert!(closed(&mut client).await);
@@ -195,7 +198,7 @@ async fn a_connection_may_rest_between_requests_but_not_for_ever() {
     let mut client = bench.client("10.0.0.1");
     for _ in 0..2 {
         client.write_all(GET).await.unwrap();
-        answer(&mut client, "hello").await;
+        read_response(&mut client, "hello").await;
         bench.pass(limits::IDLE_TIMEOUT - Duration::from_secs(1)).await;
         assert!(!closed(&mut client).await);
     }
@@ -211,7 +214,7 @@ async fn a_request_being_handled_is_never_cut() {
     soon(bench.slow.started.notified()).await;
     bench.pass(2 * limits::IDLE_TIMEOUT).await;
     bench.slow.release.notify_one();
-    answer(&mut client, "slow").await;
+    read_response(&mut client, "slow").await;
 }
 
 #[tokio::test]
@@ -219,22 +222,22 @@ async fn a_client_with_too_many_connections_is_told_so_and_others_are_served() {
     let bench = bench(1);
     let mut first = bench.client("10.0.0.1");
     first.write_all(GET).await.unwrap();
-    answer(&mut first, "hello").await;
+    read_response(&mut first, "hello").await;
     // The same client, with its IPv4 address written as IPv6.
     let mut second = bench.client("::ffff:10.0.0.1");
-    let refusal = answer(&mut second, "http_max_conns_per_client)").await;
+    let refusal = read_response(&mut second, "http_max_conns_per_client)").await;
     assert!(refusal.starts_with("HTTP/1.1 429 "), "{refusal}");
     let (head, body) = refusal.split_once("\r\n\r\n").unwrap();
     assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{head}");
     assert!(closed(&mut second).await);
     let mut other = bench.client("10.0.0.2");
     other.write_all(GET).await.unwrap();
-    answer(&mut other, "hello").await;
+    read_response(&mut other, "hello").await;
     drop(first);
     settle().await;
     let mut third = bench.client("10.0.0.1");
     third.write_all(GET).await.unwrap();
-    answer(&mut third, "hello").await;
+    read_response(&mut third, "hello").await;
 }
 
 #[tokio::test]
@@ -242,7 +245,7 @@ async fn shutdown_closes_resting_connections_and_lets_requests_finish() {
     let bench = bench(2);
     let mut resting = bench.client("10.0.0.1");
     resting.write_all(GET).await.unwrap();
-    answer(&mut resting, "hello").await;
+    read_response(&mut resting, "hello").await;
     let mut working = bench.client("10.0.0.1");
     working.write_all(SLOW).await.unwrap();
     soon(bench.slow.started.notified()).await;
@@ -250,7 +253,7 @@ async fn shutdown_closes_resting_connections_and_lets_requests_finish() {
     assert!(futures_util::FutureExt::now_or_never(stopped.as_mut()).is_none());
     assert!(closed(&mut resting).await);
     bench.slow.release.notify_one();
-    answer(&mut working, "slow").await;
+    read_response(&mut working, "slow").await;
     soon(stopped).await;
     assert!(closed(&mut working).await);
 }
@@ -339,7 +342,7 @@ impl AsyncRead for Counting {
 
 impl AsyncWrite for Counting {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        // A plain write means that the answer was copied into one buffer first.
+        // A plain write means that the response was copied into one buffer first.
         self.writes.fetch_add(100, Ordering::Relaxed);
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }
@@ -373,9 +376,9 @@ async fn an_answer_leaves_in_one_vectored_write() {
     let writes = Arc::new(AtomicUsize::new(0));
     let counting = Counting { stream, writes: writes.clone() };
     bench.connect.send((Box::new(counting), ([10, 0, 0, 1], 1).into())).unwrap();
-    for answered in 1..4 {
+    for count in 1..4 {
         client.write_all(GET).await.unwrap();
-        answer(&mut client, "hello").await;
-        assert_eq!(writes.load(Ordering::Relaxed), answered);
+        read_response(&mut client, "hello").await;
+        assert_eq!(writes.load(Ordering::Relaxed), count);
     }
 }

@@ -1,6 +1,6 @@
 //! Executes a transaction: chooses its branches, checks them, and only then writes. So an error has changed nothing.
 //!
-//! The log's entry reads only within a budget, because every server waits for it and remembers its answer. If that is
+//! The log's entry reads only within a budget, because every server waits for it and remembers its response. If that is
 //! not enough, the server that was asked executes the transaction again on the keys as they were
 //! ([`KeySpace::evaluate`]). A transaction that only reads takes the same way without an entry.
 
@@ -81,7 +81,7 @@ fn holds(rows: &Table<KeyRow>, compare: &Compare) -> bool {
     }
 }
 
-/// A transaction may read every key once, and a little more. So its answer is never much larger than the data.
+/// A transaction may read every key once, and a little more. So its response is never much larger than the data.
 fn read_budget(rows: &Table<KeyRow>, txn: &Txn) -> usize {
     let all = usize::try_from(rows.bytes()).unwrap_or(usize::MAX).saturating_add(rows.len() * ETCD_ROW_OVERHEAD);
     // One operation reads no key twice, and may read an earlier revision that had more of them.

@@ -144,7 +144,7 @@ impl State {
     }
 }
 
-/// Checks that this cluster decides when a lease ends. The answer stays the same while the lease has its
+/// Checks that this cluster decides when a lease ends. The response stays the same while the lease has its
 /// [timer](Lease::timer).
 ///
 /// # Errors

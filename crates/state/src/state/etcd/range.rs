@@ -115,7 +115,7 @@ impl Sort {
 
 type RowRef<'a> = (&'a Key, &'a Arc<KeyRow>);
 
-/// The answer to a [`Query`].
+/// The response to a [`Query`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Page {
     pub rows: Vec<(Key, Arc<KeyRow>)>,

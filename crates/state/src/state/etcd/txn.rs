@@ -28,7 +28,7 @@ pub enum Op {
     Put(Put),
     Delete {
         range: KeyRange,
-        /// Whether the answer has the deleted rows.
+        /// Whether the response has the deleted rows.
         returns_old: bool,
     },
     /// The block with this number.
@@ -42,7 +42,7 @@ pub struct Put {
     pub value: Option<Bytes>,
     /// The same for its lease. 0 is no lease.
     pub lease: Option<i64>,
-    /// Whether the answer has the replaced row.
+    /// Whether the response has the replaced row.
     pub returns_old: bool,
 }
 

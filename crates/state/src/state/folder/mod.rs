@@ -139,7 +139,7 @@ impl FolderChange {
     }
 }
 
-/// The answer to a commit and to publishing.
+/// The response to a commit and to publishing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
     /// The revision of the folder, or of the stored draft.

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use uuid::Uuid;
 
 use super::shares::Owner;
-use crate::limits::{MAX_ANSWER_BYTES, SMALL_ANSWER};
+use crate::limits::{MAX_RESPONSE_BYTES, SMALL_RESPONSE};
 use crate::state::formats::Semantics;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::table::Table;
@@ -20,7 +20,7 @@ const ID: usize = 24;
 #[derive(Debug, Clone, PartialEq, Default)]
 pub(in crate::state) struct Responses {
     pub rows: Table<EncodedResponse>,
-    /// The rows above [`SMALL_ANSWER`], by size. Derived from the rows, not stored.
+    /// The rows above [`SMALL_RESPONSE`], by size. Derived from the rows, not stored.
     large: OrdSet<(u64, Key)>,
     /// The same rows by their token, with the largest first.
     large_by_owner: OrdSet<(Owner, Reverse<u64>, Key)>,
@@ -71,7 +71,7 @@ impl Responses {
         let before = self.rows.bytes();
         self.rows.insert(key.clone(), row);
         let size = self.rows.bytes().saturating_sub(before);
-        if size > SMALL_ANSWER {
+        if size > SMALL_RESPONSE {
             let owner = guard(&key).token;
             self.large.insert((size, key.clone()));
             self.large_by_owner.insert((owner, Reverse(size), key));
@@ -93,7 +93,7 @@ impl Responses {
     /// Keeps the bound in bytes. Only large responses are forgotten, so they never displace small ones. Their ids
     /// stay, so their writes are not applied again.
     pub fn shrink(&mut self, revision: u64, semantics: Semantics) {
-        while self.rows.bytes() > MAX_ANSWER_BYTES
+        while self.rows.bytes() > MAX_RESPONSE_BYTES
             && let Some(row) =
                 if semantics.evicts_requests_by_token() { self.next_to_forget() } else { self.large.get_max().cloned() }
         {

@@ -425,7 +425,7 @@ const OTHER_BOUNDS: &[(u8, &str)] = &[
     (id::REPORTS, "TRANSIENT_TABLE_BYTES, and MAX_REPORTS short rows"),
     (id::INCIDENTS, "TRANSIENT_TABLE_BYTES, and MAX_INCIDENTS short rows"),
     (id::INCARNATIONS, "MAX_INCARNATIONS rows"),
-    (id::ANSWERS, "MAX_ANSWER_BYTES"),
+    (id::RESPONSES, "MAX_RESPONSE_BYTES"),
     (id::EVICTED_IDS, "EVICTED_ID_BYTES"),
     (id::REVOCATIONS, "MAX_REVOCATIONS short rows"),
     (id::HISTORY, "history.bytes"),

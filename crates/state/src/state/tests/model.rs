@@ -54,7 +54,7 @@ struct Writer {
     watermark: u64,
     used: u64,
     time: LogTime,
-    answers: BTreeMap<u64, Response>,
+    responses: BTreeMap<u64, Response>,
 }
 
 impl Model {
@@ -80,15 +80,15 @@ impl Model {
             let reply = Err(Refusal::TooManyOpenRequests);
             return (Response { revision: self.revision, reply }, Vec::new());
         }
-        let mut answers = known.map_or_else(BTreeMap::new, |writer| writer.answers.clone());
-        let (answer, touched) = match answers.get(&id.sequence) {
-            Some(answer) => (answer.clone(), Vec::new()),
+        let mut responses = known.map_or_else(BTreeMap::new, |writer| writer.responses.clone());
+        let (response, touched) = match responses.get(&id.sequence) {
+            Some(response) => (response.clone(), Vec::new()),
             None => self.execute(&entry.command),
         };
-        answers.insert(id.sequence, answer.clone());
-        answers.retain(|sequence, _| *sequence >= watermark);
-        self.writers.insert(id.incarnation, Writer { watermark, used: self.entries, time: self.time, answers });
-        (answer, touched)
+        responses.insert(id.sequence, response.clone());
+        responses.retain(|sequence, _| *sequence >= watermark);
+        self.writers.insert(id.incarnation, Writer { watermark, used: self.entries, time: self.time, responses });
+        (response, touched)
     }
 
     fn execute(&mut self, command: &Command) -> (Response, Vec<Key>) {
@@ -468,7 +468,7 @@ fn compare_reads(state: &State, model: &Model) {
     }
 }
 
-/// The answer without the reason of a refusal.
+/// The response without the reason of a refusal.
 fn wordless(response: Response) -> (u64, Option<Reply>) {
     (response.revision, response.reply.ok())
 }

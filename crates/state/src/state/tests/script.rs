@@ -35,8 +35,8 @@
 //! keep         changes                 keeps a copy of the state; shows the changes since then
 //! reload                               continues with a state that was loaded from rows
 //! ```
-//! `script/folder.rs` has more. A write prints its answer, the revision after it, and the keys whose waiting reads it wakes.
-//! After every command, the test checks the digest.
+//! `script/folder.rs` has more. A write prints its response, the revision after it, and the keys whose waiting reads it
+//! wakes. After every command, the test checks the digest.
 
 mod folder;
 
@@ -261,7 +261,7 @@ impl Runner {
         })
     }
 
-    /// Returns the answer of the last step.
+    /// Returns the response of the last step.
     fn restore(&mut self, foreign: bool) -> Output {
         let id = id_of("restore");
         let parts = (0..).zip(self.backup.clone()).map(|(number, rows)| Stage::Part { number, rows });

@@ -1,8 +1,8 @@
 //! The newest events, for the watches of this server (Z2).
 //!
-//! They are not stored, and no answer of the state depends on them. A history with rows would copy a parent's data for
-//! each of its children, and nobody can read nodes as they were. After a restart or a snapshot, clients set their watches
-//! again, and the Stats tell what they have missed.
+//! They are not stored, and no response of the state depends on them. A history with rows would copy a parent's data
+//! for each of its children, and nobody can read nodes as they were. After a restart or a snapshot, clients set their
+//! watches again, and the Stats tell what they have missed.
 
 use std::cmp::Ordering::{Greater, Less};
 

@@ -55,7 +55,7 @@ impl Session {
         Uuid::from_u64_pair(self.generation, self.id.cast_unsigned())
     }
 
-    /// How long it lives after a renewal. A server answers requests for a sixth of the timeout without another one, and
+    /// How long it lives after a renewal. A server serves requests for a sixth of the timeout without another one, and
     /// the whole timeout must follow the last of them (Z3).
     pub fn life(&self) -> Duration {
         self.timeout + self.timeout / 6

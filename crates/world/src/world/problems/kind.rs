@@ -98,7 +98,7 @@ kinds! {
     // --- Between nodes ---
 
     /// For 10 s, every connection to this address has failed. A client agent reports only the servers that it tries to
-    /// use. If the subject is a datacenter, requests for it fail because none of its servers answers.
+    /// use. If the subject is a datacenter, requests for it fail because none of its servers responds.
     ///
     /// | cause | what to do |
     /// |---|---|
@@ -343,7 +343,7 @@ kinds! {
         "end the import with -cutover, or send the client back to the source";
 
     /// Hosts run together only with hosts of their own and of the previous release. An older server gets no entries and
-    /// no votes, and no requests from client agents or other datacenters. But it still answers DNS and stale
+    /// no votes, and no requests from client agents or other datacenters. But it still serves DNS and stale
     /// reads from its old data. An older client agent may fail its clients.
     HostOutdated, "host_outdated", Warning, CONDITION,
         "a host runs a release that is too old",

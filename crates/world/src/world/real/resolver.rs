@@ -143,10 +143,10 @@ mod tests {
         fn resolver(slow_after: Duration) -> (Arc<NameServer>, Arc<Resolver>) {
             let server = Arc::new(NameServer::default());
             let shared = server.clone();
-            (server, Resolver::new(Box::new(move |host| shared.answer(host)), slow_after))
+            (server, Resolver::new(Box::new(move |host| shared.look_up(host)), slow_after))
         }
 
-        fn answer(&self, host: &str) -> io::Result<Vec<IpAddr>> {
+        fn look_up(&self, host: &str) -> io::Result<Vec<IpAddr>> {
             *self.lookups.lock().unwrap() += 1;
             if !host.starts_with("silent") {
                 return Ok(vec![ADDRESS.into()]);

@@ -55,7 +55,7 @@ impl Spawn for Threads {
     fn pool(&self, pool: Pool, threads: usize) -> io::Result<Option<Arc<dyn Spawn>>> {
         static POOLS: AtomicUsize = AtomicUsize::new(1);
         let number = POOLS.fetch_add(1, Ordering::Relaxed);
-        // This scheduler runs tasks in their order, so more answers share a write. The other prefers the newest task.
+        // This scheduler runs tasks in their order, so more responses share a write. The other prefers the newest task.
         let is_alone = pool == Pool::Workers && threads == 1;
         let mut builder = if is_alone { Builder::new_current_thread() } else { Builder::new_multi_thread() };
         match pool {

@@ -257,7 +257,7 @@ impl Model {
         all.retain(|_, own| !own.is_empty());
     }
 
-    /// The keys at a revision. Beyond the history only versions can answer, which know neither locks nor indexes.
+    /// The keys at a revision. Beyond the history only versions can respond, which know neither locks nor indexes.
     pub(super) fn keys_at(&self, prefix: &str, at: u64, past: Past<'_>) -> Refusable<Table> {
         require(at <= past.last().revision.max(1), 400)?;
         let (is_versioned, then) = (self.versions_kept(prefix) > 0, past.at_revision(at));

@@ -212,7 +212,7 @@ fn read_content(model: &Model, request: &Request, permissions: &Permissions, pas
     };
     let all = Vec::from_iter(under(&keys, prefix).filter_map(rendered));
     let locks = Value::from_iter(locks.iter().filter(|key| sees(key)).map(|key| json!({"Key": key})));
-    let answer = |keys: Vec<&Value>, deleted: Vec<&String>, is_complete: bool| {
+    let response_of = |keys: Vec<&Value>, deleted: Vec<&String>, is_complete: bool| {
         ok(json!({
             "Revision": request.number("at").map_or(at_least(model.last_change(prefix)), Value::from),
             "Rule": if is_complete { model.effective_rule(prefix) } else { Value::Null },
@@ -224,13 +224,13 @@ fn read_content(model: &Model, request: &Request, permissions: &Permissions, pas
             "Locks": if is_complete { &locks } else { &Value::Null },
         }))
     };
-    let complete = answer(all.iter().collect(), Vec::new(), true);
+    let complete = response_of(all.iter().collect(), Vec::new(), true);
     let Some(since) = request.number("since").filter(|since| draft.is_null() && *since >= tables.epoch) else {
         return Ok(complete);
     };
     let gone = model.changes().iter().filter(|(key, revision)| **revision > since && model.file(key).is_none());
     let deleted = gone.map(|(key, _)| key).filter(|key| key.starts_with(prefix) && sees(key)).collect();
-    Ok(answer(all.iter().filter(|row| number(&row["ModifyIndex"]) > since).collect(), deleted, false).or(complete))
+    Ok(response_of(all.iter().filter(|row| number(&row["ModifyIndex"]) > since).collect(), deleted, false).or(complete))
 }
 
 pub fn admit(model: &Model, request: &Request, permissions: &Permissions) -> Refusable<()> {

@@ -39,8 +39,8 @@ const MORE: &[&str] = &[
 ];
 
 async fn visits(t: &Testbed, token: &str, target: &str) -> (u64, u16) {
-    let (cost, answer) = Cost::of(t, t.at("s1").with(token).send(&format!("GET {target}"), Value::Null)).await;
-    (cost.visits, answer.status)
+    let (cost, response) = Cost::of(t, t.at("s1").with(token).send(&format!("GET {target}"), Value::Null)).await;
+    (cost.visits, response.status)
 }
 
 async fn watchers_share(t: &Testbed) -> Checked {

@@ -40,7 +40,7 @@ fn route(protocol: Protocol) -> &'static str {
 
 async fn send(client: &mut Client, method: Method, path: &str, body: Bytes) -> Result<Bytes, String> {
     match client.send(method, path, body, TIMEOUT).await {
-        Reply::Answer { status: 200, body, .. } => Ok(body),
+        Reply::Response { status: 200, body, .. } => Ok(body),
         reply => Err(format!("{path} is answered {reply}")),
     }
 }

@@ -234,6 +234,6 @@ impl Run {
 }
 
 async fn renew(client: &mut Client, lease: u64) -> bool {
-    let answer = call(client, "lease/keepalive", json!({"ID": lease.to_string()})).await;
-    answer.is_ok_and(|answer| number(&answer["result"]["TTL"]) > 0)
+    let response = call(client, "lease/keepalive", json!({"ID": lease.to_string()})).await;
+    response.is_ok_and(|response| number(&response["result"]["TTL"]) > 0)
 }

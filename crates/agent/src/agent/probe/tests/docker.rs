@@ -71,7 +71,7 @@ async fn daemon(mut stream: impl AsyncReadExt + AsyncWriteExt + Unpin) {
         format!("HTTP/1.1 {status}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\r\n{text}")
             .into_bytes()
     };
-    let answer = match path {
+    let response = match path {
         "/containers/web%2D1/exec" => {
             let body: serde_json::Value = serde_json::from_str(request.split_once("\r\n\r\n").unwrap().1).unwrap();
             assert_eq!((&body["AttachStdout"], &body["AttachStderr"]), (&true.into(), &true.into()));
@@ -99,7 +99,7 @@ async fn daemon(mut stream: impl AsyncReadExt + AsyncWriteExt + Unpin) {
         "/exec/fail/json" => json("200 OK", r#"{"Running":false,"ExitCode":126}"#),
         _ => json("404 Not Found", r#"{"message":"No such container: db"}"#),
     };
-    stream.write_all(&answer).await.unwrap();
+    stream.write_all(&response).await.unwrap();
 }
 
 #[test]

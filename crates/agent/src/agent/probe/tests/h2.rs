@@ -6,7 +6,7 @@ use hyper::{HeaderMap, Response};
 
 use super::*;
 
-/// A server of the health protocol. The name of a service decides the answer. A single letter stands for a status of
+/// A server of the health protocol. The name of a service decides the response. A single letter stands for a status of
 /// the call.
 async fn grpc(world: World, stream: BoxStream) {
     let Ok(mut connection) = server::handshake(stream).await else { return };
@@ -20,7 +20,7 @@ async fn grpc(world: World, stream: BoxStream) {
             while let Some(data) = body.data().await {
                 question.extend_from_slice(&data.unwrap());
             }
-            let answer: &[u8] = match question.as_slice() {
+            let response: &[u8] = match question.as_slice() {
                 [0, 0, 0, 0, 0] | [0, 0, 0, 0, 5, 0x0a, 3, b'w', b'e', b'b'] => &[8, 1],
                 // With 200 letters the length takes two bytes.
                 [0, 0, 0, 0, 203, 0x0a, 0xc8, 1, name @ ..] if name == [b'x'; 200] => &[8, 1],
@@ -39,8 +39,8 @@ async fn grpc(world: World, stream: BoxStream) {
             };
             let head = Response::builder().header("content-type", "application/grpc").body(()).unwrap();
             let mut stream = respond.send_response(head, false).unwrap();
-            let length = u32::try_from(answer.len()).unwrap().to_be_bytes();
-            stream.send_data(Bytes::from([&[0], &length[..], answer].concat()), false).unwrap();
+            let length = u32::try_from(response.len()).unwrap().to_be_bytes();
+            stream.send_data(Bytes::from([&[0], &length[..], response].concat()), false).unwrap();
             let ended = HeaderMap::from_iter([("grpc-status".parse().unwrap(), "0".parse().unwrap())]);
             // The client may already have closed the connection.
             let _ = stream.send_trailers(ended);

@@ -30,19 +30,20 @@ async fn hear(stream: &mut BoxStream) -> String {
     text
 }
 
-/// A server whose answers depend on the path. Returns its address and the requests that it received.
-async fn answering(world: &World, answers: &[(&str, &str)]) -> (String, Arc<Mutex<Vec<String>>>) {
-    let answers: Vec<_> = answers.iter().map(|(path, answer)| (format!(" {path} "), answer.to_string())).collect();
+/// A server whose responses depend on the path. Returns its address and the requests that it received.
+async fn responding(world: &World, responses: &[(&str, &str)]) -> (String, Arc<Mutex<Vec<String>>>) {
+    let responses: Vec<_> =
+        responses.iter().map(|(path, response)| (format!(" {path} "), response.to_string())).collect();
     let heard = Arc::new(Mutex::new(Vec::new()));
     let requests = heard.clone();
     let address = serve(world, move |mut stream| {
-        let (answers, requests) = (answers.clone(), requests.clone());
+        let (responses, requests) = (responses.clone(), requests.clone());
         async move {
             let request = hear(&mut stream).await;
-            let answer = answers.iter().find(|(path, _)| request.lines().next().unwrap_or_default().contains(path));
+            let response = responses.iter().find(|(path, _)| request.lines().next().unwrap_or_default().contains(path));
             requests.locked().push(request);
-            let answer = answer.map_or("HTTP/1.1 404 Not Found\r\n\r\n", |(_, answer)| answer);
-            let _ = stream.write_all(answer.as_bytes()).await;
+            let response = response.map_or("HTTP/1.1 404 Not Found\r\n\r\n", |(_, response)| response);
+            let _ = stream.write_all(response.as_bytes()).await;
             let _ = stream.shutdown().await;
             silence(stream).await;
         }
@@ -54,7 +55,7 @@ async fn answering(world: &World, answers: &[(&str, &str)]) -> (String, Arc<Mute
 #[test]
 fn the_status_decides_and_the_body_is_shown() {
     block_on(async |world| {
-        let answers = [
+        let responses = [
             ("/good?raw", "HTTP/1.1 200 OK\r\nContent-Length: 3\r\n\r\nyes"),
             ("/made", "HTTP/1.1 201 Well Made\r\n\r\nby a check"),
             ("/busy", "HTTP/1.1 429 Too Many Requests\r\n\r\nwarning"),
@@ -65,7 +66,7 @@ fn the_status_decides_and_the_body_is_shown() {
             // The body is shorter than declared, but the status counts.
             ("/cut", "HTTP/1.1 200 OK\r\nContent-Length: 30\r\n\r\nhalf"),
         ];
-        let (address, _) = answering(&world, &answers).await;
+        let (address, _) = responding(&world, &responses).await;
         for (path, status, output) in [
             ("/good?raw", Status::Passing, "200 OK Output: yes"),
             ("/made", Status::Passing, "201 Well Made Output: by a check"),
@@ -89,7 +90,7 @@ fn the_status_decides_and_the_body_is_shown() {
 #[test]
 fn a_request_says_what_the_check_says() {
     block_on(async |world| {
-        let (address, heard) = answering(&world, &[("/", "HTTP/1.1 200 OK\r\n\r\n")]).await;
+        let (address, heard) = responding(&world, &[("/", "HTTP/1.1 200 OK\r\n\r\n")]).await;
         let (status, output) = see(&world, get(&format!("http://joe:s%20e@{address}"))).await;
         assert_eq!((status, output), (Status::Passing, format!("HTTP GET http://joe:@{address}: 200 OK Output: ")));
         let headers =
@@ -128,16 +129,16 @@ fn a_request_says_what_the_check_says() {
 #[test]
 fn redirections_are_followed_unless_they_are_off_or_go_on_and_on() {
     block_on(async |world| {
-        let (other, elsewhere) = answering(&world, &[("/end", "HTTP/1.1 200 OK\r\n\r\nthere")]).await;
+        let (other, elsewhere) = responding(&world, &[("/end", "HTTP/1.1 200 OK\r\n\r\nthere")]).await;
         let away = format!("HTTP/1.1 307 Temporary Redirect\r\nLocation: http://{other}/end\r\n\r\n");
-        let answers = [
+        let responses = [
             ("/a/b", "HTTP/1.1 303 See Other\r\nLocation: ../c?d\r\n\r\n"),
             ("/c?d", "HTTP/1.1 200 OK\r\n\r\nhere"),
             ("/away", &away),
             ("/round", "HTTP/1.1 301 Moved Permanently\r\nLocation: /round\r\n\r\n"),
             ("/odd", "HTTP/1.1 301 Moved Permanently\r\nLocation: ftp://a/\r\n\r\n"),
         ];
-        let (address, heard) = answering(&world, &answers).await;
+        let (address, heard) = responding(&world, &responses).await;
         let ask = |path: &str, redirects| Target::Http {
             url: format!("http://{address}{path}"),
             method: "POST".into(),
@@ -216,7 +217,7 @@ fn a_body_without_end_is_read_as_far_as_its_bound_or_its_time() {
         }
         // Bytes in the kernel's buffers are never read.
         let sent = sent.load(SeqCst) - (1 << 40);
-        assert!(sent < limits::PROBE_ANSWER + 16 * limits::MIB as u64, "{sent} bytes");
+        assert!(sent < limits::PROBE_RESPONSE_BYTES + 16 * limits::MIB as u64, "{sent} bytes");
 
         let slow = serve(&world, |mut stream| async move {
             hear(&mut stream).await;

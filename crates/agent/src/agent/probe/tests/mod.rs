@@ -21,7 +21,7 @@ use issued::Issued;
 
 /// Long enough for a busy machine. A test waits this long only when it fails.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The time limit of probes that get no answer.
+/// The time limit of probes that get no response.
 const SHORT: Duration = Duration::from_millis(300);
 
 fn probe(target: Target) -> Probe {
@@ -131,15 +131,15 @@ fn a_datagram_that_is_refused_is_critical() {
         let address = silent.local_addr().unwrap().to_string();
         let success = (Status::Passing, format!("UDP connect {address}: Success"));
         assert_eq!(see_shortly(&world, udp(&address)).await, success);
-        // Each probe has sent one datagram, and ends with an answer.
-        let answer = async {
+        // Each probe has sent one datagram, and ends with a response.
+        let response = async {
             for _ in 0..2 {
                 let (length, from) = silent.recv_from(&mut [0; 9]).await.unwrap();
                 assert_eq!(length, 0);
                 silent.send_to(b"x", from).await.unwrap();
             }
         };
-        let (result, ()) = tokio::join!(see(&world, udp(&address)), answer);
+        let (result, ()) = tokio::join!(see(&world, udp(&address)), response);
         assert_eq!(result, success);
         // Closing the socket would not do: a child that another test has just forked keeps it open for a moment.
         let address = format!("127.0.0.2:{}", silent.local_addr().unwrap().port());

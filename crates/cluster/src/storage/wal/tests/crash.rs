@@ -84,7 +84,7 @@ struct Run {
     /// The last acknowledged state.
     acked: Arc<AtomicUsize>,
     asked: usize,
-    answered: Arc<AtomicUsize>,
+    completed: Arc<AtomicUsize>,
     committed: Option<Position>,
     term: u64,
 }
@@ -93,8 +93,8 @@ impl Run {
     async fn new(seed: u64) -> Run {
         let disk = FaultyDisk::new(seed);
         let wal = open(&disk).await.unwrap();
-        let (acked, answered) = Default::default();
-        Run { disk, wal, states: vec![State::default()], acked, asked: 0, answered, committed: None, term: 1 }
+        let (acked, completed) = Default::default();
+        Run { disk, wal, states: vec![State::default()], acked, asked: 0, completed, committed: None, term: 1 }
     }
 
     fn now(&self) -> State {
@@ -103,11 +103,11 @@ impl Run {
 
     /// The callback of a change that leads to the newest state.
     fn done(&mut self) -> Done {
-        let (state, acked, answered) = (self.states.len() - 1, self.acked.clone(), self.answered.clone());
+        let (state, acked, completed) = (self.states.len() - 1, self.acked.clone(), self.completed.clone());
         self.asked += 1;
         let number = self.asked;
         Box::new(move |result| {
-            assert_eq!(answered.fetch_add(1, Ordering::Relaxed) + 1, number, "callbacks out of order");
+            assert_eq!(completed.fetch_add(1, Ordering::Relaxed) + 1, number, "callbacks out of order");
             if result.is_ok() {
                 acked.store(state, Ordering::Relaxed);
             }
@@ -191,7 +191,7 @@ impl Run {
 
     async fn flush(&self) {
         let mut turns = 0;
-        while self.answered.load(Ordering::Relaxed) < self.asked {
+        while self.completed.load(Ordering::Relaxed) < self.asked {
             turns += 1;
             assert!(turns < 100_000, "the log hangs");
             self.disk.set_faults(|faults| (faults.capacity, faults.full) = (None, false));
@@ -219,7 +219,7 @@ impl Run {
         assert!(committed <= self.committed.map(|at| at.index) && committed <= recovered.last().map(|at| at.index));
         self.states = vec![recovered];
         self.committed = self.wal.committed();
-        (self.acked, self.asked, self.answered) = Default::default();
+        (self.acked, self.asked, self.completed) = Default::default();
         self.term += 1;
     }
 }

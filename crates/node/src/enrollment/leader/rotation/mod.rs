@@ -192,7 +192,7 @@ impl<'a> RotationDriver<'a> {
             probe!(matches!(change, KeyStep::Use), "a rotation switches to its gossip key");
             probe!(matches!(change, KeyStep::Remove), "a rotation removes an old gossip key");
             match self.gossip.change_keys(change, key).await {
-                // Some members have not answered.
+                // Some members have not responded.
                 Ok(()) | Err(Error::Retry(_)) => {}
                 Err(error) => return Err(error),
             }

@@ -10,8 +10,8 @@ use http::{Method, StatusCode};
 use uuid::Uuid;
 
 use super::{
-    accessor, answer, change_or_refuse, delete, delete_route, everything, fine_name, id_to_set, is_on, made, named,
-    no_token, one, read, read_route, resolve, stored, token_of, write_route,
+    accessor, change_or_refuse, delete, delete_route, everything, fine_name, id_to_set, is_on, made, named, no_token,
+    one, read, read_route, resolve, respond, stored, token_of, write_route,
 };
 use crate::acl::{Access, Authorizer};
 use crate::api::login as api;
@@ -215,7 +215,7 @@ async fn try_issue_token(
     let extension = Extension { auth_method: Some(method.name.clone()), templates: bound.templates };
     let change = IdentityChange::CreateToken { accessor: id, token, life, extension, identity };
     write_unchecked(call, Change::Identity(change)).await?;
-    answer(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Issued::Token)
+    respond(call, &made(call, |acl| acl.token(id).map(|row| token_of(acl, id, row, true))).await?).map(Issued::Token)
 }
 
 async fn logout(call: ServerCall) -> Outcome {
@@ -272,7 +272,7 @@ async fn methods(call: ServerCall) -> Outcome {
     let all = |state: &State, _: &Authorizer| {
         Document::rows(state.acl().all_auth_methods(), |row| api::AuthMethod { config: None, ..auth_method(row) })
     };
-    call.answer_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), Reuse::Watchers, all).await
 }
 
 async fn method(call: ServerCall) -> Outcome {
@@ -316,7 +316,7 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
     check_audience(&call, &method).await?;
     let name = method.name.clone();
     change_or_refuse(&call, Change::SetAuthMethod(method)).await?;
-    answer(&call, &made(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await?)
+    respond(&call, &made(&call, |acl| acl.auth_method(&name).map(|row| auth_method(row))).await?)
 }
 
 /// Refuses a method that takes the JWTs of other services, unless it did so before.
@@ -371,7 +371,7 @@ async fn rules(call: ServerCall) -> Outcome {
             binding_rule(*id, row)
         })
     };
-    call.answer_subject(everything(), Reuse::Watchers, all).await
+    call.respond_with_subject(everything(), Reuse::Watchers, all).await
 }
 
 async fn rule(call: ServerCall) -> Outcome {
@@ -395,7 +395,7 @@ async fn set_rule(call: ServerCall, body: Body) -> Outcome {
     let checked = call.offload().run_if_costly(move || binding::check(&checked, &method.value)).await?;
     checked.map_err(|reason| Failure::internal(format!("Invalid Binding Rule: {reason}")))?;
     change_or_refuse(&call, Change::SetBindingRule { id, new, rule }).await?;
-    answer(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
+    respond(&call, &made(&call, |acl| acl.binding_rule(id).map(|row| binding_rule(id, row))).await?)
 }
 
 async fn delete_rule(call: ServerCall) -> Outcome {

@@ -5,7 +5,7 @@ use http::Method;
 use serde_json::json;
 
 use super::login::{attempt, issue_token, method_changed, usable_method};
-use super::{answer, is_on, read, read_route, stored};
+use super::{is_on, read, read_route, respond, stored};
 use crate::api::login::{OidcAuthUrlRequest, OidcAuthUrlResponse, OidcCallbackRequest};
 use crate::http::routes::{By, Content, Handler, Route, boxed};
 use crate::http::server::reply::Failure;
@@ -47,7 +47,7 @@ async fn auth_url(call: ServerCall, body: Body) -> Outcome {
     let request: OidcAuthUrlRequest = read(&call, body).await?;
     let method = usable_method(&call, &request.auth_method).await?;
     let auth_url = attempt(&call).oidc_auth_url(&method, &request).await;
-    answer(&call, &OidcAuthUrlResponse { auth_url: auth_url.map_err(Failure::internal)? })
+    respond(&call, &OidcAuthUrlResponse { auth_url: auth_url.map_err(Failure::internal)? })
 }
 
 async fn callback(call: ServerCall, body: Body) -> Outcome {
@@ -66,5 +66,5 @@ async fn methods(call: ServerCall) -> Outcome {
         let methods = acl.all_auth_methods().map(|row| &row.value).filter(|method| method.kind == "oidc");
         Vec::from_iter(methods.map(|method| json!({"Name": method.name, "DisplayName": method.display_name})))
     };
-    answer(&call, &stored(&call, names).await?)
+    respond(&call, &stored(&call, names).await?)
 }

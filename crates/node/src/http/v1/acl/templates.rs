@@ -6,7 +6,7 @@ use axum::body::Body;
 use http::Method;
 use serde_json::json;
 
-use super::{answer, is_on, read_bytes};
+use super::{is_on, read_bytes, respond};
 use crate::acl::Access;
 use crate::acl::templates::{TEMPLATES, Template};
 use crate::api::decode::Unknown;
@@ -43,11 +43,11 @@ pub static ROUTES: &[Route] = &[
 
 async fn all(call: Call) -> Outcome {
     is_on(&call)?;
-    answer(&call, &BTreeMap::from_iter(TEMPLATES.iter().map(|template| (template.name, to_api(template)))))
+    respond(&call, &BTreeMap::from_iter(TEMPLATES.iter().map(|template| (template.name, to_api(template)))))
 }
 
 async fn one(call: Call) -> Outcome {
-    answer(&call, &to_api(named(&call, "/v1/acl/templated-policy/name/")?))
+    respond(&call, &to_api(named(&call, "/v1/acl/templated-policy/name/")?))
 }
 
 async fn preview(call: Call, body: Body) -> Outcome {
@@ -57,7 +57,7 @@ async fn preview(call: Call, body: Body) -> Outcome {
     let template = named(&call, "/v1/acl/templated-policy/preview/")?;
     let rules = template.render(&asked.unwrap_or_default().name).map_err(Failure::bad_request)?;
     let (name, description) = (template.name.into(), template.description.into());
-    answer(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
+    respond(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
 }
 
 fn named(call: &Call, route: &str) -> Result<&'static Template, Failure> {

@@ -268,9 +268,9 @@ async fn list(
     call: &ServerCall,
     rows: impl Fn(&State, &Account) -> Result<Document, Failure> + Send + Sync + 'static,
 ) -> Outcome {
-    let answer = call.glance(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
+    let response = call.glance(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
     let account = call.account.clone();
-    call.show((answer, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
+    call.show((response, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
 }
 
 async fn revoke_token(call: ServerCall) -> Outcome {
@@ -333,7 +333,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
         has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
     };
     let finished = async {
-        while !store.glance(&ReadOptions::default(), is_out).await.is_ok_and(|answer| answer.value == Some(true)) {
+        while !store.glance(&ReadOptions::default(), is_out).await.is_ok_and(|result| result.value == Some(true)) {
             store.world().sleep(limits::ROLL_POLL / 4).await;
         }
     };
@@ -351,8 +351,8 @@ async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result
     }
     let own = store.identity().id;
     let others = Vec::from_iter(staying.iter().copied().filter(|server| server.id != own));
-    let answers = store.raft().versions(&others).await;
-    let silent = others.iter().zip(answers).filter(|(_, (_, version))| version.is_none());
+    let responses = store.raft().versions(&others).await;
+    let silent = others.iter().zip(responses).filter(|(_, (_, version))| version.is_none());
     let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
     if silent.len() * 2 >= staying.len() {
         let names = silent.join(", ");

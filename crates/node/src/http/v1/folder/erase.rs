@@ -86,7 +86,7 @@ fn forms(leaked: &[u8]) -> Vec<Vec<u8>> {
     wide.into_iter().flatten().chain([leaked.to_vec()]).collect()
 }
 
-/// Where the bytes are, and the answer. Without bytes, it finds all old values, also in drafts.
+/// Where the bytes are, and the response. Without bytes, it finds all old values, also in drafts.
 fn search(
     state: &State,
     prefix: &Key,

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::read::{Also, accessor, answer, may_read_rule};
+use super::read::{Also, accessor, may_read_rule, respond};
 use super::{date, prefix};
 use crate::acl::Authorizer;
 use crate::api::folder as api;
@@ -31,7 +31,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         has_rules: call.query.has("rules"),
     };
     let select = move |state: &State, authorizer: &Authorizer| Ok(page.entries(state, authorizer));
-    answer(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, select).await
+    respond(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, select).await
 }
 
 impl Page {

@@ -18,7 +18,7 @@ use crate::limits;
 use crate::state::etag::Editable;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
 use crate::state::{Key, KvRow, State, Subject};
-use crate::store::{Answer, Consistency, ReadOptions, ReadResult, Scope};
+use crate::store::{Consistency, ReadOptions, ReadResponse, ReadResult, Scope};
 
 /// What a read of a folder waits for, beside its keys.
 #[derive(Clone, Copy)]
@@ -29,8 +29,8 @@ pub(super) enum Also {
     Rollouts,
 }
 
-/// Waits as the request says, and selects the answer on another thread.
-pub(super) async fn answer(
+/// Waits as the request says, and selects the response on another thread.
+pub(super) async fn respond(
     call: &ServerCall,
     awaited: (&Key, Also),
     reuse: Reuse,
@@ -39,7 +39,7 @@ pub(super) async fn answer(
     call.show(wait(call, awaited).await?, true, reuse, select).await
 }
 
-async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer<Seen>, HeaderMap), Failure> {
+async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
     let options = call.query.read_options()?;
     let other = match also {
         Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, prefix.clone()),
@@ -58,15 +58,15 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(Answer
         async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &evaluate)).await };
     Ok(with_headers(tokio::select! {
         biased;
-        answer = keys => answer?,
-        answer = Box::pin(call.read(&options, other.clone(), &evaluate)), if options.index > 0 => answer?,
-        answer = drafts, if options.index > 0 && matches!(also, Also::Rollouts) => answer?,
+        respond = keys => respond?,
+        respond = Box::pin(call.read(&options, other.clone(), &evaluate)), if options.index > 0 => respond?,
+        respond = drafts, if options.index > 0 && matches!(also, Also::Rollouts) => respond?,
     }))
 }
 
-fn with_headers(answer: Answer<Seen>) -> (Answer<Seen>, HeaderMap) {
-    let headers = reply::indexed(&answer);
-    (answer, headers)
+fn with_headers(response: ReadResponse<Seen>) -> (ReadResponse<Seen>, HeaderMap) {
+    let headers = reply::indexed(&response);
+    (response, headers)
 }
 
 fn rule_to_api((prefix, rule): (&Key, &Rule)) -> api::Rule {
@@ -110,8 +110,8 @@ pub async fn rules(call: ServerCall) -> Outcome {
     // A client that reads a plain `Rule` refuses a field that it does not know.
     let is_extended = call.query.has("extended");
     let only = call.query.bytes("prefix").map(extract::bounded).transpose()?;
-    let (answer, headers) = wait_for_rules(&call).await?;
-    let (state, authorizer) = answer.value.as_deref().ok_or_else(no_state)?;
+    let (response, headers) = wait_for_rules(&call).await?;
+    let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
     let tagged = only.clone().filter(|prefix| may_read_rule(authorizer, prefix));
     let headers = reply::with_etag(headers, tagged.and_then(|prefix| state.etag(&Editable::Rule(prefix))).as_deref());
     let rules = move |state: &State, authorizer: &Authorizer| {
@@ -129,15 +129,15 @@ pub async fn rules(call: ServerCall) -> Outcome {
             Some(body)
         }))
     };
-    call.show((answer, headers), true, Reuse::Watchers, rules).await
+    call.show((response, headers), true, Reuse::Watchers, rules).await
 }
 
-async fn wait_for_rules(call: &ServerCall) -> Result<(Answer<Seen>, HeaderMap), Failure> {
+async fn wait_for_rules(call: &ServerCall) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
     let evaluate = |state: &State, authorizer: &Authorizer| {
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
     };
-    let answer = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), evaluate).await?;
-    Ok(with_headers(answer))
+    let response = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), evaluate).await?;
+    Ok(with_headers(response))
 }
 
 /// `GET /v1/folder/secrecy`
@@ -156,7 +156,7 @@ struct Selection {
     prefix: Key,
     at: Option<u64>,
     since: Option<u64>,
-    /// The index of the client's last answer, or 0.
+    /// The index of the client's last response, or 0.
     index: u64,
     draft: Option<String>,
     host: Option<api::Host>,
@@ -189,13 +189,13 @@ pub async fn content(call: ServerCall) -> Outcome {
     if selection.at.is_some_and(|at| store.here(|state| state.revision() < at)) {
         store.glance(&ReadOptions { consistency: Consistency::Default, ..ReadOptions::default() }, |_| ()).await?;
     }
-    let (answer, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
+    let (response, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
     // Only now, so that a waiting query does not hold it.
     if let Some(text) = filled("contains") {
         selection.contains = Some(Search::new(&call, text).await?);
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few turns.
-    let (state, authorizer) = answer.value.as_deref().ok_or_else(no_state)?;
+    let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
     let most = call.edge.world.entropy.portion(limits::INLINE_ROWS);
     let short = || selection.is_short(state, authorizer, most).then(|| selection.content(state, authorizer));
     if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
@@ -203,7 +203,7 @@ pub async fn content(call: ServerCall) -> Outcome {
     }
     // The changes since a revision depend on the age of the token, and no two hosts have one name.
     let reuse = if selection.since.is_some() || selection.host.is_some() { Reuse::Never } else { Reuse::Watchers };
-    call.show((answer, headers), true, reuse, move |state, authorizer| selection.content(state, authorizer)).await
+    call.show((response, headers), true, reuse, move |state, authorizer| selection.content(state, authorizer)).await
 }
 
 impl Selection {
@@ -224,7 +224,7 @@ impl Selection {
         is_current.then_some(since)
     }
 
-    /// Whether the answer has only a few small changes, which are found at once.
+    /// Whether the response has only a few small changes, which are found at once.
     fn is_short(&self, state: &State, authorizer: &Authorizer, most: usize) -> bool {
         let (prefix, Some(since)) = (self.prefix.as_bytes(), self.since(state, authorizer)) else { return false };
         let sizes = state.kv().written_since(prefix, since).map(|(key, row)| key.as_bytes().len() + row.value.len());
@@ -379,7 +379,7 @@ pub async fn drafts(call: ServerCall) -> Outcome {
         };
         Document::built(&account, state.drafts(folder.as_bytes()).filter_map(to_api))
     };
-    answer(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, drafts).await
+    respond(&call, (&prefix, Also::RulesAndDrafts), Reuse::Watchers, drafts).await
 }
 
 /// `GET /v1/folder/status/:prefix`
@@ -403,5 +403,5 @@ pub async fn status(call: ServerCall) -> Outcome {
         let hosts = Document::built(&account, hosts)?;
         Ok(Document::envelope(&api::Status { revision, hosts: Vec::new() }, [("Hosts", hosts)]))
     };
-    answer(&call, (&prefix, Also::Reports), Reuse::Watchers, status).await
+    respond(&call, (&prefix, Also::Reports), Reuse::Watchers, status).await
 }

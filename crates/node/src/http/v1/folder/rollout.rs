@@ -2,7 +2,7 @@
 
 use http::StatusCode;
 
-use super::read::{Also, answer};
+use super::read::{Also, respond};
 use super::{date, no_draft, prefix};
 use crate::acl::{self, Access, Authorizer, Resource};
 use crate::api::rollout::{HostState, Rollout, RolloutHost};
@@ -45,7 +45,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         let hosts = hosts.into_iter().filter(is_visible).map(|host| encode(host, authorizer));
         Ok(Document::envelope(&rollout, [("Hosts", Document::built(&account, hosts)?)]))
     };
-    answer(&call, (&prefix, Also::Rollouts), Reuse::Watchers, rollout).await
+    respond(&call, (&prefix, Also::Rollouts), Reuse::Watchers, rollout).await
 }
 
 fn may_read(authorizer: &Authorizer, prefix: &Key) -> bool {

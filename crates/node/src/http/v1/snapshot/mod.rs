@@ -72,11 +72,11 @@ pub async fn save(call: ServerCall) -> Outcome {
     let (store, permits) = (call.store.unchecked(), &call.edge.backups.save);
     // The state is read after the wait, so it is not older than needed.
     let permit = permits.acquire(store.world()).await?;
-    let answer = store.backup(&options).await?;
+    let response = store.backup(&options).await?;
     // Permissions can have been removed during the wait.
     call.store.authorizer_here(&call.caller)?;
-    let mut headers = reply::indexed(&answer);
-    let backup = answer.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;
+    let mut headers = reply::indexed(&response);
+    let backup = response.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     let encoder = AsyncBackupEncoder::new(store.world(), backup, || {}).await?;
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());

@@ -113,7 +113,7 @@ fn from_format_10_on_each_refusal_has_pinned_bytes() {
 fn from_format_10_on_the_row_has_the_code_and_a_repeat_gets_the_same_refusal() {
     for (mut state, entry) in upgraded() {
         let first = state.apply(1, entry, &mut Vec::new());
-        for (_, row) in state.requests.answers.rows.prefix(b"", None) {
+        for (_, row) in state.requests.responses.rows.prefix(b"", None) {
             assert_eq!(**row, first.clone().encode());
         }
         let repeat = state.apply(1, entry, &mut Vec::new());
