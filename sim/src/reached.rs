@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use quorate::world::FaultPoint;
-use quorate_base::probe::Probe;
+use quorate_base::probe::CoverageProbe;
 use quorate_model::obligations::{self, Counts, Item, Kind, Origin};
 
 // The probes that the simulator asks for by name.
@@ -30,7 +30,7 @@ thread_local! {
 }
 
 /// Counts a pass of a probe, and returns how many this run has had.
-pub fn passed(probe: &'static Probe) -> u64 {
+pub fn passed(probe: &'static CoverageProbe) -> u64 {
     REACHED.with_borrow_mut(|reached| *reached.probes.entry(probe.name).and_modify(|count| *count += 1).or_insert(1))
 }
 
@@ -64,7 +64,7 @@ impl Reached {
 
     /// The names of all probes, with their counts.
     pub fn probes(&self) -> impl Iterator<Item = (&'static str, u64)> {
-        Probe::all().into_iter().map(|probe| (probe.name, self.count(probe.name)))
+        CoverageProbe::all().into_iter().map(|probe| (probe.name, self.count(probe.name)))
     }
 
     /// The names of all fault points, and how often each has fired.
@@ -94,7 +94,7 @@ mod tests {
 
     #[test]
     fn each_name_belongs_to_one_probe() {
-        let all = Probe::all();
+        let all = CoverageProbe::all();
         for name in all.iter().map(|probe| probe.name).chain([SNAPSHOT, RESTORE, SEALED, JOINT, SLOW_CATCH_UP]) {
             assert_eq!(all.iter().filter(|probe| probe.name == name).count(), 1, "{name}");
         }

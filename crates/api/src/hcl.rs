@@ -12,7 +12,7 @@ use std::str::CharIndices;
 
 use serde_json::Value;
 
-pub use node::{Entry, Node, group};
+pub use node::{HclEntry, HclNode, group};
 
 /// What is nested deeper is no configuration.
 const MAX_DEPTH: usize = 32;
@@ -33,9 +33,9 @@ pub fn is_json(text: &str) -> bool {
 }
 
 /// Reads a whole text, with every value of a repeated key.
-pub fn document(text: &str) -> Result<Node> {
+pub fn document(text: &str) -> Result<HclNode> {
     check_encoding(text)?;
-    Reader::new(text, false).document()
+    HclParser::new(text, false).document()
 }
 
 /// Names a byte order mark, which no editor shows.
@@ -52,14 +52,14 @@ fn check_encoding(text: &str) -> Result<()> {
 /// # Errors
 /// Those of [`lenient`].
 pub fn has_unclosed_comment(text: &str) -> Result<bool> {
-    let mut reader = Reader::new(text, true);
+    let mut reader = HclParser::new(text, true);
     reader.document().map(|_| !reader.unclosed.is_empty())
 }
 
 /// Reads the text of a stored policy, in which comments may lack their end. Also returns an object with
 /// all that looks like an entry in these comments.
-pub fn lenient(text: &str) -> Result<(Node, Node)> {
-    let mut reader = Reader::new(text, true);
+pub fn lenient(text: &str) -> Result<(HclNode, HclNode)> {
+    let mut reader = HclParser::new(text, true);
     let document = reader.document()?;
     let mut entries = Vec::new();
     for comment in reader.unclosed {
@@ -67,7 +67,7 @@ pub fn lenient(text: &str) -> Result<(Node, Node)> {
         let mut rest = comment.trim_start();
         // Prose and entries are mixed, so an entry can begin at any word.
         while !rest.is_empty() {
-            let mut reader = Reader::new(rest, false);
+            let mut reader = HclParser::new(rest, false);
             if reader.skip().is_ok() {
                 rest = reader.rest;
                 entries.extend(reader.entry(0));
@@ -75,10 +75,10 @@ pub fn lenient(text: &str) -> Result<(Node, Node)> {
             rest = rest.trim_start_matches(|c: char| !c.is_whitespace()).trim_start();
         }
     }
-    Ok((document, Node::Object(entries)))
+    Ok((document, HclNode::Object(entries)))
 }
 
-struct Reader<'a> {
+struct HclParser<'a> {
     /// What is not read yet.
     rest: &'a str,
     /// See [`lenient`].
@@ -87,12 +87,12 @@ struct Reader<'a> {
     unclosed: Vec<&'a str>,
 }
 
-impl<'a> Reader<'a> {
+impl<'a> HclParser<'a> {
     fn new(text: &'a str, lenient: bool) -> Self {
-        Reader { rest: text, lenient, unclosed: Vec::new() }
+        HclParser { rest: text, lenient, unclosed: Vec::new() }
     }
 
-    fn document(&mut self) -> Result<Node> {
+    fn document(&mut self) -> Result<HclNode> {
         let text = self.rest;
         if is_json(text) {
             return serde_json::from_str(text).map_err(|error| error.to_string());
@@ -147,22 +147,26 @@ impl<'a> Reader<'a> {
     }
 
     /// Keys and their values, of a block up to its end, or else of the whole text.
-    fn body(&mut self, block: bool, depth: usize) -> Result<Node> {
+    fn body(&mut self, block: bool, depth: usize) -> Result<HclNode> {
         let mut entries = Vec::new();
         loop {
             if block && self.eat('}')? {
-                return Ok(Node::Object(entries));
+                return Ok(HclNode::Object(entries));
             }
             self.skip()?;
             if self.rest.is_empty() {
-                return if block { Err("the end of a block, }, is missing".into()) } else { Ok(Node::Object(entries)) };
+                return if block {
+                    Err("the end of a block, }, is missing".into())
+                } else {
+                    Ok(HclNode::Object(entries))
+                };
             }
             entries.push(self.entry(depth)?);
             self.eat(',')?;
         }
     }
 
-    fn entry(&mut self, depth: usize) -> Result<Entry> {
+    fn entry(&mut self, depth: usize) -> Result<HclEntry> {
         Ok((self.key()?, self.assigned(depth)?))
     }
 
@@ -178,7 +182,7 @@ impl<'a> Reader<'a> {
     }
 
     /// What follows a key: a value, a block, or one more key of the block.
-    fn assigned(&mut self, depth: usize) -> Result<Node> {
+    fn assigned(&mut self, depth: usize) -> Result<HclNode> {
         if depth == MAX_DEPTH {
             return Err(format!("more than {MAX_DEPTH} blocks or lists are inside each other"));
         }
@@ -188,10 +192,10 @@ impl<'a> Reader<'a> {
         if self.eat('{')? {
             return self.body(true, depth + 1);
         }
-        Ok(Node::Object(vec![self.entry(depth + 1)?]))
+        Ok(HclNode::Object(vec![self.entry(depth + 1)?]))
     }
 
-    fn value(&mut self, depth: usize) -> Result<Node> {
+    fn value(&mut self, depth: usize) -> Result<HclNode> {
         if depth >= MAX_DEPTH {
             return Err(format!("more than {MAX_DEPTH} blocks or lists are inside each other"));
         }
@@ -199,9 +203,9 @@ impl<'a> Reader<'a> {
             return self.body(true, depth + 1);
         }
         if self.eat('[')? {
-            return self.list(depth + 1).map(Node::List);
+            return self.list(depth + 1).map(HclNode::List);
         }
-        self.scalar().map(Node::Scalar)
+        self.scalar().map(HclNode::Scalar)
     }
 
     fn scalar(&mut self) -> Result<Value> {
@@ -222,7 +226,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    fn list(&mut self, depth: usize) -> Result<Vec<Node>> {
+    fn list(&mut self, depth: usize) -> Result<Vec<HclNode>> {
         let mut list = Vec::new();
         while !self.eat(']')? {
             list.push(self.value(depth)?);

@@ -29,7 +29,7 @@ const RETRY_CONDITIONS: &[&str] = &[
 /// The name of a subset is a label in DNS.
 const SUBSET_NAME: usize = 63;
 
-type Checked = Result<(), String>;
+type ValidationResult = Result<(), String>;
 
 impl ConfigEntry {
     /// Checks an entry that a user is about to write. A stored entry may fail this.
@@ -46,7 +46,7 @@ impl ConfigEntry {
         checked.map_err(Invalid::Rejected)
     }
 
-    fn validate_resolver(&self) -> Checked {
+    fn validate_resolver(&self) -> ValidationResult {
         let fields = Value::Object(self.fields.clone());
         for (name, own) in named(&fields["Subsets"]) {
             subset(name, own).map_err(|reason| format!("Subsets[{name:?}]: {reason}"))?;
@@ -66,7 +66,7 @@ impl ConfigEntry {
     }
 
     /// A target within the resolver's own service must name one of its subsets.
-    fn validate_target(&self, target: &Value) -> Checked {
+    fn validate_target(&self, target: &Value) -> ValidationResult {
         let (service, subset) = (text(target, "Service"), text(target, "ServiceSubset"));
         let is_own = service.is_empty() || service == self.name;
         forbid(
@@ -75,7 +75,7 @@ impl ConfigEntry {
         )
     }
 
-    fn validate_failover(&self, name: &str, failover: &Value) -> Checked {
+    fn validate_failover(&self, name: &str, failover: &Value) -> ValidationResult {
         forbid(name != "*" && !self.has_subset(name), "the key must be \"*\" or one of Subsets")?;
         match (count(failover, &["Service", "ServiceSubset", "Datacenters"]), has(failover, "Targets")) {
             (0, false) => return Err("one of Service, ServiceSubset, Datacenters and Targets is required".into()),
@@ -91,7 +91,7 @@ impl ConfigEntry {
         each("Targets", items(failover, "Targets"), |target| self.validate_target(target))
     }
 
-    fn validate_splits(&self) -> Checked {
+    fn validate_splits(&self) -> ValidationResult {
         let mut seen = BTreeSet::new();
         // Splits that change headers differ from all others.
         for split in self.list("Splits").filter(|split| count(split, &["RequestHeaders", "ResponseHeaders"]) == 0) {
@@ -104,7 +104,7 @@ impl ConfigEntry {
     }
 }
 
-fn subset(name: &str, subset: &Value) -> Checked {
+fn subset(name: &str, subset: &Value) -> ValidationResult {
     let is_label = (1..=SUBSET_NAME).contains(&name.len())
         && name.trim_matches('-') == name
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
@@ -115,7 +115,7 @@ fn subset(name: &str, subset: &Value) -> Checked {
     filter::check_syntax(text(subset, "Filter")).map_err(|error| error.to_string())
 }
 
-fn load_balancer(balancer: &Value) -> Checked {
+fn load_balancer(balancer: &Value) -> ValidationResult {
     let policy = text(balancer, "Policy");
     one_of("Policy", policy, POLICIES)?;
     let settings: [(&str, &[&str]); 3] = [
@@ -139,7 +139,7 @@ fn load_balancer(balancer: &Value) -> Checked {
     })
 }
 
-fn route(route: &Value) -> Checked {
+fn route(route: &Value) -> ValidationResult {
     let (http, destination) = (&route["Match"]["HTTP"], &route["Destination"]);
     forbid(
         count(http, &["PathExact", "PathPrefix", "PathRegex"]) > 1,
@@ -177,12 +177,12 @@ fn route(route: &Value) -> Checked {
     )
 }
 
-fn forbid(is_wrong: bool, reason: &str) -> Checked {
+fn forbid(is_wrong: bool, reason: &str) -> ValidationResult {
     if is_wrong { Err(reason.into()) } else { Ok(()) }
 }
 
 /// An empty value stands for the default.
-fn one_of(field: &str, value: &str, allowed: &[&str]) -> Checked {
+fn one_of(field: &str, value: &str, allowed: &[&str]) -> ValidationResult {
     forbid(
         !value.is_empty() && !allowed.contains(&value),
         &format!("{field} is one of {}, not {value:?}", allowed.join(", ")),
@@ -190,7 +190,11 @@ fn one_of(field: &str, value: &str, allowed: &[&str]) -> Checked {
 }
 
 /// Checks the elements of a list, and names the one that fails.
-fn each<'a>(field: &str, list: impl Iterator<Item = &'a Value>, check: impl Fn(&Value) -> Checked) -> Checked {
+fn each<'a>(
+    field: &str,
+    list: impl Iterator<Item = &'a Value>,
+    check: impl Fn(&Value) -> ValidationResult,
+) -> ValidationResult {
     list.enumerate().try_for_each(|(number, one)| check(one).map_err(|reason| format!("{field}[{number}]: {reason}")))
 }
 

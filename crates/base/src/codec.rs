@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 
 use crate::limits;
 
-use grown::Older;
+use grown::OlderVersion;
 
 pub use grown::Grown;
 
@@ -110,7 +110,7 @@ pub fn encode<T: Stored>(value: &T) -> Result<Vec<u8>, CodecError> {
     // A constant, so that no code is generated for types that have not changed.
     if const { T::OLDEST < T::VERSION } {
         for version in T::OLDEST..T::VERSION {
-            let older = Older { version, grown: T::GROWN };
+            let older = OlderVersion { version, grown: T::GROWN };
             if let Ok(bytes) = encode_as(T::NAME, version, &downgrade::to(older, value)) {
                 return Ok(bytes);
             }
@@ -132,56 +132,56 @@ pub fn version(encoded: &[u8]) -> u8 {
 /// Whether a value is `None`, zero or empty in all its parts.
 fn is_empty<T: Serialize + ?Sized>(value: &T) -> bool {
     let mut bytes = Vec::new();
-    value.write_to(Output::Append(&mut bytes)).is_ok() && bytes.iter().all(|byte| *byte == 0)
+    value.write_to(EncoderOutput::Append(&mut bytes)).is_ok() && bytes.iter().all(|byte| *byte == 0)
 }
 
 /// The length of a value's encoding, without a head.
 pub fn size(value: &impl Serialize) -> usize {
     let mut size = 0;
     // Encoding the value reports the error.
-    let _ = value.write_to(Output::Count(&mut size));
+    let _ = value.write_to(EncoderOutput::Count(&mut size));
     size
 }
 
 /// Where an encoder writes. It is one type, so that the serializer of each value is compiled once.
-enum Output<'a> {
+enum EncoderOutput<'a> {
     Count(&'a mut usize),
     Append(&'a mut Vec<u8>),
 }
 
-impl Writer for Output<'_> {
+impl Writer for EncoderOutput<'_> {
     #[inline]
     fn write(&mut self, bytes: &[u8]) -> Result<(), EncodeError> {
         match self {
-            Output::Count(size) => **size += bytes.len(),
-            Output::Append(buffer) => buffer.extend_from_slice(bytes),
+            EncoderOutput::Count(size) => **size += bytes.len(),
+            EncoderOutput::Append(buffer) => buffer.extend_from_slice(bytes),
         }
         Ok(())
     }
 }
 
 /// `Serialize` as a trait object.
-trait Encode {
-    fn write_to(&self, output: Output<'_>) -> Result<(), EncodeError>;
+trait DynSerialize {
+    fn write_to(&self, output: EncoderOutput<'_>) -> Result<(), EncodeError>;
 }
 
-impl<T: Serialize + ?Sized> Encode for T {
-    fn write_to(&self, output: Output<'_>) -> Result<(), EncodeError> {
+impl<T: Serialize + ?Sized> DynSerialize for T {
+    fn write_to(&self, output: EncoderOutput<'_>) -> Result<(), EncodeError> {
         bincode::serde::encode_into_writer(self, output, config())
     }
 }
 
-fn encode_as(name: &'static str, version: u8, value: &dyn Encode) -> Result<Vec<u8>, CodecError> {
+fn encode_as(name: &'static str, version: u8, value: &dyn DynSerialize) -> Result<Vec<u8>, CodecError> {
     let failed = |error: EncodeError| CodecError::Decode(name, error.to_string());
     // A vector that grows would take up to twice the memory, and the log keeps its newest entries in memory.
     let mut size = HEAD;
-    value.write_to(Output::Count(&mut size)).map_err(failed)?;
+    value.write_to(EncoderOutput::Count(&mut size)).map_err(failed)?;
     if size > MAX_ENCODED {
         return Err(CodecError::TooLarge(name, size));
     }
     let mut bytes = Vec::with_capacity(size);
     bytes.extend_from_slice(&[version, 0, 0, 0, 0]);
-    value.write_to(Output::Append(&mut bytes)).map_err(failed)?;
+    value.write_to(EncoderOutput::Append(&mut bytes)).map_err(failed)?;
     let sum = checksum(version, &bytes[HEAD..]);
     bytes[1..HEAD].copy_from_slice(&sum.to_le_bytes());
     Ok(bytes)
@@ -225,15 +225,15 @@ fn verify<'a>(name: &'static str, known: u8, bytes: &'a [u8]) -> Result<(u8, &'a
 /// # Errors
 /// [`CodecError::Unknown`], also if bytes are left over.
 pub fn decode_body<T: DeserializeOwned>(name: &'static str, body: &[u8]) -> Result<T, CodecError> {
-    decode_as(name, body, Older { version: 0, grown: &[] })
+    decode_as(name, body, OlderVersion { version: 0, grown: &[] })
 }
 
 /// Decodes the body of an older version that differs only as [`Stored::GROWN`] says.
 pub fn decode_grown<T: Stored>(version: u8, body: &[u8]) -> Result<T, CodecError> {
-    decode_as(T::NAME, body, Older { version, grown: T::GROWN })
+    decode_as(T::NAME, body, OlderVersion { version, grown: T::GROWN })
 }
 
-fn decode_as<T: DeserializeOwned>(name: &'static str, body: &[u8], older: Older) -> Result<T, CodecError> {
+fn decode_as<T: DeserializeOwned>(name: &'static str, body: &[u8], older: OlderVersion) -> Result<T, CodecError> {
     match bincode::serde::seed_decode_from_slice(older.of::<T>(), body, config()) {
         Ok((value, used)) if used == body.len() => Ok(value),
         Ok((_, used)) => Err(CodecError::Unknown(name, format!("{} bytes too many", body.len() - used))),

@@ -9,14 +9,14 @@ use std::sync::Arc;
 pub struct Lru<K, V> {
     max_entries: usize,
     max_weight: usize,
-    entries: BTreeMap<Arc<K>, Entry<V>>,
+    entries: BTreeMap<Arc<K>, LruEntry<V>>,
     /// The keys by their last use.
     order: BTreeMap<u64, Arc<K>>,
     weight: usize,
     uses: u64,
 }
 
-struct Entry<V> {
+struct LruEntry<V> {
     value: V,
     weight: usize,
     used: u64,
@@ -64,7 +64,7 @@ impl<K: Ord, V> Lru<K, V> {
         self.uses += 1;
         self.weight += weight;
         self.order.insert(self.uses, key.clone());
-        self.entries.insert(key, Entry { value, weight, used: self.uses });
+        self.entries.insert(key, LruEntry { value, weight, used: self.uses });
         while self.entries.len() > self.max_entries || self.weight > self.max_weight {
             gone.extend(self.evict_if(|_| true));
         }
@@ -72,7 +72,7 @@ impl<K: Ord, V> Lru<K, V> {
     }
 
     pub fn remove(&mut self, key: &K) -> Option<V> {
-        let Entry { value, weight, used } = self.entries.remove(key)?;
+        let LruEntry { value, weight, used } = self.entries.remove(key)?;
         self.order.remove(&used);
         self.weight -= weight;
         Some(value)

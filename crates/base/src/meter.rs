@@ -10,7 +10,7 @@ pub const BOUNDS: [u32; 14] =
 const RECENT: usize = 128;
 
 #[derive(Debug)]
-pub struct Meter {
+pub struct LatencyMeter {
     times: AtomicU64,
     nanos: AtomicU64,
     buckets: [AtomicU64; BOUNDS.len()],
@@ -18,9 +18,9 @@ pub struct Meter {
     recent: [AtomicU32; RECENT],
 }
 
-impl Default for Meter {
+impl Default for LatencyMeter {
     fn default() -> Self {
-        Meter {
+        LatencyMeter {
             times: 0.into(),
             nanos: 0.into(),
             buckets: Default::default(),
@@ -29,26 +29,26 @@ impl Default for Meter {
     }
 }
 
-/// All that a [`Meter`] knows.
+/// All that a [`LatencyMeter`] knows.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Distribution {
-    pub total: Measured,
+pub struct MeterDistribution {
+    pub total: MeterSummary,
     /// The count between each of [`BOUNDS`] and the one before.
     pub buckets: [u64; BOUNDS.len()],
     /// The last times, the oldest first.
     pub recent: Vec<Duration>,
 }
 
-/// The values of a [`Meter`].
+/// The values of a [`LatencyMeter`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Measured {
+pub struct MeterSummary {
     /// The count since the node started.
     pub times: u64,
     /// The total time.
     pub took: Duration,
 }
 
-impl Meter {
+impl LatencyMeter {
     pub fn add(&self, took: Duration) {
         let micros = u32::try_from(took.as_micros()).unwrap_or(u32::MAX);
         self.recent[self.times.fetch_add(1, Relaxed) as usize % RECENT].store(micros, Relaxed);
@@ -57,14 +57,14 @@ impl Meter {
         self.nanos.fetch_add(took.as_nanos() as u64, Relaxed);
     }
 
-    pub fn distribution(&self) -> Distribution {
+    pub fn distribution(&self) -> MeterDistribution {
         let total = self.read();
         let time = |place: u64| Duration::from_micros(self.recent[place as usize % RECENT].load(Relaxed).into());
         let recent = (total.times.saturating_sub(RECENT as u64)..total.times).map(time).collect();
-        Distribution { total, buckets: self.buckets.each_ref().map(|count| count.load(Relaxed)), recent }
+        MeterDistribution { total, buckets: self.buckets.each_ref().map(|count| count.load(Relaxed)), recent }
     }
 
-    pub fn read(&self) -> Measured {
-        Measured { times: self.times.load(Relaxed), took: Duration::from_nanos(self.nanos.load(Relaxed)) }
+    pub fn read(&self) -> MeterSummary {
+        MeterSummary { times: self.times.load(Relaxed), took: Duration::from_nanos(self.nanos.load(Relaxed)) }
     }
 }

@@ -9,30 +9,30 @@ pub use inventory::submit as register;
 
 /// A branch that the simulator's default sweep must reach.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Probe {
+pub struct CoverageProbe {
     /// The path of its module.
     pub module: &'static str,
     /// What happens there. No other probe has the same name.
     pub name: &'static str,
 }
 
-inventory::collect!(Probe);
+inventory::collect!(CoverageProbe);
 
 thread_local! {
     /// A simulated cluster runs on one thread.
-    static OBSERVER: Cell<Option<fn(&'static Probe)>> = const { Cell::new(None) };
+    static OBSERVER: Cell<Option<fn(&'static CoverageProbe)>> = const { Cell::new(None) };
 }
 
-impl Probe {
+impl CoverageProbe {
     /// All probes of this program, by module and name.
-    pub fn all() -> Vec<&'static Probe> {
-        let mut all = Vec::from_iter(inventory::iter::<Probe>);
+    pub fn all() -> Vec<&'static CoverageProbe> {
+        let mut all = Vec::from_iter(inventory::iter::<CoverageProbe>);
         all.sort_unstable();
         all
     }
 
     /// Reports each probe that this thread passes from now on, and turns on its expensive checks.
-    pub fn observe(observer: fn(&'static Probe)) {
+    pub fn observe(observer: fn(&'static CoverageProbe)) {
         OBSERVER.set(Some(observer));
     }
 
@@ -66,7 +66,8 @@ macro_rules! probe {
         $crate::probe!(true, $name)
     };
     ($condition:expr, $name:literal) => {{
-        const PROBE: $crate::probe::Probe = $crate::probe::Probe { module: module_path!(), name: $name };
+        const PROBE: $crate::probe::CoverageProbe =
+            $crate::probe::CoverageProbe { module: module_path!(), name: $name };
         #[cfg(debug_assertions)]
         $crate::probe::register!(PROBE);
         if $crate::probe::is_observed() && $condition {
@@ -93,10 +94,10 @@ mod tests {
 
     #[test]
     fn every_probe_is_listed_and_only_an_observed_thread_reports_and_checks() {
-        assert_eq!(Vec::from_iter(Probe::all().iter().map(|probe| probe.name)), ["never", "rare"]);
+        assert_eq!(Vec::from_iter(CoverageProbe::all().iter().map(|probe| probe.name)), ["never", "rare"]);
         work(true);
         assert!(SEEN.take().is_empty());
-        Probe::observe(|probe| SEEN.with_borrow_mut(|seen| seen.push(probe.name)));
+        CoverageProbe::observe(|probe| SEEN.with_borrow_mut(|seen| seen.push(probe.name)));
         work(false);
         work(true);
         assert_eq!(SEEN.take(), ["checked", "rare", "checked"]);

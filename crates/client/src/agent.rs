@@ -15,13 +15,13 @@ pub type Stats = BTreeMap<String, BTreeMap<String, String>>;
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
 struct Own {
-    config: Config,
+    config: AgentSelfConfig,
     stats: Stats,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Config {
+struct AgentSelfConfig {
     datacenter: String,
     node_name: String,
 }
@@ -69,9 +69,9 @@ impl Http {
     /// As [`Http::leader`].
     pub async fn facts(&self) -> Result<Facts> {
         let own: Own = self.get_json("/v1/agent/self").await?;
-        // `Config` contains the version of Consul that quorate is compatible with.
+        // `AgentSelfConfig` contains the version of Consul that quorate is compatible with.
         let version = own.stats.get("build").and_then(|build| build.get("version")).cloned();
-        let Config { datacenter, node_name: node } = own.config;
+        let AgentSelfConfig { datacenter, node_name: node } = own.config;
         Ok(Facts { version: version.unwrap_or_default(), node, datacenter })
     }
 }

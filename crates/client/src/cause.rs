@@ -8,27 +8,29 @@ use crate::error::Error;
 const QUOTA_EXCEEDED: &str = "Storage quota exceeded";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cause {
+pub(crate) enum FailureCause {
     NoPathToDatacenter,
     InvalidSession,
     QuotaExceeded,
 }
 
-impl Cause {
+impl FailureCause {
     /// Reads the body of a response. Consul puts words before a cause that it has forwarded.
-    pub(crate) fn of_body(text: &str) -> Option<Cause> {
+    pub(crate) fn of_body(text: &str) -> Option<FailureCause> {
         // Keys and names are in quotes, and can contain any phrase.
         let unquoted = text.split_inclusive('"').next()?;
         match () {
-            () if text.ends_with(phrase::NO_PATH) => Some(Cause::NoPathToDatacenter),
-            () if unquoted.contains(QUOTA_EXCEEDED) => Some(Cause::QuotaExceeded),
-            () => unquoted.strip_suffix(" \"")?.ends_with(phrase::INVALID_SESSION).then_some(Cause::InvalidSession),
+            () if text.ends_with(phrase::NO_PATH) => Some(FailureCause::NoPathToDatacenter),
+            () if unquoted.contains(QUOTA_EXCEEDED) => Some(FailureCause::QuotaExceeded),
+            () => {
+                unquoted.strip_suffix(" \"")?.ends_with(phrase::INVALID_SESSION).then_some(FailureCause::InvalidSession)
+            }
         }
     }
 
     /// The cause of an error that was made from a response with status 500.
-    pub(crate) fn of(error: &Error) -> Option<Cause> {
-        Cause::of_body(&error.to_string()).filter(|_| error.http_status() == Some(500))
+    pub(crate) fn of(error: &Error) -> Option<FailureCause> {
+        FailureCause::of_body(&error.to_string()).filter(|_| error.http_status() == Some(500))
     }
 }
 
@@ -39,15 +41,15 @@ mod tests {
     #[test]
     fn a_phrase_in_a_key_is_no_cause() {
         for (response, cause) in [
-            (r#"500: invalid session "a": it has ended"#, Some(Cause::InvalidSession)),
-            (r#"500: rpc error making call: invalid session "a""#, Some(Cause::InvalidSession)),
-            ("500: Storage quota exceeded: the cluster stores 2 bytes", Some(Cause::QuotaExceeded)),
-            ("500: No path to datacenter", Some(Cause::NoPathToDatacenter)),
+            (r#"500: invalid session "a": it has ended"#, Some(FailureCause::InvalidSession)),
+            (r#"500: rpc error making call: invalid session "a""#, Some(FailureCause::InvalidSession)),
+            ("500: Storage quota exceeded: the cluster stores 2 bytes", Some(FailureCause::QuotaExceeded)),
+            ("500: No path to datacenter", Some(FailureCause::NoPathToDatacenter)),
             (r#"500: key "invalid session " cannot be locked twice"#, None),
             (r#"500: key "Storage quota exceeded" cannot be locked twice"#, None),
             (r#"400: invalid session "a""#, None),
         ] {
-            assert_eq!(Cause::of(&Error::Unknown(format!("a:1 answered {response}"))), cause, "{response}");
+            assert_eq!(FailureCause::of(&Error::Unknown(format!("a:1 answered {response}"))), cause, "{response}");
         }
     }
 }

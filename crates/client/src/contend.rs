@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::cause::Cause;
+use super::cause::FailureCause;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions};
 use super::retry::{left, persist};
@@ -45,7 +45,7 @@ impl Contest<'_> {
                 _ = keeper.lost() => None,
                 taken = take(keeper.session()) => match taken {
                     // The keeper would notice it only at its next renewal.
-                    Err(error) if Cause::of(&error) == Some(Cause::InvalidSession) && !self.left().is_zero() => {
+                    Err(error) if FailureCause::of(&error) == Some(FailureCause::InvalidSession) && !self.left().is_zero() => {
                         self.http.world().sleep(limits::LOCK_RETRY.min(self.left() / 2)).await;
                         None
                     }

@@ -18,7 +18,7 @@ use crate::http::{Http, Reply, Request};
 use crate::kv::{self, Under};
 use crate::path::Path;
 
-pub(crate) struct Fencing {
+pub(crate) struct WriteFencing {
     under: Under,
     /// Whether the agent is known to be no Consul.
     is_quorate: AtomicBool,
@@ -26,22 +26,23 @@ pub(crate) struct Fencing {
 
 /// What a request writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Write {
+pub(crate) enum FencedWriteKind {
     Key,
     Folder,
     Transaction,
 }
 
-impl Write {
+impl FencedWriteKind {
     /// `None` for a request that takes no fence, such as one that acquires or releases a lock, or the report of a host.
-    pub(crate) fn of(request: &Request) -> Option<Write> {
+    pub(crate) fn of(request: &Request) -> Option<FencedWriteKind> {
         let (path, query) = request.path.split_once('?').unwrap_or((&request.path, ""));
         let names_lock = |part: &str| ["acquire=", "release=", "lock="].iter().any(|name| part.starts_with(name));
         match path {
             _ if request.method.is_safe() || query.split('&').any(names_lock) => None,
-            "/v1/txn" => (!only_reads(&request.body)).then_some(Write::Transaction),
-            _ if path.starts_with("/v1/kv/") => Some(Write::Key),
-            _ => (path.starts_with("/v1/folder/") && !path.starts_with("/v1/folder/report/")).then_some(Write::Folder),
+            "/v1/txn" => (!only_reads(&request.body)).then_some(FencedWriteKind::Transaction),
+            _ if path.starts_with("/v1/kv/") => Some(FencedWriteKind::Key),
+            _ => (path.starts_with("/v1/folder/") && !path.starts_with("/v1/folder/report/"))
+                .then_some(FencedWriteKind::Folder),
         }
     }
 }
@@ -65,15 +66,20 @@ impl Http {
     /// Replaces the fence of this client, and of [another](Http::another) one that is made from it.
     #[doc(hidden)]
     pub fn with_fence(mut self, under: Option<Under>) -> Http {
-        self.fencing = under.map(|under| Arc::new(Fencing { under, is_quorate: AtomicBool::new(false) }));
+        self.fencing = under.map(|under| Arc::new(WriteFencing { under, is_quorate: AtomicBool::new(false) }));
         self
     }
 
-    pub(crate) async fn send_fenced(&self, fencing: &Fencing, write: Write, request: Request) -> Result<Reply> {
+    pub(crate) async fn send_fenced(
+        &self,
+        fencing: &WriteFencing,
+        write: FencedWriteKind,
+        request: Request,
+    ) -> Result<Reply> {
         self.require_quorate(fencing).await?;
         let path = kv::under(Path::with_query(request.path.clone()), Some(&fencing.under)).into();
         let mut fenced = Request { path, ..request.clone() };
-        if write == Write::Key {
+        if write == FencedWriteKind::Key {
             return self.send_as_is(fenced).await;
         }
         fenced.headers.insert(MARKER.0, HeaderValue::from_static(MARKER.1));
@@ -82,14 +88,14 @@ impl Http {
         if is_invalid && is_marker_refused(&reply.body) {
             reply.body = old_server().into();
         }
-        if write == Write::Transaction && is_invalid && reply.body.starts_with(NEEDS_UPGRADE.as_bytes()) {
+        if write == FencedWriteKind::Transaction && is_invalid && reply.body.starts_with(NEEDS_UPGRADE.as_bytes()) {
             return self.send_with_check(&fencing.under, request).await;
         }
         Ok(reply)
     }
 
     /// Consul would apply the write without its fence. Only quorate has this path, and it needs neither a token nor a leader.
-    async fn require_quorate(&self, fencing: &Fencing) -> Result<()> {
+    async fn require_quorate(&self, fencing: &WriteFencing) -> Result<()> {
         if fencing.is_quorate.load(Ordering::Relaxed) {
             return Ok(());
         }

@@ -22,12 +22,12 @@ use hyper_util::rt::TokioIo;
 use tokio::sync::Mutex;
 
 use super::address::Address;
-use super::cause::Cause;
-use super::fence::{Fencing, Write};
+use super::cause::FailureCause;
+use super::fence::{FencedWriteKind, WriteFencing};
 use super::hidden::{ANONYMOUS, HiddenResults};
 use super::path;
-use super::snapshot::Pieces;
-use super::token::Token;
+use super::snapshot::UploadBody;
+use super::token::ReloadableToken;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls;
@@ -37,7 +37,7 @@ use crate::world::{BoxStream, Instant, Task, World};
 pub struct Http {
     world: World,
     address: Address,
-    token: Arc<Token>,
+    token: Arc<ReloadableToken>,
     /// The datacenter of requests that name none. `None` is the agent's own.
     datacenter: Option<String>,
     hidden: Option<Arc<HiddenResults>>,
@@ -45,20 +45,20 @@ pub struct Http {
     pub(crate) origin: Option<Arc<str>>,
     /// The header `Authorization`, for a proxy in front of the agent.
     pub(crate) basic_auth: Option<HeaderValue>,
-    pub(crate) fencing: Option<Arc<Fencing>>,
+    pub(crate) fencing: Option<Arc<WriteFencing>>,
     /// Locked during a request, so other users of this client wait.
-    connection: Mutex<Option<Connection>>,
+    connection: Mutex<Option<HttpConnection>>,
 }
 
-type Outgoing = Either<Full<Bytes>, Pieces>;
+type RequestBody = Either<Full<Bytes>, UploadBody>;
 
-struct Connection {
-    sender: SendRequest<Outgoing>,
+struct HttpConnection {
+    sender: SendRequest<RequestBody>,
     /// The task that reads and writes. Its result says why the connection has ended.
     task: Task<hyper::Result<()>>,
 }
 
-impl Connection {
+impl HttpConnection {
     /// Why a request failed. After that, this connection cannot be used again.
     async fn cause(&mut self, world: &World, error: hyper::Error) -> String {
         // The connection can end before the request is sent, if the server refuses the client's certificate.
@@ -123,7 +123,11 @@ impl Reply {
         match self.status {
             StatusCode::PAYLOAD_TOO_LARGE => Error::TooLarge(message),
             StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Error::Retry(message),
-            _ if matches!(Cause::of_body(text), Some(Cause::NoPathToDatacenter | Cause::InvalidSession)) => {
+            _ if matches!(
+                FailureCause::of_body(text),
+                Some(FailureCause::NoPathToDatacenter | FailureCause::InvalidSession)
+            ) =>
+            {
                 Error::Request(message)
             }
             // Consul responds with 500 for a wrong number as well as for a lost leader. So the client cannot know
@@ -156,7 +160,7 @@ impl Http {
         Ok(Http {
             world,
             address,
-            token: Token::new(token)?.into(),
+            token: ReloadableToken::new(token)?.into(),
             datacenter: None,
             hidden: None,
             origin: None,
@@ -228,7 +232,7 @@ impl Http {
     /// lost. `TooLarge` if the response exceeds [`limits::CLIENT_REPLY`].
     pub async fn send(&self, request: Request) -> Result<Reply> {
         match &self.fencing {
-            Some(fencing) if let Some(write) = Write::of(&request) => {
+            Some(fencing) if let Some(write) = FencedWriteKind::of(&request) => {
                 Box::pin(self.send_fenced(fencing, write, request)).await
             }
             _ => self.send_as_is(request).await,
@@ -259,15 +263,15 @@ impl Http {
         let timeout = request.patience;
         let exchange = async {
             match self.exchange(&mut used, request).await {
-                Err(Failure::Unsent(_)) if !fresh => {
-                    used = self.connect().await.map_err(Failure::Known)?;
+                Err(RequestFailure::Unsent(_)) if !fresh => {
+                    used = self.connect().await.map_err(RequestFailure::Known)?;
                     self.exchange(&mut used, request).await
                 }
                 outcome => outcome,
             }
         };
         let outcome = self.world.timeout(timeout, exchange).await;
-        let outcome = outcome.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {timeout:?}"))));
+        let outcome = outcome.unwrap_or_else(|| Err(RequestFailure::Lost(format!("no answer within {timeout:?}"))));
         match outcome {
             Ok(reply) => {
                 *connection = Some(used);
@@ -294,7 +298,7 @@ impl Http {
     async fn open_once(&self, request: &Request) -> Result<Opened> {
         let mut connection = self.connect().await?;
         let opening = async {
-            let response = self.begin(&mut connection, self.message(request).map_err(Failure::Known)?).await?;
+            let response = self.begin(&mut connection, self.message(request).map_err(RequestFailure::Known)?).await?;
             let (head, body) = response.into_parts();
             if head.status == StatusCode::OK {
                 return Ok(Opened::Stream(head.headers, body));
@@ -304,7 +308,7 @@ impl Http {
         };
         let timeout = request.patience;
         let opened = self.world.timeout(timeout, opening).await;
-        let opened = opened.unwrap_or_else(|| Err(Failure::Lost(format!("no answer within {timeout:?}"))));
+        let opened = opened.unwrap_or_else(|| Err(RequestFailure::Lost(format!("no answer within {timeout:?}"))));
         opened.map_err(|failure| self.explain(failure, &request.method))
     }
 
@@ -316,7 +320,7 @@ impl Http {
     pub(super) async fn upload(
         &self,
         request: &Request,
-        body: Pieces,
+        body: UploadBody,
     ) -> Result<impl Future<Output = Result<Reply>> + Send + use<>> {
         let (message, method) = (self.message(request)?.map(|_| Either::Right(body)), request.method.clone());
         let (client, mut connection) = (self.another(), self.connect().await?);
@@ -325,15 +329,19 @@ impl Http {
         })
     }
 
-    async fn exchange(&self, connection: &mut Connection, request: &Request) -> std::result::Result<Reply, Failure> {
-        self.exchange_message(connection, self.message(request).map_err(Failure::Known)?).await
+    async fn exchange(
+        &self,
+        connection: &mut HttpConnection,
+        request: &Request,
+    ) -> std::result::Result<Reply, RequestFailure> {
+        self.exchange_message(connection, self.message(request).map_err(RequestFailure::Known)?).await
     }
 
     async fn exchange_message(
         &self,
-        connection: &mut Connection,
-        message: hyper::Request<Outgoing>,
-    ) -> std::result::Result<Reply, Failure> {
+        connection: &mut HttpConnection,
+        message: hyper::Request<RequestBody>,
+    ) -> std::result::Result<Reply, RequestFailure> {
         let (head, body) = self.begin(connection, message).await?.into_parts();
         let body = self.body(body).await?;
         Ok(Reply { status: head.status, headers: head.headers, body })
@@ -342,11 +350,11 @@ impl Http {
     /// Sends a request and waits for the headers of the response.
     async fn begin(
         &self,
-        connection: &mut Connection,
-        message: hyper::Request<Outgoing>,
-    ) -> std::result::Result<hyper::Response<Incoming>, Failure> {
+        connection: &mut HttpConnection,
+        message: hyper::Request<RequestBody>,
+    ) -> std::result::Result<hyper::Response<Incoming>, RequestFailure> {
         if let Err(error) = connection.sender.ready().await {
-            return Err(Failure::Unsent(connection.cause(&self.world, error).await));
+            return Err(RequestFailure::Unsent(connection.cause(&self.world, error).await));
         }
         let mut error = match connection.sender.try_send_request(message).await {
             Ok(response) => {
@@ -359,13 +367,15 @@ impl Http {
         };
         let unsent = error.take_message().is_some();
         let reason = connection.cause(&self.world, error.into_error()).await;
-        Err(if unsent { Failure::Unsent(reason) } else { Failure::Lost(reason) })
+        Err(if unsent { RequestFailure::Unsent(reason) } else { RequestFailure::Lost(reason) })
     }
 
-    async fn body(&self, mut body: Incoming) -> std::result::Result<Bytes, Failure> {
+    async fn body(&self, mut body: Incoming) -> std::result::Result<Bytes, RequestFailure> {
         let too_large = || {
             let (address, most) = (&self.address, limits::CLIENT_REPLY / limits::MIB);
-            Failure::Known(Error::TooLarge(format!("the answer of {address} is larger than {most} MiB: ask for less")))
+            RequestFailure::Known(Error::TooLarge(format!(
+                "the answer of {address} is larger than {most} MiB: ask for less"
+            )))
         };
         let announced = usize::try_from(body.size_hint().lower()).unwrap_or(usize::MAX);
         if announced > limits::CLIENT_REPLY {
@@ -373,7 +383,7 @@ impl Http {
         }
         let mut all = BytesMut::with_capacity(announced.min(limits::MIB));
         while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|e| Failure::Lost(e.to_string()))?;
+            let frame = frame.map_err(|e| RequestFailure::Lost(e.to_string()))?;
             let data = frame.data_ref().map(Bytes::as_ref).unwrap_or_default();
             if all.len() + data.len() > limits::CLIENT_REPLY {
                 return Err(too_large());
@@ -383,7 +393,7 @@ impl Http {
         Ok(all.freeze())
     }
 
-    fn message(&self, request: &Request) -> Result<hyper::Request<Outgoing>> {
+    fn message(&self, request: &Request) -> Result<hyper::Request<RequestBody>> {
         let targeted = self.datacenter.as_ref().and_then(|datacenter| path::with_datacenter(&request.path, datacenter));
         let uri: Uri = targeted
             .as_ref()
@@ -405,7 +415,7 @@ impl Http {
         message.map_err(|e| Error::Request(format!("cannot be sent to {}: {e}", self.address)))
     }
 
-    async fn connect(&self) -> Result<Connection> {
+    async fn connect(&self) -> Result<HttpConnection> {
         // A TLS handshake takes kilobytes, and callers hold this future inside theirs.
         let stream = Box::pin(connect(&self.world, &self.address)).await.map_err(|error| match &self.origin {
             Some(origin) => Error::Retry(format!("{error}. {origin}")),
@@ -414,25 +424,25 @@ impl Http {
         let (sender, driver) = http1::handshake(TokioIo::new(stream))
             .await
             .map_err(|e| Error::Retry(format!("cannot speak HTTP with {}: {e}", self.address)))?;
-        Ok(Connection { sender, task: self.world.spawn(driver) })
+        Ok(HttpConnection { sender, task: self.world.spawn(driver) })
     }
 
-    fn explain(&self, failure: Failure, method: &Method) -> Error {
+    fn explain(&self, failure: RequestFailure, method: &Method) -> Error {
         let address = &self.address;
         match failure {
-            Failure::Known(error) => error,
-            Failure::Unsent(reason) => Error::Retry(format!("cannot reach {address}: {reason}")),
-            Failure::Lost(reason) if method.is_safe() => {
+            RequestFailure::Known(error) => error,
+            RequestFailure::Unsent(reason) => Error::Retry(format!("cannot reach {address}: {reason}")),
+            RequestFailure::Lost(reason) if method.is_safe() => {
                 Error::Retry(format!("lost the answer of {address}: {reason}"))
             }
-            Failure::Lost(reason) => Error::Unknown(format!(
+            RequestFailure::Lost(reason) => Error::Unknown(format!(
                 "lost the answer of {address}: {reason}; the write may or may not have been applied, read to find out"
             )),
         }
     }
 }
 
-enum Failure {
+enum RequestFailure {
     /// Nothing was sent.
     Unsent(String),
     /// The request was sent, but there is no complete response.

@@ -106,7 +106,8 @@ impl Keeper {
         let until = lease.until.unwrap_or(sent + options.ttl);
         let (tell, standing) = watch::channel(Standing::Held { until, trouble: None });
         let leased = lease.until.is_some();
-        let renewer = Renewer { http: http.clone(), session: session.to_string(), ttl: options.ttl, leased, tell };
+        let renewer =
+            SessionRenewer { http: http.clone(), session: session.to_string(), ttl: options.ttl, leased, tell };
         let task = http.world().spawn(renewer.run(sent, until));
         Ok(Keeper { http, session, leased, standing, task })
     }
@@ -187,7 +188,7 @@ impl Drop for Keeper {
 /// The reason if the agent did nothing wrong.
 const WAS_PAUSED: &str = "this process did not run for a while";
 
-struct Renewer {
+struct SessionRenewer {
     http: Arc<Http>,
     session: String,
     ttl: Duration,
@@ -195,7 +196,7 @@ struct Renewer {
     tell: watch::Sender<Standing>,
 }
 
-impl Renewer {
+impl SessionRenewer {
     async fn run(self, sent: Instant, until: Instant) {
         let loss = self.renew(sent, until).await;
         self.tell.send_replace(Standing::Lost(loss));

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::cause::Cause;
+use super::cause::FailureCause;
 use super::contend::Contest;
 use super::http::Http;
 use super::keeper::{Keeper, KeeperOptions, Loss};
@@ -93,7 +93,7 @@ impl Lock {
 
     /// Locks the key for a session. It is safe to repeat this. One connection serves all steps and then the guard,
     /// because the other waiters of this host can have all that the agent allows.
-    async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<(Held, Http)>> {
+    async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<(HeldLock, Http)>> {
         let mut http = self.http.another();
         self.look(&http, contest).await?;
         loop {
@@ -112,13 +112,13 @@ impl Lock {
     }
 
     /// Writes the value and Consul's flags into a granted key. Returns `None` if the session has lost the key since.
-    async fn mark(&self, http: &Http, session: Uuid, fence: u64, contest: &Contest<'_>) -> Result<Option<Held>> {
+    async fn mark(&self, http: &Http, session: Uuid, fence: u64, contest: &Contest<'_>) -> Result<Option<HeldLock>> {
         loop {
             let pair = self.look(http, contest).await?;
             let Some(pair) = pair.filter(|pair| pair.session == Some(session.to_string())) else { return Ok(None) };
             let value = self.value.clone().unwrap_or_else(|| pair.value.clone());
             if pair.flags == LOCK_FLAGS && value == pair.value {
-                return Ok(Some(Held { fence: Some(fence) }));
+                return Ok(Some(HeldLock { fence: Some(fence) }));
             }
             // Another client can write data into the key at this moment. This write must not replace data that nobody
             // has checked.
@@ -126,7 +126,7 @@ impl Lock {
             let options = PutOptions { flags: LOCK_FLAGS, when, under, ..PutOptions::default() };
             let put = || async { http.kv_put(&self.key, value.clone(), &options).await.map_err(final_at_quota) };
             if persist(self.http.world(), contest.last_try(), put).await? {
-                return Ok(Some(Held { fence: Some(fence) }));
+                return Ok(Some(HeldLock { fence: Some(fence) }));
             }
         }
     }
@@ -156,7 +156,7 @@ impl Lock {
     }
 
     /// Waits until the key is free and then tries to lock it, as Consul's clients do.
-    async fn take_by_recipe(&self, http: &Http, session: Uuid, contest: &Contest<'_>) -> Result<Option<Held>> {
+    async fn take_by_recipe(&self, http: &Http, session: Uuid, contest: &Contest<'_>) -> Result<Option<HeldLock>> {
         let mut index = 0;
         loop {
             let wait = contest.left().clamp(SHORTEST_WAIT, limits::LOCK_TURN);
@@ -176,7 +176,7 @@ impl Lock {
                 let options = PutOptions { flags: LOCK_FLAGS, when, ..PutOptions::default() };
                 index = 0;
                 match http.kv_put_fenced(&self.key, value, &options).await {
-                    Ok((true, fence)) => return Ok(Some(Held { fence })),
+                    Ok((true, fence)) => return Ok(Some(HeldLock { fence })),
                     // A lock-delay runs, or another client was faster. Nothing tells when a delay ends.
                     Ok((false, _)) => self.http.world().sleep(limits::LOCK_RETRY.min(contest.left())).await,
                     Err(error) => contest.wait_out(error).await?,
@@ -205,10 +205,14 @@ impl Lock {
 
 /// A holder that repeated its write until the quota has room would keep the lock from all others.
 fn final_at_quota(error: Error) -> Error {
-    if Cause::of(&error) == Some(Cause::QuotaExceeded) { Error::Request(error.to_string()) } else { error }
+    if FailureCause::of(&error) == Some(FailureCause::QuotaExceeded) {
+        Error::Request(error.to_string())
+    } else {
+        error
+    }
 }
 
-struct Held {
+struct HeldLock {
     fence: Option<u64>,
 }
 

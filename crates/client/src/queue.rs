@@ -95,7 +95,7 @@ impl Http {
 }
 
 /// The end of one request in the queue.
-struct Outcome {
+struct QueueRequestOutcome {
     turn: Result<Turn>,
     http: Http,
 }
@@ -108,7 +108,7 @@ pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest:
     let world = contest.http.world();
     let ask = |http: Http| {
         let wait = contest.left().min(2 * LOCK_TURN);
-        let request = async move { Outcome { turn: http.lock_queue(key, session, wait).await, http } };
+        let request = async move { QueueRequestOutcome { turn: http.lock_queue(key, session, wait).await, http } };
         (Box::pin(request), (wait > LOCK_TURN).then(|| world.clock.now() + LOCK_TURN))
     };
     let (mut request, mut due) = ask(http);
@@ -131,7 +131,7 @@ pub(super) async fn wait_in_queue(http: Http, key: &str, session: Uuid, contest:
                 },
             }
         }
-        let Some(Outcome { turn, http }) = outcome else { continue };
+        let Some(QueueRequestOutcome { turn, http }) = outcome else { continue };
         match turn {
             // A server can end a wait early (G6).
             Ok(Turn::Held) if !contest.left().is_zero() => {}

@@ -48,7 +48,7 @@ struct Places {
 /// The value of PREFIX/.lock.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Holders {
+struct SemaphoreHolders {
     limit: usize,
     #[serde(deserialize_with = "map_or_null")]
     holders: BTreeMap<String, bool>,
@@ -61,7 +61,7 @@ fn map_or_null<'de, D: serde::Deserializer<'de>>(input: D) -> std::result::Resul
 /// The current state of a semaphore.
 struct SemaphoreState {
     /// Without holders whose sessions are gone.
-    holders: Holders,
+    holders: SemaphoreHolders,
     /// The ModifyIndex of PREFIX/.lock, or 0.
     modified: u64,
     /// The sessions that hold their own key.
@@ -219,7 +219,7 @@ impl Places {
     fn read(&self, pairs: &[Pair]) -> Result<SemaphoreState> {
         let lock = self.key(LOCK);
         let pair = pairs.iter().find(|pair| pair.key == lock);
-        let mut holders = pair.map_or_else(|| Ok(Holders::default()), |pair| self.decode(pair))?;
+        let mut holders = pair.map_or_else(|| Ok(SemaphoreHolders::default()), |pair| self.decode(pair))?;
         holders.limit = self.limit;
         let holds = |pair: &&Pair| pair.session.as_ref().is_some_and(|session| pair.key == self.key(session));
         let contenders: Vec<String> = pairs.iter().filter(holds).filter_map(|pair| pair.session.clone()).collect();
@@ -227,7 +227,7 @@ impl Places {
         Ok(SemaphoreState { holders, modified: pair.map_or(0, |pair| pair.modify_index), contenders })
     }
 
-    fn decode(&self, pair: &Pair) -> Result<Holders> {
+    fn decode(&self, pair: &Pair) -> Result<SemaphoreHolders> {
         let wrong = |what: String| Error::Request(format!("{} {what}", pair.key));
         match pair.flags {
             SEMAPHORE_FLAGS => {}
@@ -240,9 +240,9 @@ impl Places {
             }
         }
         if pair.value.is_empty() {
-            return Ok(Holders::default());
+            return Ok(SemaphoreHolders::default());
         }
-        let holders: Holders =
+        let holders: SemaphoreHolders =
             serde_json::from_slice(&pair.value).map_err(|e| wrong(format!("does not say who holds it: {e}")))?;
         if holders.limit != self.limit {
             let (theirs, ours) = (holders.limit, self.limit);
@@ -253,7 +253,7 @@ impl Places {
         Ok(holders)
     }
 
-    async fn write(&self, holders: &Holders, modified: u64) -> Result<bool> {
+    async fn write(&self, holders: &SemaphoreHolders, modified: u64) -> Result<bool> {
         let value = serde_json::to_vec(holders).map_err(|e| Error::Bug(format!("a map has no JSON: {e}")))?;
         let options = PutOptions { flags: SEMAPHORE_FLAGS, when: When::Unchanged(modified), ..PutOptions::default() };
         self.http.kv_put(&self.key(LOCK), value.into(), &options).await

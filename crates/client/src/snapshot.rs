@@ -83,7 +83,7 @@ impl Http {
     async fn upload_to(&self, path: Path, size: u64) -> Result<Upload> {
         let (sender, pieces) = mpsc::channel(1);
         let request = Request::new(Method::PUT, path.into());
-        let reply = Box::pin(self.upload(&request, Pieces { pieces, left: size }).await?);
+        let reply = Box::pin(self.upload(&request, UploadBody { pieces, left: size }).await?);
         let (world, address) = (self.world().clone(), self.address().clone());
         Ok(Upload { world, address, pieces: sender, left: size, reply: Some(reply) })
     }
@@ -220,12 +220,12 @@ fn ended() -> Error {
 }
 
 /// The body of an [`Upload`]. hyper ends the connection if it is shorter than its size.
-pub(super) struct Pieces {
+pub(super) struct UploadBody {
     pieces: mpsc::Receiver<Bytes>,
     left: u64,
 }
 
-impl Body for Pieces {
+impl Body for UploadBody {
     type Data = Bytes;
     type Error = Infallible;
 

@@ -115,27 +115,27 @@ pub enum Action {
 /// A stream on one connection.
 #[derive(Debug)]
 pub struct EventStream {
-    source: Source,
+    source: EventSource,
     /// The index that the stream started from, and later that of the last record.
     index: u64,
 }
 
 #[derive(Debug)]
-enum Source {
-    Body(Box<Connection>),
+enum EventSource {
+    Body(Box<StreamConnection>),
     /// The server has no changes that old. This is the only record.
     Refused(Record),
     Ended,
 }
 
-struct Connection {
+struct StreamConnection {
     world: World,
     address: Address,
     body: Incoming,
     lines: Lines,
 }
 
-impl std::fmt::Debug for Connection {
+impl std::fmt::Debug for StreamConnection {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Connection({})", self.address)
     }
@@ -164,7 +164,10 @@ impl Http {
                 let Some(index) = begins else { return Err(no_stream(self.address(), "no index")) };
                 let (world, address) = (self.world().clone(), self.address().clone());
                 let lines = Lines::new(limits::STREAM_LINE);
-                Ok(EventStream { source: Source::Body(Box::new(Connection { world, address, body, lines })), index })
+                Ok(EventStream {
+                    source: EventSource::Body(Box::new(StreamConnection { world, address, body, lines })),
+                    index,
+                })
             }
             Opened::Reply(reply) => self.refused(options, &reply),
         }
@@ -175,7 +178,7 @@ impl Http {
             (StatusCode::GONE, Some(oldest), Some(index)) => {
                 let line = format!(r#"{{"Type":"gone","Index":{index},"Oldest":{oldest}}}"#);
                 let record = Record { line: line.into(), event: Event::Gone { index, oldest } };
-                Ok(EventStream { source: Source::Refused(record), index })
+                Ok(EventStream { source: EventSource::Refused(record), index })
             }
             (StatusCode::NOT_FOUND, ..) => Err(no_stream(self.address(), "404")),
             _ => Err(reply.error(self.address())),
@@ -214,10 +217,10 @@ impl EventStream {
     /// [`limits::STREAM_LINE`]. `Request` if a record is invalid. No records follow an error.
     pub async fn next(&mut self) -> Result<Option<Record>> {
         let line = match &mut self.source {
-            Source::Body(connection) => connection.line().await,
-            Source::Ended => return Ok(None),
-            Source::Refused(_) => {
-                let Source::Refused(record) = std::mem::replace(&mut self.source, Source::Ended) else {
+            EventSource::Body(connection) => connection.line().await,
+            EventSource::Ended => return Ok(None),
+            EventSource::Refused(_) => {
+                let EventSource::Refused(record) = std::mem::replace(&mut self.source, EventSource::Ended) else {
                     return Ok(None);
                 };
                 return Ok(Some(record));
@@ -225,7 +228,7 @@ impl EventStream {
         };
         let record = line.and_then(|line| line.map(|line| self.record(line)).transpose());
         if !matches!(&record, Ok(Some(Record { event: Event::Changes { .. } | Event::Bookmark { .. }, .. }))) {
-            self.source = Source::Ended;
+            self.source = EventSource::Ended;
         }
         record
     }
@@ -246,7 +249,7 @@ impl EventStream {
     }
 }
 
-impl Connection {
+impl StreamConnection {
     /// The next complete line.
     async fn line(&mut self) -> Result<Option<Bytes>> {
         let lost =

@@ -10,18 +10,18 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{FileType, World};
 
-pub(super) struct Token {
+pub(super) struct ReloadableToken {
     value: watch::Sender<Option<HeaderValue>>,
     file: Option<PathBuf>,
 }
 
-impl Token {
-    pub fn new(secret: Option<&str>) -> Result<Token> {
-        Ok(Token { value: watch::Sender::new(secret.map(header).transpose()?), file: None })
+impl ReloadableToken {
+    pub fn new(secret: Option<&str>) -> Result<ReloadableToken> {
+        Ok(ReloadableToken { value: watch::Sender::new(secret.map(header).transpose()?), file: None })
     }
 
-    pub fn with_file(&self, file: Option<PathBuf>) -> Token {
-        Token { value: watch::Sender::new(self.get()), file }
+    pub fn with_file(&self, file: Option<PathBuf>) -> ReloadableToken {
+        ReloadableToken { value: watch::Sender::new(self.get()), file }
     }
 
     pub fn get(&self) -> Option<HeaderValue> {

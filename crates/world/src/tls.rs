@@ -106,14 +106,14 @@ async fn verified(
     trust: &Trust,
     name: &ServerName<'static>,
 ) -> io::Result<ConfigBuilder<ClientConfig, WantsClientCert>> {
-    let builder = ClientConfig::builder_with_details(provider(), Time::of(world));
+    let builder = ClientConfig::builder_with_details(provider(), WorldTimeProvider::of(world));
     let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
     let trusting =
         |roots| Arc::new(verifier::OfServers { roots, hints: None, name: Some(mutual::Name::Exact(name.clone())) });
     Ok(builder.dangerous().with_custom_certificate_verifier(match trust {
         Trust::Authorities => trusting(world.net.authorities().await?),
         Trust::These(authorities) => trusting(authorities.clone()),
-        Trust::Anybody => Arc::new(Anybody(provider())),
+        Trust::Anybody => Arc::new(AcceptAnyCertificate(provider())),
     }))
 }
 
@@ -142,21 +142,21 @@ fn fast_provider() -> Arc<CryptoProvider> {
 }
 
 /// Checks the validity of certificates with the world's clock.
-struct Time(Arc<dyn Clock>);
+struct WorldTimeProvider(Arc<dyn Clock>);
 
-impl Time {
-    fn of(world: &World) -> Arc<Time> {
-        Arc::new(Time(world.clock.clone()))
+impl WorldTimeProvider {
+    fn of(world: &World) -> Arc<WorldTimeProvider> {
+        Arc::new(WorldTimeProvider(world.clock.clone()))
     }
 }
 
-impl fmt::Debug for Time {
+impl fmt::Debug for WorldTimeProvider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Time")
     }
 }
 
-impl TimeProvider for Time {
+impl TimeProvider for WorldTimeProvider {
     fn current_time(&self) -> Option<UnixTime> {
         Some(UnixTime::since_unix_epoch(Duration::from_millis(self.0.wall().0)))
     }
@@ -165,9 +165,9 @@ impl TimeProvider for Time {
 /// Accepts every certificate. Signatures are not checked either, because an attacker in the middle would sign with his
 /// own key.
 #[derive(Debug)]
-struct Anybody(Arc<CryptoProvider>);
+struct AcceptAnyCertificate(Arc<CryptoProvider>);
 
-impl ServerCertVerifier for Anybody {
+impl ServerCertVerifier for AcceptAnyCertificate {
     fn verify_server_cert(
         &self,
         _server: &CertificateDer<'_>,

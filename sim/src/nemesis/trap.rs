@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use quorate_base::probe::Probe;
+use quorate_base::probe::CoverageProbe;
 
 use super::{Fault, Kind};
 use crate::rng::Rng;
@@ -25,7 +25,7 @@ const LONGEST: Duration = Duration::from_secs(4);
 /// What happens to the next node that passes one of some probes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trap {
-    pub probes: Vec<&'static Probe>,
+    pub probes: Vec<&'static CoverageProbe>,
     /// A power failure, a crash, a partition, a pause, or a sync that takes the whole `duration`.
     pub effect: Kind,
     /// The calm phase ends it in any case.
@@ -35,7 +35,7 @@ pub struct Trap {
 impl Trap {
     pub(super) fn draw(rng: &mut Rng) -> Self {
         // Each probe draws for itself, so a new one changes few seeds.
-        let (stream, mut probes) = (rng.u64(), Probe::all());
+        let (stream, mut probes) = (rng.u64(), CoverageProbe::all());
         probes.retain(|probe| Rng::named(stream, probe.name).chance(PROBES_PER_MILLE));
         let effect = *rng.pick(&[Kind::Power, Kind::Power, Kind::Kill, Kind::Partition, Kind::Pause]);
         let duration = if rng.chance(LASTING_PER_MILLE) { Duration::MAX } else { rng.within(LONGEST) };
@@ -44,7 +44,7 @@ impl Trap {
 
     /// A crash in the middle of an operator's procedure, at some probes of the modules whose paths have this word.
     pub fn in_procedure(word: &str, rng: &mut Rng) -> Self {
-        let mut probes = Probe::all();
+        let mut probes = CoverageProbe::all();
         probes.retain(|probe| probe.module.contains(word));
         assert!(!probes.is_empty(), "no module with probes has {word:?} in its path");
         probes.retain(|_| rng.chance(250));
@@ -53,7 +53,7 @@ impl Trap {
 
     /// Whether it springs at the `nth` pass of a probe in a run. It lets most passes of a frequent probe go by, because
     /// these would leave no trap for the rare ones.
-    pub fn springs(&self, probe: &Probe, nth: u64) -> bool {
+    pub fn springs(&self, probe: &CoverageProbe, nth: u64) -> bool {
         nth <= 16 && nth.is_power_of_two() && self.probes.contains(&probe)
     }
 

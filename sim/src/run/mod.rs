@@ -23,7 +23,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_base::probe::Probe;
+use quorate_base::probe::CoverageProbe;
 use quorate_model::readable;
 
 use self::cluster::Happening;
@@ -142,7 +142,7 @@ pub fn play<E: Engine>(
         E::enter(seed);
         trace::start(sink(), E::now);
         syscall::enter(seed);
-        Probe::observe(traps::observe);
+        CoverageProbe::observe(traps::observe);
         let outcome = E::run(scene);
         let trace = trace::finish();
         (outcome.map(|stage| report(stage, trace)), PANIC.take())

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use quorate::limits;
-use quorate_base::probe::Probe;
+use quorate_base::probe::CoverageProbe;
 
 use super::Scene;
 use crate::nemesis::{Fault, Kind, Planned, Trap};
@@ -139,7 +139,7 @@ pub fn slow_restores(scene: &mut Scene) {
 
 /// A trap that waits for the probe of this name.
 fn trap_at(name: &str, effect: Kind, duration: Duration) -> Fault {
-    let probes = Vec::from_iter(Probe::all().into_iter().filter(|probe| probe.name == name));
+    let probes = Vec::from_iter(CoverageProbe::all().into_iter().filter(|probe| probe.name == name));
     Fault { trap: Some(Trap { probes, effect, duration }), ..Fault::of(Kind::Trap, 0) }
 }
 

@@ -6,7 +6,7 @@
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use quorate_base::probe::Probe;
+use quorate_base::probe::CoverageProbe;
 
 use super::Machine;
 use crate::nemesis::Trap;
@@ -16,7 +16,7 @@ use crate::trace;
 /// A trap, with the probe and the place of the node that has sprung it.
 pub struct Sprung {
     pub trap: Trap,
-    pub probe: &'static Probe,
+    pub probe: &'static CoverageProbe,
     pub place: usize,
 }
 
@@ -45,7 +45,7 @@ pub fn clear() {
 }
 
 /// The running task has passed a probe.
-pub fn observe(probe: &'static Probe) {
+pub fn observe(probe: &'static CoverageProbe) {
     let nth = reached::passed(probe);
     TRAPS.with_borrow_mut(|Traps { nodes, set, sprung }| {
         if let Some(position) = set.iter().position(|trap| trap.springs(probe, nth))
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn a_trap_stops_the_first_node_that_passes_its_probe_and_no_other() {
-        let (wanted, other) = (Probe::all()[0], Probe::all()[1]);
+        let (wanted, other) = (CoverageProbe::all()[0], CoverageProbe::all()[1]);
         let nodes = Vec::from(["n1", "n2"].map(|name| Machine::new(1, name, Limits::Real)));
         set(Trap { probes: vec![wanted], effect: Kind::Kill, duration: Duration::ZERO }, nodes.clone());
         for (host, probe) in [("n1", other), ("c1", wanted), ("n2", wanted), ("n1", wanted), ("n1", wanted)] {

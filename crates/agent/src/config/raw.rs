@@ -14,7 +14,7 @@ use crate::api::definition::{CheckDefinition, WatchDefinition};
 use crate::api::sidecar::Registration;
 use crate::api::weak;
 use crate::error::{Error, Result};
-use crate::hcl::{self, Node};
+use crate::hcl::{self, HclNode};
 
 /// The format of a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,7 +74,7 @@ impl Layer {
         };
         let document = match format {
             // An empty file is valid in both formats.
-            _ if text.trim().is_empty() => Node::Object(Vec::new()),
+            _ if text.trim().is_empty() => HclNode::Object(Vec::new()),
             Format::Json => serde_json::from_str(&stripped).map_err(|e| wrong(format!("not JSON: {e}")))?,
             Format::Hcl => hcl::document(&stripped).map_err(|e| wrong(format!("not HCL: {e}")))?,
         };

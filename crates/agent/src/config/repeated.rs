@@ -6,7 +6,7 @@
 use serde_json::Value;
 
 use super::keys::{self, Fate, Kind};
-use crate::hcl::{self, Entry, Node};
+use crate::hcl::{self, HclEntry, HclNode};
 
 /// Fields of definitions whose keys the user chooses, in their normal form.
 const MAPS: [&str; 5] = ["config", "header", "meta", "sink", "taggedaddresses"];
@@ -33,7 +33,7 @@ impl Scope {
 }
 
 /// The tree of a source, and the paths of the scalars that it sets to different values.
-pub(super) fn combine(entries: &[Entry], json: bool) -> Result<(Value, Vec<String>), String> {
+pub(super) fn combine(entries: &[HclEntry], json: bool) -> Result<(Value, Vec<String>), String> {
     let mut combiner = Combiner { json, replaced: Vec::new() };
     let tree = combiner.object("", &[entries], Scope::Section)?;
     Ok((tree, combiner.replaced))
@@ -46,7 +46,7 @@ struct Combiner {
 
 impl Combiner {
     /// Merges blocks into one object.
-    fn object(&mut self, path: &str, blocks: &[&[Entry]], scope: Scope) -> Result<Value, String> {
+    fn object(&mut self, path: &str, blocks: &[&[HclEntry]], scope: Scope) -> Result<Value, String> {
         let groups = hcl::group(blocks.iter().copied().flatten(), |key| scope.normalize(key));
         let combined = groups.into_iter().map(|(name, mut nodes)| {
             let path = if path.is_empty() { name.into() } else { format!("{path}.{name}") };
@@ -66,37 +66,37 @@ impl Combiner {
     }
 
     /// Combines the values of a key of the table. Unknown keys and wrong types are left for `Layer::check`.
-    fn setting(&mut self, path: &str, nodes: &[&Node]) -> Result<Value, String> {
-        let Some(key) = keys::find(path) else { return Ok(Node::combine(nodes)) };
+    fn setting(&mut self, path: &str, nodes: &[&HclNode]) -> Result<Value, String> {
+        let Some(key) = keys::find(path) else { return Ok(HclNode::combine(nodes)) };
         let elements = || nodes.iter().flat_map(|node| node.elements());
-        let blocks: Option<Vec<_>> = elements().map(Node::entries).collect();
+        let blocks: Option<Vec<_>> = elements().map(HclNode::entries).collect();
         match (key.kind, blocks) {
-            (Kind::Any, _) if key.fate != Fate::Used => Ok(Node::combine(nodes)),
+            (Kind::Any, _) if key.fate != Fate::Used => Ok(HclNode::combine(nodes)),
             (Kind::Any, _) if key.path == super::zookeeper::USERS => {
                 elements().map(|node| self.field(path, &[node], Scope::Fields)).collect()
             }
             (Kind::Section, Some(blocks)) => self.object(path, &blocks, Scope::Section),
             (Kind::Any, Some(blocks)) => self.object(path, &blocks, Scope::Fields),
             (Kind::Labels | Kind::Durations, Some(blocks)) => self.object(path, &blocks, Scope::Map),
-            (Kind::Texts, _) if nodes.len() > 1 => Ok(elements().map(Node::to_value).collect()),
+            (Kind::Texts, _) if nodes.len() > 1 => Ok(elements().map(HclNode::to_value).collect()),
             _ => self.field(path, nodes, Scope::Fields),
         }
     }
 
     /// Combines values by their shapes. `scope` is that of the objects among them.
-    fn field(&mut self, path: &str, nodes: &[&Node], scope: Scope) -> Result<Value, String> {
+    fn field(&mut self, path: &str, nodes: &[&HclNode], scope: Scope) -> Result<Value, String> {
         let elements = || nodes.iter().flat_map(|node| node.elements());
         let scalars = nodes.iter().filter(|node| node.scalar().is_some()).count();
         if scalars == nodes.len() {
             if nodes.windows(2).any(|pair| pair[0] != pair[1]) {
                 self.replaced.push(path.into());
             }
-            return Ok(Node::combine(nodes));
+            return Ok(HclNode::combine(nodes));
         }
         // Only HCL defines that such lists are appended. Two `args` would become a command that nobody has written.
         let ambiguous = self.json && elements().any(|node| node.scalar().is_some());
         match nodes {
-            [Node::Object(entries)] => self.object(path, &[entries], scope),
+            [HclNode::Object(entries)] => self.object(path, &[entries], scope),
             [_, _, ..] if scalars > 0 || ambiguous => {
                 Err(format!("{path}: is there several times, with values that cannot be combined: write it once"))
             }

@@ -92,7 +92,7 @@ pub fn measure(body: &[u8]) -> (usize, usize) {
 /// # Errors
 /// If the value does not fit the type.
 pub fn from_value<T: DeserializeOwned>(value: Value, unknown: Unknown) -> Result<T> {
-    T::deserialize(Reader { value, mode: Mode { unknown, is_weak: false } })
+    T::deserialize(ValueDeserializer { value, mode: DecodeMode { unknown, is_weak: false } })
 }
 
 /// The same, but takes a text for a list, and numbers and booleans in quotes.
@@ -100,7 +100,7 @@ pub fn from_value<T: DeserializeOwned>(value: Value, unknown: Unknown) -> Result
 /// # Errors
 /// If the value cannot be converted to the type.
 pub fn from_value_weakly<T: DeserializeOwned>(value: Value, unknown: Unknown) -> Result<T> {
-    T::deserialize(Reader { value, mode: Mode { unknown, is_weak: true } })
+    T::deserialize(ValueDeserializer { value, mode: DecodeMode { unknown, is_weak: true } })
 }
 
 /// A mistake in a body, and its place.
@@ -108,11 +108,11 @@ pub fn from_value_weakly<T: DeserializeOwned>(value: Value, unknown: Unknown) ->
 pub struct DecodeError {
     /// Such as `Service.Tags[2]`. Empty for the whole body.
     path: String,
-    wrong: Wrong,
+    wrong: DecodeErrorKind,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Wrong {
+enum DecodeErrorKind {
     /// Such as `must be a string, found 7`.
     Value(String),
     /// An unknown field, and the field that the client probably meant.
@@ -125,11 +125,11 @@ impl fmt::Display for DecodeError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let DecodeError { path, wrong } = self;
         match wrong {
-            Wrong::Value(text) if path.is_empty() => write!(f, "the body {text}"),
-            Wrong::Value(text) => write!(f, "{path} {text}"),
-            Wrong::Said(text) if path.is_empty() => f.write_str(text),
-            Wrong::Said(text) => write!(f, "{path}: {text}"),
-            Wrong::Field(name, meant) => {
+            DecodeErrorKind::Value(text) if path.is_empty() => write!(f, "the body {text}"),
+            DecodeErrorKind::Value(text) => write!(f, "{path} {text}"),
+            DecodeErrorKind::Said(text) if path.is_empty() => f.write_str(text),
+            DecodeErrorKind::Said(text) => write!(f, "{path}: {text}"),
+            DecodeErrorKind::Field(name, meant) => {
                 write!(f, "unknown field {name:?}")?;
                 if !path.is_empty() {
                     write!(f, " in {path}")?;
@@ -144,7 +144,7 @@ impl std::error::Error for DecodeError {}
 
 impl serde::de::Error for DecodeError {
     fn custom<T: fmt::Display>(text: T) -> Self {
-        Wrong::Said(text.to_string()).into()
+        DecodeErrorKind::Said(text.to_string()).into()
     }
 
     fn invalid_type(actual: Unexpected<'_>, expected: &dyn Expected) -> Self {
@@ -153,21 +153,21 @@ impl serde::de::Error for DecodeError {
             Unexpected::Map => "an object".into(),
             other => other.to_string(),
         };
-        Wrong::Value(format!("must be {expected}, found {actual}")).into()
+        DecodeErrorKind::Value(format!("must be {expected}, found {actual}")).into()
     }
 
     fn unknown_variant(actual: &str, variants: &'static [&'static str]) -> Self {
         let variants: Vec<&str> = variants.iter().copied().filter(|variant| !variant.is_empty()).collect();
-        Wrong::Value(format!("must be one of {}, found {actual:?}", variants.join(", "))).into()
+        DecodeErrorKind::Value(format!("must be one of {}, found {actual:?}", variants.join(", "))).into()
     }
 
     fn duplicate_field(field: &'static str) -> Self {
-        Wrong::Said(format!("{field} is there twice, under two names")).into()
+        DecodeErrorKind::Said(format!("{field} is there twice, under two names")).into()
     }
 }
 
-impl From<Wrong> for DecodeError {
-    fn from(wrong: Wrong) -> Self {
+impl From<DecodeErrorKind> for DecodeError {
+    fn from(wrong: DecodeErrorKind) -> Self {
         DecodeError { path: String::new(), wrong }
     }
 }
@@ -181,7 +181,7 @@ impl DecodeError {
             Value::String(text) if text.len() > MAX_QUOTED => "a long text".into(),
             other => other.to_string(),
         };
-        Wrong::Value(format!("must be {expected}, found {actual}")).into()
+        DecodeErrorKind::Value(format!("must be {expected}, found {actual}")).into()
     }
 
     /// Adds the name of the surrounding field.
@@ -219,25 +219,25 @@ pub fn says_nothing(value: &Value) -> bool {
 }
 
 #[derive(Clone, Copy)]
-struct Mode {
+struct DecodeMode {
     unknown: Unknown,
     is_weak: bool,
 }
 
-impl Mode {
+impl DecodeMode {
     fn convert(self, value: Value, convert: fn(Value) -> Value) -> Value {
         if self.is_weak { convert(value) } else { value }
     }
 }
 
-struct Reader {
+struct ValueDeserializer {
     value: Value,
-    mode: Mode,
+    mode: DecodeMode,
 }
 
 // These functions are not generic, so that all types share them.
-impl Reader {
-    fn known_fields(self, known: &'static [&'static str]) -> Result<Fields<&'static str>> {
+impl ValueDeserializer {
+    fn known_fields(self, known: &'static [&'static str]) -> Result<ObjectAccess<&'static str>> {
         let mut entries: Vec<(&'static str, Value)> = Vec::new();
         for (name, value) in object(self.value)? {
             match known.iter().find(|field| same_name(field, &name)) {
@@ -261,14 +261,14 @@ impl Reader {
                 }
                 None => {
                     let meant = nearest_of(&name, known.iter().copied());
-                    return Err(Wrong::Field(name, meant).into());
+                    return Err(DecodeErrorKind::Field(name, meant).into());
                 }
             }
         }
-        Ok(Fields::new(entries, self.mode))
+        Ok(ObjectAccess::new(entries, self.mode))
     }
 
-    fn entries(self) -> Result<Fields<String>> {
+    fn entries(self) -> Result<ObjectAccess<String>> {
         // HCL that was converted to JSON has each block in a list.
         let entries = match self.mode.convert(self.value, weak::map) {
             Value::Array(blocks) if !blocks.is_empty() && blocks.iter().all(Value::is_object) => {
@@ -276,7 +276,7 @@ impl Reader {
             }
             value => object(value)?.into_iter().collect(),
         };
-        Ok(Fields::new(entries, self.mode))
+        Ok(ObjectAccess::new(entries, self.mode))
     }
 }
 
@@ -294,7 +294,7 @@ macro_rules! whole_numbers {
     };
 }
 
-impl<'de> Deserializer<'de> for Reader {
+impl<'de> Deserializer<'de> for ValueDeserializer {
     type Error = DecodeError;
 
     /// For types that accept several kinds of values.
@@ -308,8 +308,8 @@ impl<'de> Deserializer<'de> for Reader {
                 (None, None) => visitor.visit_f64(number.as_f64().unwrap_or_default()),
             },
             Value::String(text) => visitor.visit_string(text),
-            Value::Array(list) => visitor.visit_seq(Elements::new(list, self.mode)),
-            Value::Object(fields) => visitor.visit_map(Fields::new(fields.into_iter().collect(), self.mode)),
+            Value::Array(list) => visitor.visit_seq(ListAccess::new(list, self.mode)),
+            Value::Object(fields) => visitor.visit_map(ObjectAccess::new(fields.into_iter().collect(), self.mode)),
         }
     }
 
@@ -363,8 +363,8 @@ impl<'de> Deserializer<'de> for Reader {
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value> {
         match self.mode.convert(self.value, weak::list) {
-            Value::Null => visitor.visit_seq(Elements::new(Vec::new(), self.mode)),
-            Value::Array(list) => visitor.visit_seq(Elements::new(list, self.mode)),
+            Value::Null => visitor.visit_seq(ListAccess::new(Vec::new(), self.mode)),
+            Value::Array(list) => visitor.visit_seq(ListAccess::new(list, self.mode)),
             other => Err(DecodeError::kind("a list", &other)),
         }
     }
@@ -396,20 +396,20 @@ fn object(value: Value) -> Result<Map<String, Value>> {
 }
 
 /// The fields of an object.
-struct Fields<N> {
+struct ObjectAccess<N> {
     entries: std::vec::IntoIter<(N, Value)>,
     /// The field whose name was read last.
     current: Option<(N, Value)>,
-    mode: Mode,
+    mode: DecodeMode,
 }
 
-impl<N> Fields<N> {
-    fn new(entries: Vec<(N, Value)>, mode: Mode) -> Self {
-        Fields { entries: entries.into_iter(), current: None, mode }
+impl<N> ObjectAccess<N> {
+    fn new(entries: Vec<(N, Value)>, mode: DecodeMode) -> Self {
+        ObjectAccess { entries: entries.into_iter(), current: None, mode }
     }
 }
 
-impl<'de, N: AsRef<str>> MapAccess<'de> for Fields<N> {
+impl<'de, N: AsRef<str>> MapAccess<'de> for ObjectAccess<N> {
     type Error = DecodeError;
 
     fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>> {
@@ -420,28 +420,28 @@ impl<'de, N: AsRef<str>> MapAccess<'de> for Fields<N> {
 
     fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value> {
         let (name, value) = self.current.take().ok_or_else(|| DecodeError::custom("a value without a name"))?;
-        let reader = Reader { value, mode: self.mode };
+        let reader = ValueDeserializer { value, mode: self.mode };
         seed.deserialize(reader).map_err(|error| error.within(name.as_ref()))
     }
 }
 
-struct Elements {
+struct ListAccess {
     list: std::iter::Enumerate<std::vec::IntoIter<Value>>,
-    mode: Mode,
+    mode: DecodeMode,
 }
 
-impl Elements {
-    fn new(list: Vec<Value>, mode: Mode) -> Self {
-        Elements { list: list.into_iter().enumerate(), mode }
+impl ListAccess {
+    fn new(list: Vec<Value>, mode: DecodeMode) -> Self {
+        ListAccess { list: list.into_iter().enumerate(), mode }
     }
 }
 
-impl<'de> SeqAccess<'de> for Elements {
+impl<'de> SeqAccess<'de> for ListAccess {
     type Error = DecodeError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
         let Some((place, value)) = self.list.next() else { return Ok(None) };
-        let reader = Reader { value, mode: self.mode };
+        let reader = ValueDeserializer { value, mode: self.mode };
         seed.deserialize(reader).map(Some).map_err(|error| error.within(&format!("[{place}]")))
     }
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::meter::Measured;
+use crate::meter::MeterSummary;
 
 pub const PROMETHEUS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -30,7 +30,7 @@ pub enum Figure {
     /// A value that only rises while the node runs.
     Counter(u64),
     /// How often something happened, and how long it took in total.
-    Time(Measured),
+    Time(MeterSummary),
 }
 
 impl Family {
@@ -47,18 +47,18 @@ pub struct Metrics<'a> {
     /// When the metrics were read.
     timestamp: String,
     /// Values that can rise and fall.
-    gauges: Vec<Gauge<'a>>,
+    gauges: Vec<GaugeJson<'a>>,
     /// Always empty, as in Consul.
     points: [(); 0],
     /// Values that only rise.
-    counters: Vec<Sampled<'a>>,
+    counters: Vec<SampledMetricJson<'a>>,
     /// Timers.
-    samples: Vec<Sampled<'a>>,
+    samples: Vec<SampledMetricJson<'a>>,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Gauge<'a> {
+struct GaugeJson<'a> {
     name: &'a str,
     /// The current value.
     value: f64,
@@ -69,7 +69,7 @@ struct Gauge<'a> {
 /// Consul's figures are about the last ten seconds. These are about the whole time since the node started.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Sampled<'a> {
+struct SampledMetricJson<'a> {
     name: &'a str,
     /// The number of events.
     count: u64,
@@ -86,13 +86,18 @@ impl<'a> Metrics<'a> {
         for Family { name, figures, .. } in families {
             for (labels, figure) in figures {
                 match figure {
-                    Figure::Gauge(number) => metrics.gauges.push(Gauge { name, value: *number as f64, labels }),
-                    Figure::Age(age) => metrics.gauges.push(Gauge { name, value: age.as_secs_f64(), labels }),
+                    Figure::Gauge(number) => metrics.gauges.push(GaugeJson { name, value: *number as f64, labels }),
+                    Figure::Age(age) => metrics.gauges.push(GaugeJson { name, value: age.as_secs_f64(), labels }),
                     Figure::Counter(number) => {
-                        metrics.counters.push(Sampled { name, count: *number, sum: *number as f64, labels });
+                        metrics.counters.push(SampledMetricJson { name, count: *number, sum: *number as f64, labels });
                     }
-                    Figure::Time(Measured { times, took }) => {
-                        metrics.samples.push(Sampled { name, count: *times, sum: took.as_secs_f64(), labels });
+                    Figure::Time(MeterSummary { times, took }) => {
+                        metrics.samples.push(SampledMetricJson {
+                            name,
+                            count: *times,
+                            sum: took.as_secs_f64(),
+                            labels,
+                        });
                     }
                 }
             }
@@ -107,7 +112,7 @@ mod tests {
 
     fn families() -> Vec<Family> {
         let labels = |path: &str| Labels::from([("method", "GET".to_string()), ("path", path.to_string())]);
-        let time = Measured { times: 3, took: Duration::from_millis(1500) };
+        let time = MeterSummary { times: 3, took: Duration::from_millis(1500) };
         vec![
             Family::one("keys", "Keys.", Figure::Gauge(7)),
             Family::one("silence", "Silence.", Figure::Age(Duration::from_millis(250))),

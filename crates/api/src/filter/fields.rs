@@ -1,9 +1,9 @@
 //! The fields that a filter can name, with Consul's names. As in Consul, indexes and the definitions of checks are not
 //! among them.
 
-use super::grammar::{Match, Word};
-use super::mistake::Mistake;
-use super::selected::{Selected, Test, inside};
+use super::grammar::{FieldMatch, FilterToken};
+use super::mistake::FilterSyntaxError;
+use super::selected::{Filterable, RowPredicate, inside};
 use crate::api::agent::{AgentService, Member};
 use crate::api::catalog::{
     CatalogService, Check, Connect, Node, Proxy, Service, ServiceAddress, ServiceEntry, Weights,
@@ -15,8 +15,8 @@ use crate::api::login::Claims;
 /// A name after the semicolon is a text that is always empty.
 macro_rules! fields {
     ($type:ty: $($name:ident $field:ident)* $(; $empty:ident)?) => {
-        impl Selected for $type {
-            fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        impl Filterable for $type {
+            fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
                 match path.split_first() {
                     $(Some((name, rest)) if name.text == stringify!($name) => {
                         inside(|row: &Self| &row.$field, rest, question)
@@ -78,8 +78,8 @@ fields!(CatalogService:
 
 fields!(Member: Name name Addr addr Port port Tags tags Status status);
 
-impl Selected for Claims {
-    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+impl Filterable for Claims {
+    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         match path.split_first() {
             Some((name, rest)) if name.text == "value" => claims(|all| &all.value, rest, question),
             Some((name, rest)) if name.text == "list" => claims(|all| &all.list, rest, question),
@@ -90,11 +90,11 @@ impl Selected for Claims {
 }
 
 /// A missing claim is not `in` its map, and reads as empty. Otherwise `!= ""` would select it.
-fn claims<T: Selected + Default>(
+fn claims<T: Filterable + Default>(
     kind: fn(&Claims) -> &std::collections::BTreeMap<String, T>,
-    path: &[Word],
-    question: &Match,
-) -> Result<Test<Claims>, Mistake> {
+    path: &[FilterToken],
+    question: &FieldMatch,
+) -> Result<RowPredicate<Claims>, FilterSyntaxError> {
     let Some((key, rest)) = path.split_first() else { return inside(kind, path, question) };
     let (key, test) = (key.text.clone(), T::test(rest, question)?);
     let missing = test(&T::default());

@@ -10,33 +10,33 @@ use winnow::prelude::*;
 use winnow::stream::{LocatingSlice, Stateful};
 use winnow::token::{none_of, one_of, rest, take, take_till, take_while};
 
-use super::mistake::Mistake;
+use super::mistake::FilterSyntaxError;
 use crate::limits;
 
 #[derive(Debug)]
-pub enum Expression {
+pub enum FilterExpression {
     /// At least one of these is true.
-    Any(Vec<Expression>),
+    Any(Vec<FilterExpression>),
     /// All of these are true.
-    All(Vec<Expression>),
-    Not(Box<Expression>),
-    Match(Match),
+    All(Vec<FilterExpression>),
+    Not(Box<FilterExpression>),
+    Match(FieldMatch),
 }
 
 /// A question about a field.
 #[derive(Debug, Clone)]
-pub struct Match {
+pub struct FieldMatch {
     /// The path to the field, such as `Service.Port`.
-    pub path: Vec<Word>,
-    pub relation: Relation,
+    pub path: Vec<FilterToken>,
+    pub relation: MatchOperator,
     /// Whether the opposite was asked.
     pub negated: bool,
     /// The value to compare with. Empty for `is empty`.
-    pub value: Word,
+    pub value: FilterToken,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Relation {
+pub enum MatchOperator {
     /// `==`
     Equal,
     /// `contains`, or `in` with the value in front.
@@ -49,21 +49,21 @@ pub enum Relation {
 
 /// A name or a value.
 #[derive(Debug, Clone, Default)]
-pub struct Word {
+pub struct FilterToken {
     /// Its position in the text, in bytes.
     pub at: usize,
     /// Without quotes.
     pub text: String,
 }
 
-type Input<'a> = Stateful<LocatingSlice<&'a str>, Seen>;
+type FilterInput<'a> = Stateful<LocatingSlice<&'a str>, FilterLimitCounters>;
 /// An error says what was expected.
-type Expected = ErrMode<ContextError<&'static str>>;
-type Parsed<T> = Result<T, Expected>;
+type ExpectedSyntax = ErrMode<ContextError<&'static str>>;
+type ParseResult<T> = Result<T, ExpectedSyntax>;
 
 /// Counts what has a limit.
 #[derive(Debug, Default)]
-struct Seen {
+struct FilterLimitCounters {
     depth: usize,
     patterns: usize,
 }
@@ -72,43 +72,46 @@ const OPERAND: &str = "a field, such as Node or Meta.zone";
 const VALUE: &str = "a value: a word, a number, or any text in \"…\" or `…`";
 const QUOTES: &str = "the end of the value: put it in quotes if it has more than letters, digits and _";
 
-pub fn parse(text: &str) -> Result<Expression, Mistake> {
+pub fn parse(text: &str) -> Result<FilterExpression, FilterSyntaxError> {
     let end = eof.context("and, or, or the end");
-    let input = Stateful { input: LocatingSlice::new(text), state: Seen::default() };
+    let input = Stateful { input: LocatingSlice::new(text), state: FilterLimitCounters::default() };
     delimited(multispace0, any, cut_err(end)).parse(input).map_err(|error| {
         let expected = error.inner().context().next().copied().unwrap_or(VALUE);
-        Mistake { at: error.offset(), said: format!("expected {expected}") }
+        FilterSyntaxError { at: error.offset(), said: format!("expected {expected}") }
     })
 }
 
-fn any(input: &mut Input<'_>) -> Parsed<Expression> {
-    separated(1.., all, word("or")).map(|parts| joined(parts, Expression::Any)).parse_next(input)
+fn any(input: &mut FilterInput<'_>) -> ParseResult<FilterExpression> {
+    separated(1.., all, word("or")).map(|parts| joined(parts, FilterExpression::Any)).parse_next(input)
 }
 
-fn all(input: &mut Input<'_>) -> Parsed<Expression> {
-    separated(1.., one, word("and")).map(|parts| joined(parts, Expression::All)).parse_next(input)
+fn all(input: &mut FilterInput<'_>) -> ParseResult<FilterExpression> {
+    separated(1.., one, word("and")).map(|parts| joined(parts, FilterExpression::All)).parse_next(input)
 }
 
-fn joined(mut parts: Vec<Expression>, join: fn(Vec<Expression>) -> Expression) -> Expression {
+fn joined(mut parts: Vec<FilterExpression>, join: fn(Vec<FilterExpression>) -> FilterExpression) -> FilterExpression {
     match parts.pop() {
         Some(only) if parts.is_empty() => only,
         last => join(parts.into_iter().chain(last).collect()),
     }
 }
 
-fn one(input: &mut Input<'_>) -> Parsed<Expression> {
+fn one(input: &mut FilterInput<'_>) -> ParseResult<FilterExpression> {
     if opt(word("not")).parse_next(input)?.is_some() {
-        return nested(one, input).map(|inner| Expression::Not(Box::new(inner)));
+        return nested(one, input).map(|inner| FilterExpression::Not(Box::new(inner)));
     }
     if opt(('(', multispace0)).parse_next(input)?.is_some() {
         let inner = nested(any, input)?;
         cut_err((')', multispace0)).context("and, or, or \")\"").parse_next(input)?;
         return Ok(inner);
     }
-    question(input).map(Expression::Match)
+    question(input).map(FilterExpression::Match)
 }
 
-fn nested(inner: fn(&mut Input<'_>) -> Parsed<Expression>, input: &mut Input<'_>) -> Parsed<Expression> {
+fn nested(
+    inner: fn(&mut FilterInput<'_>) -> ParseResult<FilterExpression>,
+    input: &mut FilterInput<'_>,
+) -> ParseResult<FilterExpression> {
     if input.state.depth == limits::FILTER_DEPTH {
         return cut_err(fail).context("fewer \"not\" and parentheses inside each other").parse_next(input);
     }
@@ -119,7 +122,7 @@ fn nested(inner: fn(&mut Input<'_>) -> Parsed<Expression>, input: &mut Input<'_>
 }
 
 /// `Port == 80`, or with the value first: `eu in Tags`.
-fn question(input: &mut Input<'_>) -> Parsed<Match> {
+fn question(input: &mut FilterInput<'_>) -> ParseResult<FieldMatch> {
     let value_alone = opt(alt((quoted, number))).parse_next(input)?;
     let names = match value_alone {
         Some(_) => Vec::new(),
@@ -127,12 +130,12 @@ fn question(input: &mut Input<'_>) -> Parsed<Match> {
     };
     if let Some(negated) = opt(negatable(word("in"))).parse_next(input)? {
         // Until here, a word at the beginning could be a field.
-        let value = value_alone.unwrap_or_else(|| Word {
+        let value = value_alone.unwrap_or_else(|| FilterToken {
             at: names.first().map_or(0, |name| name.at),
             text: names.iter().map(|name| name.text.as_str()).collect::<Vec<_>>().join("."),
         });
         let path = cut_err(path).context(OPERAND).parse_next(input)?;
-        return Ok(Match { path, relation: Relation::Contains, negated: negated.0, value });
+        return Ok(FieldMatch { path, relation: MatchOperator::Contains, negated: negated.0, value });
     }
     if value_alone.is_some() {
         return cut_err(fail).context("in or not in, as a value stands in front").parse_next(input);
@@ -140,43 +143,45 @@ fn question(input: &mut Input<'_>) -> Parsed<Match> {
     let (negated, relation) = cut_err(relation)
         .context("==, !=, contains, matches, in, is empty, or one of these words with not")
         .parse_next(input)?;
-    if relation == Relation::Matches {
+    if relation == MatchOperator::Matches {
         input.state.patterns += 1;
         if input.state.patterns > limits::FILTER_PATTERNS {
             return cut_err(fail).context("fewer patterns: a|b matches what a or b matches").parse_next(input);
         }
     }
     let value = match relation {
-        Relation::Empty => Word::default(),
+        MatchOperator::Empty => FilterToken::default(),
         _ => cut_err(alt((quoted, number, bare))).context(VALUE).parse_next(input)?,
     };
-    Ok(Match { path: names, relation, negated, value })
+    Ok(FieldMatch { path: names, relation, negated, value })
 }
 
-fn relation(input: &mut Input<'_>) -> Parsed<(bool, Relation)> {
-    let sign = |sign, negated| (sign, multispace0).value((negated, Relation::Equal));
-    let verb = alt((word("contains").value(Relation::Contains), word("matches").value(Relation::Matches)));
-    let empty = cut_err(negatable(word("empty").value(Relation::Empty))).context("empty or not empty");
+fn relation(input: &mut FilterInput<'_>) -> ParseResult<(bool, MatchOperator)> {
+    let sign = |sign, negated| (sign, multispace0).value((negated, MatchOperator::Equal));
+    let verb = alt((word("contains").value(MatchOperator::Contains), word("matches").value(MatchOperator::Matches)));
+    let empty = cut_err(negatable(word("empty").value(MatchOperator::Empty))).context("empty or not empty");
     alt((sign("==", false), sign("!=", true), preceded(word("is"), empty), negatable(verb))).parse_next(input)
 }
 
-fn negatable<'a, T>(verb: impl Parser<Input<'a>, T, Expected>) -> impl Parser<Input<'a>, (bool, T), Expected> {
+fn negatable<'a, T>(
+    verb: impl Parser<FilterInput<'a>, T, ExpectedSyntax>,
+) -> impl Parser<FilterInput<'a>, (bool, T), ExpectedSyntax> {
     (opt(word("not")).map(|not| not.is_some()), verb)
 }
 
 /// `Service.Meta["disk.kind"]`
-fn path(input: &mut Input<'_>) -> Parsed<Vec<Word>> {
+fn path(input: &mut FilterInput<'_>) -> ParseResult<Vec<FilterToken>> {
     let first = placed(name.map(String::from)).parse_next(input)?;
     let dotted = preceded('.', cut_err(placed(name.map(String::from))).context("the name of a field"));
     let key = cut_err(quoted).context("a key in quotes: [\"disk.kind\"]");
     let bracketed = delimited(('[', multispace0), key, cut_err(']').context("\"]\""));
     let mut path = vec![first];
-    path.extend(repeat(0.., alt((dotted, bracketed))).parse_next(input).map(|rest: Vec<Word>| rest)?);
+    path.extend(repeat(0.., alt((dotted, bracketed))).parse_next(input).map(|rest: Vec<FilterToken>| rest)?);
     multispace0.void().parse_next(input)?;
     Ok(path)
 }
 
-fn quoted(input: &mut Input<'_>) -> Parsed<Word> {
+fn quoted(input: &mut FilterInput<'_>) -> ParseResult<FilterToken> {
     let raw = delimited('`', take_till(0.., '`').map(String::from), cut_err('`').context("a closing `"));
     let escape = alt((
         one_of(['\\', '"', '/']),
@@ -193,20 +198,22 @@ fn quoted(input: &mut Input<'_>) -> Parsed<Word> {
     terminated(placed(alt((raw, text))), multispace0).parse_next(input)
 }
 
-fn number(input: &mut Input<'_>) -> Parsed<Word> {
+fn number(input: &mut FilterInput<'_>) -> ParseResult<FilterToken> {
     unquoted((opt('-'), digit1, opt(('.', digit1))).take()).parse_next(input)
 }
 
-fn bare(input: &mut Input<'_>) -> Parsed<Word> {
+fn bare(input: &mut FilterInput<'_>) -> ParseResult<FilterToken> {
     unquoted(separated::<_, _, (), _, _, _, _>(1.., name, '.').take()).parse_next(input)
 }
 
-fn unquoted<'a>(text: impl Parser<Input<'a>, &'a str, Expected>) -> impl Parser<Input<'a>, Word, Expected> {
+fn unquoted<'a>(
+    text: impl Parser<FilterInput<'a>, &'a str, ExpectedSyntax>,
+) -> impl Parser<FilterInput<'a>, FilterToken, ExpectedSyntax> {
     let end = cut_err(not(none_of([' ', '\t', '\r', '\n', ')']))).context(QUOTES);
     terminated(placed(text.map(String::from)), (end, multispace0))
 }
 
-fn name<'a>(input: &mut Input<'a>) -> Parsed<&'a str> {
+fn name<'a>(input: &mut FilterInput<'a>) -> ParseResult<&'a str> {
     (one_of(|c: char| c.is_ascii_alphabetic()), take_while(0.., in_name)).take().parse_next(input)
 }
 
@@ -214,10 +221,12 @@ fn in_name(c: char) -> bool {
     c.is_ascii_alphanumeric() || c == '_'
 }
 
-fn word<'a>(word: &'static str) -> impl Parser<Input<'a>, (), Expected> {
+fn word<'a>(word: &'static str) -> impl Parser<FilterInput<'a>, (), ExpectedSyntax> {
     (word, peek(not(one_of(in_name))), multispace0).void()
 }
 
-fn placed<'a>(text: impl Parser<Input<'a>, String, Expected>) -> impl Parser<Input<'a>, Word, Expected> {
-    text.with_span().map(|(text, span)| Word { at: span.start, text })
+fn placed<'a>(
+    text: impl Parser<FilterInput<'a>, String, ExpectedSyntax>,
+) -> impl Parser<FilterInput<'a>, FilterToken, ExpectedSyntax> {
+    text.with_span().map(|(text, span)| FilterToken { at: span.start, text })
 }

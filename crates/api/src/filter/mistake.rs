@@ -15,14 +15,14 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 #[derive(Debug)]
-pub struct Mistake {
+pub struct FilterSyntaxError {
     /// In bytes.
     pub at: usize,
     /// The cause and the cure.
     pub said: String,
 }
 
-impl Mistake {
+impl FilterSyntaxError {
     /// The number of characters of the filter that an error quotes.
     const QUOTED: usize = 24;
 

@@ -19,14 +19,14 @@ mod tests;
 use crate::limits;
 use crate::pattern::Pattern;
 pub use mistake::Error;
-pub use selected::Selected;
-use selected::Test;
+pub use selected::Filterable;
+use selected::RowPredicate;
 
-/// What an implementation of [`Selected`] in another crate needs.
+/// What an implementation of [`Filterable`] in another crate needs.
 pub mod implement {
-    pub use super::grammar::{Match, Word};
-    pub use super::mistake::Mistake;
-    pub use super::selected::{Test, inside};
+    pub use super::grammar::{FieldMatch, FilterToken};
+    pub use super::mistake::FilterSyntaxError;
+    pub use super::selected::{RowPredicate, inside};
 }
 
 /// What parsing takes for each byte of a filter, beside its patterns.
@@ -36,12 +36,13 @@ const WORD_BYTES: usize = 64;
 
 pub struct Filter<T> {
     /// `None` selects all rows.
-    test: Option<Test<T>>,
+    test: Option<RowPredicate<T>>,
 }
 
 /// The fields that a filter names, such as `Meta.zone`. None if it is invalid.
 pub fn paths(text: &str) -> Vec<String> {
-    let path = |comparison: grammar::Match| Vec::from_iter(comparison.path.into_iter().map(|word| word.text)).join(".");
+    let path =
+        |comparison: grammar::FieldMatch| Vec::from_iter(comparison.path.into_iter().map(|word| word.text)).join(".");
     comparisons(grammar::parse(text).ok()).into_iter().map(path).collect()
 }
 
@@ -59,21 +60,21 @@ pub fn memory(text: &str) -> usize {
     words * WORD_BYTES + 2 * text.len() + patterns.sum::<usize>()
 }
 
-fn comparisons(root: Option<grammar::Expression>) -> Vec<grammar::Match> {
+fn comparisons(root: Option<grammar::FilterExpression>) -> Vec<grammar::FieldMatch> {
     let mut left = Vec::from_iter(root);
     let mut comparisons = Vec::new();
     while let Some(expression) = left.pop() {
         match expression {
-            grammar::Expression::Any(parts) | grammar::Expression::All(parts) => left.extend(parts),
-            grammar::Expression::Not(inner) => left.push(*inner),
-            grammar::Expression::Match(comparison) => comparisons.push(comparison),
+            grammar::FilterExpression::Any(parts) | grammar::FilterExpression::All(parts) => left.extend(parts),
+            grammar::FilterExpression::Not(inner) => left.push(*inner),
+            grammar::FilterExpression::Match(comparison) => comparisons.push(comparison),
         }
     }
     comparisons
 }
 
-fn patterns(comparisons: &[grammar::Match]) -> impl Iterator<Item = &str> {
-    comparisons.iter().filter(|it| it.relation == grammar::Relation::Matches).map(|it| it.value.text.as_str())
+fn patterns(comparisons: &[grammar::FieldMatch]) -> impl Iterator<Item = &str> {
+    comparisons.iter().filter(|it| it.relation == grammar::MatchOperator::Matches).map(|it| it.value.text.as_str())
 }
 
 /// Checks a filter without its fields, for rows of any type.
@@ -81,14 +82,14 @@ pub(crate) fn check_syntax(text: &str) -> Result<(), Error> {
     if text.is_empty() { Ok(()) } else { expression(text).map(drop) }
 }
 
-fn expression(text: &str) -> Result<grammar::Expression, Error> {
+fn expression(text: &str) -> Result<grammar::FilterExpression, Error> {
     if text.len() > limits::FILTER_TEXT {
         return Err(Error(format!("Invalid filter: {} bytes, and {} are allowed", text.len(), limits::FILTER_TEXT)));
     }
     grammar::parse(text).map_err(|mistake| mistake.to_error(text))
 }
 
-impl<T: Selected> Filter<T> {
+impl<T: Filterable> Filter<T> {
     /// Reads a filter. An empty text selects all rows.
     ///
     /// # Errors
@@ -103,7 +104,7 @@ impl<T: Selected> Filter<T> {
 
     /// Drops `guard` together with the filter, such as the permit for its memory.
     pub fn holding(self, guard: impl Send + Sync + 'static) -> Self {
-        let hold = |test: Test<T>| -> Test<T> {
+        let hold = |test: RowPredicate<T>| -> RowPredicate<T> {
             Box::new(move |row| {
                 let _held = &guard;
                 test(row)

@@ -4,7 +4,7 @@ use proptest::prelude::*;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Filter, Selected};
+use super::{Filter, Filterable};
 use crate::api::agent::Member;
 use crate::api::catalog::{CatalogService, Check, Node, Service, ServiceEntry};
 use crate::limits;
@@ -80,7 +80,7 @@ impl goldenscript::Runner for Asked {
     }
 }
 
-fn wanted<T: Selected + DeserializeOwned>(text: &str, rows: Value, name: impl Fn(&T) -> String) -> String {
+fn wanted<T: Filterable + DeserializeOwned>(text: &str, rows: Value, name: impl Fn(&T) -> String) -> String {
     let rows: Vec<T> = serde_json::from_value(rows).unwrap();
     match Filter::parse(text) {
         Ok(filter) => {

@@ -10,14 +10,14 @@ use regex_syntax::hir::{Class, Hir, HirKind, Look, Repetition};
 use crate::steps;
 
 /// An instruction, and its slots in the lists of a search.
-const INSTRUCTION_BYTES: usize = size_of::<Instruction>() + 17;
+const INSTRUCTION_BYTES: usize = size_of::<PatternInstruction>() + 17;
 /// What an empty pattern takes.
 const HEADER_BYTES: usize = 256;
 
 /// A compiled pattern whose memory is known. A search takes at most one step for each instruction and character.
 pub struct Pattern {
     /// The position after the last one is the match.
-    instructions: Vec<Instruction>,
+    instructions: Vec<PatternInstruction>,
     /// Sorted ranges, with both ends.
     classes: Vec<Box<[(char, char)]>>,
     is_anchored: bool,
@@ -26,7 +26,7 @@ pub struct Pattern {
 
 /// Targets are relative, so that a repetition is a plain copy.
 #[derive(Clone, Copy)]
-enum Instruction {
+enum PatternInstruction {
     Char(char),
     Class(u32),
     Look(Look),
@@ -44,7 +44,7 @@ impl Pattern {
         let tree = tree.map_err(|error| Error::Syntax(error.to_string()))?;
         let is_anchored = tree.properties().look_set_prefix().contains(Look::Start);
         let pattern = Pattern { instructions: Vec::new(), classes: Vec::new(), is_anchored, memory: HEADER_BYTES };
-        let mut compiler = Compiler { pattern, limit: limit.min(i32::MAX as usize) };
+        let mut compiler = PatternCompiler { pattern, limit: limit.min(i32::MAX as usize) };
         compiler.emit(&tree)?;
         compiler.pattern.instructions.shrink_to_fit();
         Ok(compiler.pattern)
@@ -73,7 +73,7 @@ impl Pattern {
 
     /// `goes_on` gets the steps so far after each character.
     fn search_while(&self, text: &str, mut goes_on: impl FnMut(usize) -> bool) -> Option<(bool, usize)> {
-        let mut states = States { list: Vec::new(), bits: vec![0; self.instructions.len() / 64 + 1] };
+        let mut states = NfaStateSet { list: Vec::new(), bits: vec![0; self.instructions.len() / 64 + 1] };
         let mut advanced = Vec::<u32>::new();
         let mut steps = states.bits.len() / 16;
         let mut before = None;
@@ -87,16 +87,16 @@ impl Pattern {
                 visited += 1;
                 match self.instructions.get(state as usize) {
                     None => return Some((true, steps + visited)),
-                    Some(&Instruction::Char(wanted)) if after == Some(wanted) => advanced.push(state + 1),
-                    Some(&Instruction::Class(class)) if after.is_some_and(|it| self.contains(class, it)) => {
+                    Some(&PatternInstruction::Char(wanted)) if after == Some(wanted) => advanced.push(state + 1),
+                    Some(&PatternInstruction::Class(class)) if after.is_some_and(|it| self.contains(class, it)) => {
                         advanced.push(state + 1);
                     }
-                    Some(&Instruction::Look(look)) if holds(look, before, after) => states.insert(state + 1),
-                    Some(&Instruction::Fork(offset)) => {
+                    Some(&PatternInstruction::Look(look)) if holds(look, before, after) => states.insert(state + 1),
+                    Some(&PatternInstruction::Fork(offset)) => {
                         states.insert(state + 1);
                         states.insert(state.wrapping_add_signed(offset));
                     }
-                    Some(&Instruction::Jump(offset)) => states.insert(state.wrapping_add_signed(offset)),
+                    Some(&PatternInstruction::Jump(offset)) => states.insert(state.wrapping_add_signed(offset)),
                     Some(_) => {}
                 }
             }
@@ -120,12 +120,12 @@ impl Pattern {
 }
 
 /// The instructions that a search has reached at one position of the text.
-struct States {
+struct NfaStateSet {
     list: Vec<u32>,
     bits: Vec<u64>,
 }
 
-impl States {
+impl NfaStateSet {
     fn insert(&mut self, state: u32) {
         let word = &mut self.bits[state as usize / 64];
         let bit = 1 << (state % 64);
@@ -163,12 +163,12 @@ fn holds(look: Look, before: Option<char>, after: Option<char>) -> bool {
     }
 }
 
-struct Compiler {
+struct PatternCompiler {
     pattern: Pattern,
     limit: usize,
 }
 
-impl Compiler {
+impl PatternCompiler {
     fn reserve(&mut self, bytes: usize) -> Result<(), Error> {
         self.pattern.memory += bytes;
         if self.pattern.memory > self.limit { Err(Error::CompiledTooBig(self.limit)) } else { Ok(()) }
@@ -179,7 +179,7 @@ impl Compiler {
     }
 
     /// Returns the position of the instruction.
-    fn push(&mut self, instruction: Instruction) -> Result<usize, Error> {
+    fn push(&mut self, instruction: PatternInstruction) -> Result<usize, Error> {
         self.reserve(INSTRUCTION_BYTES)?;
         self.pattern.instructions.push(instruction);
         Ok(self.end() - 1)
@@ -188,7 +188,9 @@ impl Compiler {
     /// Makes the next instruction the target of a fork or a jump.
     fn patch(&mut self, position: usize) {
         let distance = (self.end() - position) as i32;
-        if let Instruction::Fork(offset) | Instruction::Jump(offset) = &mut self.pattern.instructions[position] {
+        if let PatternInstruction::Fork(offset) | PatternInstruction::Jump(offset) =
+            &mut self.pattern.instructions[position]
+        {
             *offset = distance;
         }
     }
@@ -199,9 +201,9 @@ impl Compiler {
             HirKind::Empty => Ok(()),
             HirKind::Literal(literal) => String::from_utf8_lossy(&literal.0)
                 .chars()
-                .try_for_each(|it| self.push(Instruction::Char(it)).map(drop)),
+                .try_for_each(|it| self.push(PatternInstruction::Char(it)).map(drop)),
             HirKind::Class(class) => self.emit_class(class),
-            HirKind::Look(look) => self.push(Instruction::Look(*look)).map(drop),
+            HirKind::Look(look) => self.push(PatternInstruction::Look(*look)).map(drop),
             HirKind::Capture(group) => self.emit(&group.sub),
             HirKind::Concat(parts) => parts.iter().try_for_each(|part| self.emit(part)),
             HirKind::Alternation(branches) => self.emit_alternation(branches),
@@ -215,7 +217,7 @@ impl Compiler {
             Class::Bytes(class) => class.ranges().iter().map(|it| (it.start().into(), it.end().into())).collect(),
         };
         self.reserve(2 * size_of_val(&ranges) + size_of_val(&*ranges))?;
-        self.push(Instruction::Class(self.pattern.classes.len() as u32))?;
+        self.push(PatternInstruction::Class(self.pattern.classes.len() as u32))?;
         self.pattern.classes.push(ranges);
         Ok(())
     }
@@ -224,9 +226,9 @@ impl Compiler {
         let Some((last, others)) = branches.split_last() else { return Ok(()) };
         let mut exits = Vec::new();
         for branch in others {
-            let fork = self.push(Instruction::Fork(0))?;
+            let fork = self.push(PatternInstruction::Fork(0))?;
             self.emit(branch)?;
-            exits.push(self.push(Instruction::Jump(0))?);
+            exits.push(self.push(PatternInstruction::Jump(0))?);
             self.patch(fork);
         }
         self.emit(last)?;
@@ -239,7 +241,7 @@ impl Compiler {
         let mut body = 0..0;
         for copy in 0..repetition.max.unwrap_or(repetition.min.max(1)) {
             if copy >= repetition.min {
-                exits.push(self.push(Instruction::Fork(0))?);
+                exits.push(self.push(PatternInstruction::Fork(0))?);
             }
             if copy == 0 {
                 body.start = self.end();
@@ -251,7 +253,7 @@ impl Compiler {
             }
         }
         if repetition.max.is_none() {
-            self.push(Instruction::Fork(-(body.len() as i32)))?;
+            self.push(PatternInstruction::Fork(-(body.len() as i32)))?;
         }
         exits.into_iter().for_each(|exit| self.patch(exit));
         Ok(())

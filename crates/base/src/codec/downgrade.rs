@@ -5,22 +5,22 @@
 
 use serde::ser::{self, Error as _, Serialize, Serializer};
 
-use super::grown::Older;
+use super::grown::OlderVersion;
 
 /// A value that is written as an older version wrote it.
-pub(super) fn to<T: Serialize + ?Sized>(older: Older, value: &T) -> impl Serialize {
-    Downgrade { inner: value, older }
+pub(super) fn to<T: Serialize + ?Sized>(older: OlderVersion, value: &T) -> impl Serialize {
+    DowngradeSerializer { inner: value, older }
 }
 
 /// Wraps values, serializers and their compounds, and adds the version.
-struct Downgrade<T> {
+struct DowngradeSerializer<T> {
     inner: T,
-    older: Older,
+    older: OlderVersion,
 }
 
-impl<T: Serialize + ?Sized> Serialize for Downgrade<&T> {
+impl<T: Serialize + ?Sized> Serialize for DowngradeSerializer<&T> {
     fn serialize<S: Serializer>(&self, inner: S) -> Result<S::Ok, S::Error> {
-        self.inner.serialize(Downgrade { inner, older: self.older })
+        self.inner.serialize(DowngradeSerializer { inner, older: self.older })
     }
 }
 
@@ -45,47 +45,47 @@ macro_rules! wrappers {
 /// Methods that begin a value with several parts.
 macro_rules! compounds {
     ($($method:ident($($argument:ident: $type:ty),*) -> $compound:ident)*) => {$(
-        type $compound = Downgrade<S::$compound>;
+        type $compound = DowngradeSerializer<S::$compound>;
 
         fn $method(self, $($argument: $type),*) -> Result<Self::$compound, S::Error> {
-            Ok(Downgrade { inner: self.inner.$method($($argument),*)?, older: self.older })
+            Ok(DowngradeSerializer { inner: self.inner.$method($($argument),*)?, older: self.older })
         }
     )*};
 }
 
-type Name = &'static str;
+type StaticName = &'static str;
 
-impl<S: Serializer> Serializer for Downgrade<S> {
+impl<S: Serializer> Serializer for DowngradeSerializer<S> {
     type Ok = S::Ok;
     type Error = S::Error;
-    type SerializeStruct = Fields<S::SerializeStruct>;
+    type SerializeStruct = StructFieldSerializer<S::SerializeStruct>;
 
     scalars! {
         serialize_i8(v: i8) serialize_i16(v: i16) serialize_i32(v: i32) serialize_i64(v: i64) serialize_i128(v: i128)
         serialize_u8(v: u8) serialize_u16(v: u16) serialize_u32(v: u32) serialize_u64(v: u64) serialize_u128(v: u128)
         serialize_f32(v: f32) serialize_f64(v: f64) serialize_bool(v: bool) serialize_char(v: char)
         serialize_str(v: &str) serialize_bytes(v: &[u8]) serialize_none() serialize_unit()
-        serialize_unit_struct(name: Name) serialize_unit_variant(name: Name, index: u32, variant: Name)
+        serialize_unit_struct(name: StaticName) serialize_unit_variant(name: StaticName, index: u32, variant: StaticName)
     }
 
     wrappers! {
         serialize_some()
-        serialize_newtype_struct(name: Name)
-        serialize_newtype_variant(name: Name, index: u32, variant: Name)
+        serialize_newtype_struct(name: StaticName)
+        serialize_newtype_variant(name: StaticName, index: u32, variant: StaticName)
     }
 
     compounds! {
         serialize_seq(len: Option<usize>) -> SerializeSeq
         serialize_map(len: Option<usize>) -> SerializeMap
         serialize_tuple(len: usize) -> SerializeTuple
-        serialize_tuple_struct(name: Name, len: usize) -> SerializeTupleStruct
-        serialize_tuple_variant(name: Name, index: u32, variant: Name, len: usize) -> SerializeTupleVariant
-        serialize_struct_variant(name: Name, index: u32, variant: Name, len: usize) -> SerializeStructVariant
+        serialize_tuple_struct(name: StaticName, len: usize) -> SerializeTupleStruct
+        serialize_tuple_variant(name: StaticName, index: u32, variant: StaticName, len: usize) -> SerializeTupleVariant
+        serialize_struct_variant(name: StaticName, index: u32, variant: StaticName, len: usize) -> SerializeStructVariant
     }
 
-    fn serialize_struct(self, name: Name, len: usize) -> Result<Self::SerializeStruct, S::Error> {
+    fn serialize_struct(self, name: StaticName, len: usize) -> Result<Self::SerializeStruct, S::Error> {
         let remaining = self.older.fields(name, len);
-        Ok(Fields { inner: self.inner.serialize_struct(name, remaining)?, older: self.older, remaining })
+        Ok(StructFieldSerializer { inner: self.inner.serialize_struct(name, remaining)?, older: self.older, remaining })
     }
 
     fn is_human_readable(&self) -> bool {
@@ -96,11 +96,11 @@ impl<S: Serializer> Serializer for Downgrade<S> {
 /// Passes on the parts of compounds.
 macro_rules! parts {
     ($($compound:ident { $($method:ident($($key:ident)?))* })*) => {$(
-        impl<S: ser::$compound> ser::$compound for Downgrade<S> {
+        impl<S: ser::$compound> ser::$compound for DowngradeSerializer<S> {
             type Ok = S::Ok;
             type Error = S::Error;
 
-            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: Name,)? value: &T) -> Result<(), S::Error> {
+            $(fn $method<T: Serialize + ?Sized>(&mut self, $($key: StaticName,)? value: &T) -> Result<(), S::Error> {
                 self.inner.$method($($key,)? &to(self.older, value))
             })*
 
@@ -121,18 +121,18 @@ parts! {
 }
 
 /// The fields of a struct.
-struct Fields<S> {
+struct StructFieldSerializer<S> {
     inner: S,
-    older: Older,
+    older: OlderVersion,
     /// How many more fields the older version has.
     remaining: usize,
 }
 
-impl<S: ser::SerializeStruct> ser::SerializeStruct for Fields<S> {
+impl<S: ser::SerializeStruct> ser::SerializeStruct for StructFieldSerializer<S> {
     type Ok = S::Ok;
     type Error = S::Error;
 
-    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: Name, value: &T) -> Result<(), S::Error> {
+    fn serialize_field<T: Serialize + ?Sized>(&mut self, key: StaticName, value: &T) -> Result<(), S::Error> {
         match self.remaining {
             0 if super::is_empty(value) => Ok(()),
             0 => Err(S::Error::custom(format_args!("version {} has no field {key}", self.older.version))),

@@ -24,12 +24,12 @@ pub struct Grown {
 
 /// An older version of a stored type.
 #[derive(Clone, Copy)]
-pub(super) struct Older {
+pub(super) struct OlderVersion {
     pub version: u8,
     pub grown: &'static [Grown],
 }
 
-impl Older {
+impl OlderVersion {
     /// The number of fields that a struct had.
     pub(super) fn fields(self, name: &str, now: usize) -> usize {
         let then = self.grown.iter().filter(|grown| grown.name == name && grown.until >= self.version);
@@ -40,26 +40,26 @@ impl Older {
     where
         T: DeserializeOwned,
     {
-        With { inner: PhantomData, older: self }
+        VersionedDeserializer { inner: PhantomData, older: self }
     }
 }
 
 /// Wraps deserializers, visitors and accesses of serde, and adds the version.
-struct With<T> {
+struct VersionedDeserializer<T> {
     inner: T,
-    older: Older,
+    older: OlderVersion,
 }
 
 macro_rules! pass_on {
     ($($method:ident)*) => {$(
         fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, D::Error> {
             let older = self.older;
-            self.inner.$method(With { inner: visitor, older })
+            self.inner.$method(VersionedDeserializer { inner: visitor, older })
         }
     )*};
 }
 
-impl<'de, D: Deserializer<'de>> Deserializer<'de> for With<D> {
+impl<'de, D: Deserializer<'de>> Deserializer<'de> for VersionedDeserializer<D> {
     type Error = D::Error;
 
     pass_on! {
@@ -75,24 +75,24 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for With<D> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let With { inner, older } = self;
+        let VersionedDeserializer { inner, older } = self;
         let then = older.fields(name, fields.len());
-        inner.deserialize_struct(name, &fields[..then], With { inner: visitor, older })
+        inner.deserialize_struct(name, &fields[..then], VersionedDeserializer { inner: visitor, older })
     }
 
     fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, D::Error> {
-        let With { inner, older } = self;
-        inner.deserialize_tuple(len, With { inner: visitor, older })
+        let VersionedDeserializer { inner, older } = self;
+        inner.deserialize_tuple(len, VersionedDeserializer { inner: visitor, older })
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
-        let With { inner, older } = self;
-        inner.deserialize_unit_struct(name, With { inner: visitor, older })
+        let VersionedDeserializer { inner, older } = self;
+        inner.deserialize_unit_struct(name, VersionedDeserializer { inner: visitor, older })
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, name: &'static str, visitor: V) -> Result<V::Value, D::Error> {
-        let With { inner, older } = self;
-        inner.deserialize_newtype_struct(name, With { inner: visitor, older })
+        let VersionedDeserializer { inner, older } = self;
+        inner.deserialize_newtype_struct(name, VersionedDeserializer { inner: visitor, older })
     }
 
     fn deserialize_tuple_struct<V: Visitor<'de>>(
@@ -101,8 +101,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for With<D> {
         len: usize,
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let With { inner, older } = self;
-        inner.deserialize_tuple_struct(name, len, With { inner: visitor, older })
+        let VersionedDeserializer { inner, older } = self;
+        inner.deserialize_tuple_struct(name, len, VersionedDeserializer { inner: visitor, older })
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -111,8 +111,8 @@ impl<'de, D: Deserializer<'de>> Deserializer<'de> for With<D> {
         variants: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, D::Error> {
-        let With { inner, older } = self;
-        inner.deserialize_enum(name, variants, With { inner: visitor, older })
+        let VersionedDeserializer { inner, older } = self;
+        inner.deserialize_enum(name, variants, VersionedDeserializer { inner: visitor, older })
     }
 
     fn is_human_readable(&self) -> bool {
@@ -128,7 +128,7 @@ macro_rules! take {
     )*};
 }
 
-impl<'de, V: Visitor<'de>> Visitor<'de> for With<V> {
+impl<'de, V: Visitor<'de>> Visitor<'de> for VersionedDeserializer<V> {
     type Value = V::Value;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -151,39 +151,39 @@ impl<'de, V: Visitor<'de>> Visitor<'de> for With<V> {
     }
 
     fn visit_some<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
-        self.inner.visit_some(With { inner, older: self.older })
+        self.inner.visit_some(VersionedDeserializer { inner, older: self.older })
     }
 
     fn visit_newtype_struct<D: Deserializer<'de>>(self, inner: D) -> Result<V::Value, D::Error> {
-        self.inner.visit_newtype_struct(With { inner, older: self.older })
+        self.inner.visit_newtype_struct(VersionedDeserializer { inner, older: self.older })
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_seq(With { inner, older: self.older })
+        self.inner.visit_seq(VersionedDeserializer { inner, older: self.older })
     }
 
     fn visit_map<A: MapAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_map(With { inner, older: self.older })
+        self.inner.visit_map(VersionedDeserializer { inner, older: self.older })
     }
 
     fn visit_enum<A: EnumAccess<'de>>(self, inner: A) -> Result<V::Value, A::Error> {
-        self.inner.visit_enum(With { inner, older: self.older })
+        self.inner.visit_enum(VersionedDeserializer { inner, older: self.older })
     }
 }
 
-impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for With<S> {
+impl<'de, S: DeserializeSeed<'de>> DeserializeSeed<'de> for VersionedDeserializer<S> {
     type Value = S::Value;
 
     fn deserialize<D: Deserializer<'de>>(self, inner: D) -> Result<S::Value, D::Error> {
-        self.inner.deserialize(With { inner, older: self.older })
+        self.inner.deserialize(VersionedDeserializer { inner, older: self.older })
     }
 }
 
-impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for With<A> {
+impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for VersionedDeserializer<A> {
     type Error = A::Error;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.inner.next_element_seed(With { inner: seed, older: self.older })
+        self.inner.next_element_seed(VersionedDeserializer { inner: seed, older: self.older })
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -191,15 +191,15 @@ impl<'de, A: SeqAccess<'de>> SeqAccess<'de> for With<A> {
     }
 }
 
-impl<'de, A: MapAccess<'de>> MapAccess<'de> for With<A> {
+impl<'de, A: MapAccess<'de>> MapAccess<'de> for VersionedDeserializer<A> {
     type Error = A::Error;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<Option<S::Value>, A::Error> {
-        self.inner.next_key_seed(With { inner: seed, older: self.older })
+        self.inner.next_key_seed(VersionedDeserializer { inner: seed, older: self.older })
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, A::Error> {
-        self.inner.next_value_seed(With { inner: seed, older: self.older })
+        self.inner.next_value_seed(VersionedDeserializer { inner: seed, older: self.older })
     }
 
     fn size_hint(&self) -> Option<usize> {
@@ -207,17 +207,17 @@ impl<'de, A: MapAccess<'de>> MapAccess<'de> for With<A> {
     }
 }
 
-impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for With<A> {
+impl<'de, A: EnumAccess<'de>> EnumAccess<'de> for VersionedDeserializer<A> {
     type Error = A::Error;
-    type Variant = With<A::Variant>;
+    type Variant = VersionedDeserializer<A::Variant>;
 
     fn variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<(S::Value, Self::Variant), A::Error> {
         let (value, inner) = self.inner.variant_seed(seed)?;
-        Ok((value, With { inner, older: self.older }))
+        Ok((value, VersionedDeserializer { inner, older: self.older }))
     }
 }
 
-impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for With<A> {
+impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for VersionedDeserializer<A> {
     type Error = A::Error;
 
     fn unit_variant(self) -> Result<(), A::Error> {
@@ -225,11 +225,11 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for With<A> {
     }
 
     fn newtype_variant_seed<S: DeserializeSeed<'de>>(self, seed: S) -> Result<S::Value, A::Error> {
-        self.inner.newtype_variant_seed(With { inner: seed, older: self.older })
+        self.inner.newtype_variant_seed(VersionedDeserializer { inner: seed, older: self.older })
     }
 
     fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, A::Error> {
-        self.inner.tuple_variant(len, With { inner: visitor, older: self.older })
+        self.inner.tuple_variant(len, VersionedDeserializer { inner: visitor, older: self.older })
     }
 
     fn struct_variant<V: Visitor<'de>>(
@@ -237,6 +237,6 @@ impl<'de, A: VariantAccess<'de>> VariantAccess<'de> for With<A> {
         fields: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, A::Error> {
-        self.inner.struct_variant(fields, With { inner: visitor, older: self.older })
+        self.inner.struct_variant(fields, VersionedDeserializer { inner: visitor, older: self.older })
     }
 }

@@ -27,7 +27,7 @@ use super::types::{SnapshotMeta, decode_kept, encode_kept};
 use super::view::View;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::state::{Loader, State, StoredRow};
 use crate::storage::checkpoint::{CheckpointRow, CheckpointStore, Rows};
 use crate::storage::{CURE, Wal};
@@ -60,7 +60,7 @@ pub(super) struct Checkpointer {
     /// Whether the last attempt to write has failed.
     is_failing: AtomicBool,
     /// How long the changes of each checkpoint took to reach the disk.
-    pub(super) times: Arc<Meter>,
+    pub(super) times: Arc<LatencyMeter>,
 }
 
 impl Checkpointer {

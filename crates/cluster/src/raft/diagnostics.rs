@@ -8,38 +8,38 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::{Raft, Server};
-use crate::meter::{Distribution, Meter};
+use crate::meter::{LatencyMeter, MeterDistribution};
 use crate::sync::{Mutex, MutexExt};
 
 /// The measurements since the server's start.
 #[non_exhaustive]
 pub struct Diagnostics {
     /// The writes of the log, each with its sync.
-    pub log_syncs: Distribution,
-    pub checkpoints: Distribution,
+    pub log_syncs: MeterDistribution,
+    pub checkpoints: MeterDistribution,
     /// The writes through this server that got no result from the log.
     pub failed_proposals: u64,
     /// The round trips of the periodic call to each other server.
-    pub round_trips: BTreeMap<Uuid, Distribution>,
+    pub round_trips: BTreeMap<Uuid, MeterDistribution>,
     /// How often that call has failed.
     pub failed_calls: BTreeMap<Uuid, u64>,
 }
 
 #[derive(Default)]
 pub(super) struct Recorder {
-    checkpoints: Arc<Meter>,
+    checkpoints: Arc<LatencyMeter>,
     failed_proposals: AtomicU64,
     peers: Mutex<BTreeMap<Uuid, Peer>>,
 }
 
 #[derive(Default)]
 struct Peer {
-    round_trips: Meter,
+    round_trips: LatencyMeter,
     failures: u64,
 }
 
 impl Recorder {
-    pub fn new(checkpoints: Arc<Meter>) -> Recorder {
+    pub fn new(checkpoints: Arc<LatencyMeter>) -> Recorder {
         Recorder { checkpoints, ..Recorder::default() }
     }
 

@@ -9,7 +9,7 @@ use openraft::async_runtime::WatchReceiver;
 
 use super::Raft;
 use super::types::{LogId, to_position};
-use crate::meter::{Measured, Meter};
+use crate::meter::{LatencyMeter, MeterSummary};
 use crate::storage::wal::Position;
 
 /// For a missing entry, term and index are 0.
@@ -39,14 +39,14 @@ pub struct Figures {
     /// The size of all entries since the node started.
     pub appended_bytes: u64,
     /// The synced writes since the node started.
-    pub syncs: Measured,
+    pub syncs: MeterSummary,
 }
 
 /// What raft has done on this server since its start.
 #[derive(Debug, Default)]
 pub struct Activity {
     /// From the proposal of a write on the leader until it is applied.
-    pub commits: Meter,
+    pub commits: LatencyMeter,
     pub candidacies: AtomicU64,
     pub elections_won: AtomicU64,
 }

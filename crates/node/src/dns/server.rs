@@ -26,7 +26,7 @@ use crate::context::{Backend, Context};
 use crate::error::{Error, Result};
 use crate::identity::Identity;
 use crate::limits;
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::secret::Secret;
 use crate::serve::{Accepted, Capacity, Port, Ports, Protocol, Reload};
 use crate::wan::Wan;
@@ -50,11 +50,11 @@ pub(crate) struct Setup {
     /// `None` on a client agent.
     pub wan: Option<Wan>,
     /// Counts the answers.
-    pub answered: Arc<Meter>,
+    pub answered: Arc<LatencyMeter>,
 }
 
 impl Setup {
-    pub fn of(config: &Config, wan: Option<Wan>, answered: Arc<Meter>) -> Setup {
+    pub fn of(config: &Config, wan: Option<Wan>, answered: Arc<LatencyMeter>) -> Setup {
         let (listen, dns) = (config.dns_addrs(), config.dns.clone());
         Setup { listen, dns, cache: config.dns_cache, translate: config.wan.translate, wan, answered }
     }
@@ -167,7 +167,7 @@ struct Edge {
     /// Limits the number of answers that wait for other name servers or the leader.
     pending: Arc<Semaphore>,
     recursions: Semaphore,
-    answered: Arc<Meter>,
+    answered: Arc<LatencyMeter>,
 }
 
 impl std::ops::Deref for Edge {

@@ -11,7 +11,7 @@ use super::router::ROUTES;
 use super::status::Code;
 use super::{Service, short_id};
 use crate::api::metrics::Labels;
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
 use crate::state::State;
 use crate::sync::{Mutex, MutexExt};
@@ -43,7 +43,7 @@ impl Default for Calls {
 struct RouteCalls {
     succeeded: AtomicU64,
     failed: Mutex<BTreeMap<Code, u64>>,
-    times: Meter,
+    times: LatencyMeter,
 }
 
 /// A watch counts as open until this is dropped.

@@ -20,7 +20,7 @@ use crate::acl::{Access, Authorizer, Denied, Permission, Resource};
 use crate::api::decode;
 use crate::budget::{self, Account, Connection, Permit};
 use crate::context::Backend;
-use crate::filter::{self, Filter, Selected};
+use crate::filter::{self, Filter, Filterable};
 use crate::limits;
 
 /// Where a request has come in.
@@ -108,7 +108,7 @@ impl Call {
     ///
     /// # Errors
     /// 500 for an invalid one, as in Consul. 503 if the client's share has no room in time.
-    pub(super) async fn filter<T: Selected>(&self) -> Result<Filter<T>, Failure> {
+    pub(super) async fn filter<T: Filterable>(&self) -> Result<Filter<T>, Failure> {
         let text = self.query.text("filter").unwrap_or_default();
         let permit = self.account.acquire(budget::Resource::Decoded, filter::parse_memory(&text)).await?;
         let (parsed, memory) = if text.is_empty() {

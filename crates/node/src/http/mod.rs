@@ -52,7 +52,7 @@ use crate::error::Error;
 use crate::forward::{ResponseCache, SharedQueries};
 use crate::gossip::Gossip;
 use crate::gossip::diagnosis::DetailSource;
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
 use crate::replication::Replication;
 use crate::state::AclMode;
@@ -108,7 +108,7 @@ pub(crate) struct NodeParts {
     /// Requests for the program around the node.
     pub asks: mpsc::Sender<Ask>,
     /// Counts the responses to DNS questions.
-    pub dns: Arc<Meter>,
+    pub dns: Arc<LatencyMeter>,
     /// Describes the node's certificates and backups.
     pub details: Option<Arc<DetailSource>>,
     /// Where long responses are made, and its number of threads.

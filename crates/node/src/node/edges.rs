@@ -24,7 +24,7 @@ use crate::forward::Data;
 use crate::gossip::Gossip;
 use crate::http::ui::Ui;
 use crate::identity::Identity;
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::replication::Replication;
 use crate::serve::{Ports, Protocol};
 use crate::state::catalog;
@@ -110,7 +110,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
     register_metrics(&context, &protection, server.as_ref());
 
     let ports = &mut Ports::new(context.clone(), limits::HTTP_FILES + limits::DNS_FILES, Some(opened));
-    let answered = Arc::<Meter>::default();
+    let answered = Arc::<LatencyMeter>::default();
     let dns = dns::start(ports, dns::Setup::of(config, wan.clone(), answered.clone())).await?;
     let dns_addrs = dns.addrs("dns").into();
     let mut protocols: Vec<Box<dyn Protocol>> = vec![Box::new(dns)];

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::{Access, Resource, Rules};
 use crate::error::nearest_of;
-use crate::hcl::{Entry, Node};
+use crate::hcl::{HclEntry, HclNode};
 
 /// Resources of features that quorate lacks, and whether they have names. No request needs a permission to them, so
 /// their rules are checked and have nothing to allow or deny.
@@ -31,7 +31,7 @@ struct Kind {
 
 impl Policy {
     /// As in Consul, case matters only in the names that rules apply to.
-    pub fn read(document: &Node) -> Policy {
+    pub fn read(document: &HclNode) -> Policy {
         let mut policy = Policy::default();
         for (word, node) in policy.blocks("rules", document).into_iter().flatten() {
             match Kind::parse(word) {
@@ -50,7 +50,7 @@ impl Policy {
         policy
     }
 
-    fn body(&mut self, context: &str, kind: &Kind, name: &str, body: &[Entry]) {
+    fn body(&mut self, context: &str, kind: &Kind, name: &str, body: &[HclEntry]) {
         if !body.iter().any(|(field, _)| field.eq_ignore_ascii_case("policy")) {
             self.refuse(context, "it has no policy = \"…\"");
         }
@@ -73,7 +73,7 @@ impl Policy {
         }
     }
 
-    fn rule(&mut self, context: &str, kind: &Kind, name: &str, node: &Node) {
+    fn rule(&mut self, context: &str, kind: &Kind, name: &str, node: &HclNode) {
         match (level(kind.resource, &node.to_value()), kind.resource) {
             (Err(reason), _) => self.refuse(context, &reason),
             (Ok(_), None) => {}
@@ -83,11 +83,11 @@ impl Policy {
     }
 
     /// The entries of a block, or of each block in a list.
-    fn blocks<'a>(&mut self, context: &str, node: &'a Node) -> Vec<&'a [Entry]> {
+    fn blocks<'a>(&mut self, context: &str, node: &'a HclNode) -> Vec<&'a [HclEntry]> {
         if let Some(other) = node.elements().iter().find(|node| node.entries().is_none()) {
             self.refuse(context, &format!("{} is no block", other.to_value()));
         }
-        node.elements().iter().filter_map(Node::entries).collect()
+        node.elements().iter().filter_map(HclNode::entries).collect()
     }
 
     fn refuse(&mut self, context: &str, reason: &str) {

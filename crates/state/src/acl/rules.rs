@@ -14,7 +14,7 @@ use serde_json::json;
 use super::layers::Layers;
 use super::policy::Policy;
 use super::{Access, Resource};
-use crate::hcl::{self, Node};
+use crate::hcl::{self, HclNode};
 use crate::limits::MAX_POLICY;
 
 /// The memory of a rule besides its name, roughly.
@@ -120,11 +120,11 @@ impl Rules {
 
     /// Parses a policy as Consul does, where the last of a repeated level counts.
     pub(crate) fn of_consul(text: &str) -> Result<Rules, String> {
-        fn keep_last(node: &mut Node) {
+        fn keep_last(node: &mut HclNode) {
             match node {
-                Node::Scalar(_) => {}
-                Node::List(list) => list.iter_mut().for_each(keep_last),
-                Node::Object(entries) => {
+                HclNode::Scalar(_) => {}
+                HclNode::List(list) => list.iter_mut().for_each(keep_last),
+                HclNode::Object(entries) => {
                     let mut seen = BTreeSet::new();
                     entries.reverse();
                     entries.retain(|(key, node)| node.scalar().is_none() || seen.insert(key.to_ascii_lowercase()));

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use super::to_api;
 use crate::api::catalog::ServiceEntry;
-use crate::filter::implement::{Match, Mistake, Test, Word, inside};
-use crate::filter::{Filter, Selected};
+use crate::filter::implement::{FieldMatch, FilterSyntaxError, FilterToken, RowPredicate, inside};
+use crate::filter::{Filter, Filterable};
 use crate::state::Catalog;
 use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
 
@@ -28,7 +28,7 @@ pub fn selector<'a, const HEALTH: bool>(
     catalog: &'a Catalog,
 ) -> impl FnMut(&&Arc<ServiceRow>) -> bool + 'a
 where
-    Instance<HEALTH>: Selected,
+    Instance<HEALTH>: Filterable,
 {
     let mut tested: Option<Instance<HEALTH>> = None;
     move |row| {
@@ -40,23 +40,23 @@ where
     }
 }
 
-fn converted<R: 'static, T: Selected>(
+fn converted<R: 'static, T: Filterable>(
     convert: fn(&R) -> Option<T>,
-    path: &[Word],
-    question: &Match,
-) -> Result<Test<R>, Mistake> {
+    path: &[FilterToken],
+    question: &FieldMatch,
+) -> Result<RowPredicate<R>, FilterSyntaxError> {
     let test = T::test(path, question)?;
     Ok(Box::new(move |row| convert(row).is_some_and(|body| test(&body))))
 }
 
-fn of_node<const HEALTH: bool>(test: Test<NodeRow>) -> Test<Instance<HEALTH>> {
+fn of_node<const HEALTH: bool>(test: RowPredicate<NodeRow>) -> RowPredicate<Instance<HEALTH>> {
     Box::new(move |Instance { catalog, row }| catalog.node(&row.node_name).is_some_and(|node| test(node)))
 }
 
 macro_rules! in_place {
     ($type:ty, $convert:expr; $($name:ident $($field:ident).+,)*) => {
-        impl Selected for $type {
-            fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+        impl Filterable for $type {
+            fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
                 match path.split_first() {
                     $(Some((name, rest)) if name.text == stringify!($name) => {
                         inside(|row: &Self| &row.$($field).+, rest, question)
@@ -83,8 +83,8 @@ in_place!(CheckRow, to_api::check;
     ServiceID check.service_id, ServiceName check.service_name, ServiceTags check.service_tags, Type check.kind,
 );
 
-impl Selected for Status {
-    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+impl Filterable for Status {
+    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         let (test, mut wanted) =
             (String::test(path, question)?, vec![Status::Passing, Status::Warning, Status::Critical]);
         wanted.retain(|status| test(&to_api::status(*status).into()));
@@ -92,8 +92,8 @@ impl Selected for Status {
     }
 }
 
-impl Selected for HealthInstance {
-    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
+impl Filterable for HealthInstance {
+    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         match path.split_first().map(|(name, rest)| (&*name.text, rest)) {
             Some(("Service", rest)) => inside(|instance: &Self| &*instance.row, rest, question),
             Some(("Node", rest)) => NodeRow::test(rest, question).map(of_node),
@@ -116,9 +116,9 @@ impl Selected for HealthInstance {
     }
 }
 
-impl Selected for CatalogInstance {
-    fn test(path: &[Word], question: &Match) -> Result<Test<Self>, Mistake> {
-        let renamed = |name: &str| [&[Word { text: name.into(), ..path[0].clone() }], &path[1..]].concat();
+impl Filterable for CatalogInstance {
+    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+        let renamed = |name: &str| [&[FilterToken { text: name.into(), ..path[0].clone() }], &path[1..]].concat();
         let of_service = |name| inside(|instance: &Self| &*instance.row, &renamed(name), question);
         match path.first().map_or("", |name| &name.text) {
             "ServiceName" => of_service("Service"),

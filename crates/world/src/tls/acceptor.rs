@@ -11,7 +11,7 @@ use rustls::{DEFAULT_VERSIONS, RootCertStore, ServerConfig};
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::{Credential, Time, distinguished, fast_provider, provider, subject, verifier};
+use super::{Credential, WorldTimeProvider, distinguished, fast_provider, provider, subject, verifier};
 use crate::error::{Error, Result};
 use crate::world::{BoxStream, World};
 
@@ -48,10 +48,10 @@ pub struct Names {
 
 /// Does the server's side of TLS handshakes. Clones share the settings.
 #[derive(Debug, Clone)]
-pub struct Acceptor(Arc<ArcSwap<Configs>>);
+pub struct Acceptor(Arc<ArcSwap<ServerConfigPair>>);
 
 /// The same settings twice: with the cheap key exchanges, and with all for a client that offers none of those.
-type Configs = [Arc<ServerConfig>; 2];
+type ServerConfigPair = [Arc<ServerConfig>; 2];
 
 impl Acceptor {
     /// Creates an acceptor.
@@ -114,21 +114,22 @@ impl Acceptor {
         adjust: fn(Arc<ServerConfig>) -> Arc<ServerConfig>,
     ) -> io::Result<TlsStream<BoxStream>> {
         let start = LazyConfigAcceptor::new(rustls::server::Acceptor::default(), stream).await?;
-        let [fast, all] = Configs::clone(&self.0.load());
+        let [fast, all] = ServerConfigPair::clone(&self.0.load());
         let offered = start.client_hello().named_groups().unwrap_or_default();
         let is_fast = fast.crypto_provider().kx_groups.iter().any(|group| offered.contains(&group.name()));
         start.into_stream(adjust(if is_fast { fast } else { all })).await
     }
 }
 
-fn configs(world: &World, served: Served) -> Result<Arc<Configs>> {
+fn configs(world: &World, served: Served) -> Result<Arc<ServerConfigPair>> {
     Ok(Arc::new([config(world, served.clone(), fast_provider())?, config(world, served, provider())?]))
 }
 
 fn config(world: &World, served: Served, provider: Arc<CryptoProvider>) -> Result<Arc<ServerConfig>> {
     let failed = |error: &dyn std::fmt::Display| Error::Operator(format!("cannot serve HTTPS: {error}"));
     let versions = if served.newest { &[&TLS13][..] } else { DEFAULT_VERSIONS };
-    let builder = ServerConfig::builder_with_details(provider, Time::of(world)).with_protocol_versions(versions);
+    let builder =
+        ServerConfig::builder_with_details(provider, WorldTimeProvider::of(world)).with_protocol_versions(versions);
     let anybody = served.clients.is_none();
     let clients = verifier::of_clients(served.clients.unwrap_or_else(|| RootCertStore::empty().into()), anybody);
     let clients = clients.map_err(|error| failed(&error))?;

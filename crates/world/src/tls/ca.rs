@@ -11,7 +11,7 @@ use rcgen::{IsCa, KeyIdMethod, KeyUsagePurpose, PublicKeyData, SerialNumber};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use sha2::{Digest, Sha256};
 
-use super::issue::{self, Issuer, KeyPair, PublicKey, Wanted, refused};
+use super::issue::{self, CertificateIssuer, KeyPair, PublicKey, Wanted, refused};
 use super::mesh::ServiceId;
 use super::{constraints, der, expiry, pem, subject};
 use crate::error::{Error, Result};
@@ -20,12 +20,12 @@ use crate::world::World;
 /// The private key of a root.
 #[derive(Clone)]
 pub struct RootKey {
-    secret: Curve,
+    secret: EcdsaSigningKey,
     public: Vec<u8>,
 }
 
 #[derive(Clone)]
-enum Curve {
+enum EcdsaSigningKey {
     P256(p256::ecdsa::SigningKey),
     P384(p384::ecdsa::SigningKey),
 }
@@ -45,16 +45,16 @@ impl RootKey {
 
     fn of_secret(secret: &[u8]) -> Option<RootKey> {
         match secret.len() {
-            32 => p256::ecdsa::SigningKey::from_slice(secret).ok().map(Curve::P256).map(RootKey::new),
-            48 => p384::ecdsa::SigningKey::from_slice(secret).ok().map(Curve::P384).map(RootKey::new),
+            32 => p256::ecdsa::SigningKey::from_slice(secret).ok().map(EcdsaSigningKey::P256).map(RootKey::new),
+            48 => p384::ecdsa::SigningKey::from_slice(secret).ok().map(EcdsaSigningKey::P384).map(RootKey::new),
             _ => None,
         }
     }
 
-    fn new(secret: Curve) -> RootKey {
+    fn new(secret: EcdsaSigningKey) -> RootKey {
         let public = match &secret {
-            Curve::P256(key) => key.verifying_key().to_sec1_point(false).as_bytes().to_vec(),
-            Curve::P384(key) => key.verifying_key().to_sec1_point(false).as_bytes().to_vec(),
+            EcdsaSigningKey::P256(key) => key.verifying_key().to_sec1_point(false).as_bytes().to_vec(),
+            EcdsaSigningKey::P384(key) => key.verifying_key().to_sec1_point(false).as_bytes().to_vec(),
         };
         RootKey { secret, public }
     }
@@ -65,8 +65,12 @@ impl RootKey {
         let key = match pem::private_key(text) {
             Ok(PrivateKeyDer::Pkcs8(key)) => {
                 let key = key.secret_pkcs8_der();
-                let p384 = || p384::ecdsa::SigningKey::from_pkcs8_der(key).ok().map(Curve::P384);
-                p256::ecdsa::SigningKey::from_pkcs8_der(key).ok().map(Curve::P256).or_else(p384).map(RootKey::new)
+                let p384 = || p384::ecdsa::SigningKey::from_pkcs8_der(key).ok().map(EcdsaSigningKey::P384);
+                p256::ecdsa::SigningKey::from_pkcs8_der(key)
+                    .ok()
+                    .map(EcdsaSigningKey::P256)
+                    .or_else(p384)
+                    .map(RootKey::new)
             }
             // RFC 5915: a version, and then the secret.
             Ok(PrivateKeyDer::Sec1(key)) => der::expect(&mut key.secret_sec1_der(), der::SEQUENCE)
@@ -81,8 +85,8 @@ impl RootKey {
     /// The library refuses it, which is a bug.
     pub fn pem(&self) -> Result<String> {
         let document = match &self.secret {
-            Curve::P256(key) => key.to_pkcs8_der(),
-            Curve::P384(key) => key.to_pkcs8_der(),
+            EcdsaSigningKey::P256(key) => key.to_pkcs8_der(),
+            EcdsaSigningKey::P384(key) => key.to_pkcs8_der(),
         };
         let document = document.map_err(|error| Error::Bug(format!("cannot encode a key: {error}")))?;
         Ok(pem::encode_key(&PrivatePkcs8KeyDer::from(document.as_bytes()).into()))
@@ -90,8 +94,8 @@ impl RootKey {
 
     pub(super) fn into_p256(self) -> Option<p256::ecdsa::SigningKey> {
         match self.secret {
-            Curve::P256(key) => Some(key),
-            Curve::P384(_) => None,
+            EcdsaSigningKey::P256(key) => Some(key),
+            EcdsaSigningKey::P384(_) => None,
         }
     }
 
@@ -122,8 +126,8 @@ impl PublicKeyData for RootKey {
 
     fn algorithm(&self) -> &'static rcgen::SignatureAlgorithm {
         match self.secret {
-            Curve::P256(_) => &rcgen::PKCS_ECDSA_P256_SHA256,
-            Curve::P384(_) => &rcgen::PKCS_ECDSA_P384_SHA384,
+            EcdsaSigningKey::P256(_) => &rcgen::PKCS_ECDSA_P256_SHA256,
+            EcdsaSigningKey::P384(_) => &rcgen::PKCS_ECDSA_P384_SHA384,
         }
     }
 }
@@ -131,8 +135,8 @@ impl PublicKeyData for RootKey {
 impl rcgen::SigningKey for RootKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
         Ok(match &self.secret {
-            Curve::P256(key) => p256::ecdsa::Signature::to_der(&key.sign(message)).as_bytes().to_vec(),
-            Curve::P384(key) => p384::ecdsa::Signature::to_der(&key.sign(message)).as_bytes().to_vec(),
+            EcdsaSigningKey::P256(key) => p256::ecdsa::Signature::to_der(&key.sign(message)).as_bytes().to_vec(),
+            EcdsaSigningKey::P384(key) => p384::ecdsa::Signature::to_der(&key.sign(message)).as_bytes().to_vec(),
         })
     }
 }
@@ -145,7 +149,7 @@ fn serial(world: &World) -> u64 {
 /// A root with its key.
 pub struct Signer {
     root: CertificateDer<'static>,
-    issuer: Issuer<RootKey>,
+    issuer: CertificateIssuer<RootKey>,
     /// The end of the root, in seconds since 1970.
     not_after: u64,
 }
@@ -158,7 +162,7 @@ impl Signer {
         if !key.fits(&certificate) || !subject::is_authority(&certificate) {
             return Err(Error::Request("the root must be the certificate of an authority, for its private key".into()));
         }
-        let issuer = Issuer::new(&certificate, key)?;
+        let issuer = CertificateIssuer::new(&certificate, key)?;
         Ok(Signer { root: certificate, issuer, not_after: Description::of(root)?.not_after })
     }
 

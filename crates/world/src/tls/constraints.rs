@@ -140,7 +140,7 @@ mod tests {
 
     use super::*;
     use crate::tls::ca::{RootKey, Signer};
-    use crate::tls::issue::{self, Issuer, KeyPair, Wanted};
+    use crate::tls::issue::{self, CertificateIssuer, KeyPair, Wanted};
     use crate::tls::mesh::MeshTls;
     use crate::world::real::{self, block_on};
 
@@ -163,7 +163,7 @@ mod tests {
         let mut root = key.self_signed(world, DOMAIN, DAY).unwrap();
         // The first round gives it the name as its subject, and the second also as its issuer.
         for _ in 0..2 {
-            let issuer = Issuer::new(&issue::parse(&root).unwrap(), key.clone()).unwrap();
+            let issuer = CertificateIssuer::new(&issue::parse(&root).unwrap(), key.clone()).unwrap();
             root = issuer.sign(params.clone(), &key, Some(&name)).unwrap();
         }
         assert_eq!(subject::read(&issue::parse(&root).unwrap()).unwrap().name, name);

@@ -43,24 +43,24 @@ pub fn extend(provider: &mut CryptoProvider) {
     };
     // In TLS 1.2, a server with such a certificate talks only to clients that offer its curve.
     provider.kx_groups.push(Box::leak(Box::new(P521Group(provider.secure_random))));
-    provider.key_provider = Box::leak(Box::new(Keys(provider.key_provider)));
+    provider.key_provider = Box::leak(Box::new(FallbackKeyProvider(provider.key_provider)));
 }
 
-static ECDSA: [Ecdsa; 5] = [
-    Ecdsa { curve: ECDSA_P521, hash: ECDSA_SHA512 },
-    Ecdsa { curve: ECDSA_P384, hash: ECDSA_SHA512 },
-    Ecdsa { curve: ECDSA_P256, hash: ECDSA_SHA512 },
-    Ecdsa { curve: ECDSA_P521, hash: ECDSA_SHA384 },
-    Ecdsa { curve: ECDSA_P521, hash: ECDSA_SHA256 },
+static ECDSA: [EcdsaVerifier; 5] = [
+    EcdsaVerifier { curve: ECDSA_P521, hash: ECDSA_SHA512 },
+    EcdsaVerifier { curve: ECDSA_P384, hash: ECDSA_SHA512 },
+    EcdsaVerifier { curve: ECDSA_P256, hash: ECDSA_SHA512 },
+    EcdsaVerifier { curve: ECDSA_P521, hash: ECDSA_SHA384 },
+    EcdsaVerifier { curve: ECDSA_P521, hash: ECDSA_SHA256 },
 ];
 
 #[derive(Debug)]
-struct Ecdsa {
+struct EcdsaVerifier {
     curve: AlgorithmIdentifier,
     hash: AlgorithmIdentifier,
 }
 
-impl SignatureVerificationAlgorithm for Ecdsa {
+impl SignatureVerificationAlgorithm for EcdsaVerifier {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
         // A hash counts as a number, so zeros in front make a short one long enough for the library.
         let mut hash = [0; 64];
@@ -94,9 +94,9 @@ impl SignatureVerificationAlgorithm for Ecdsa {
 
 /// Asks ring first.
 #[derive(Debug)]
-struct Keys(&'static dyn KeyProvider);
+struct FallbackKeyProvider(&'static dyn KeyProvider);
 
-impl KeyProvider for Keys {
+impl KeyProvider for FallbackKeyProvider {
     fn load_private_key(&self, key: PrivateKeyDer<'static>) -> Result<Arc<dyn SigningKey>, Error> {
         macro_rules! read {
             ($curve:ident) => {

@@ -70,14 +70,14 @@ impl Expiries {
 
 /// Watches the certificates that are in use, until it is dropped.
 #[derive(Default)]
-pub struct ExpiryMonitor(Mutex<Option<Watched>>);
+pub struct ExpiryMonitor(Mutex<Option<WatchedCertificates>>);
 
-struct Watched {
+struct WatchedCertificates {
     expiries: Expiries,
     task: Task<()>,
 }
 
-impl Drop for Watched {
+impl Drop for WatchedCertificates {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -96,7 +96,7 @@ impl ExpiryMonitor {
                     pause = logged.report(&problems, clock.wall());
                 }
             });
-            Watched { expiries, task }
+            WatchedCertificates { expiries, task }
         });
         *self.0.locked() = watched;
     }

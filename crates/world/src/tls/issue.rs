@@ -115,19 +115,23 @@ fn sign(
     wanted: &Wanted,
     public: Vec<u8>,
 ) -> Result<String> {
-    Issuer::new(authority, signer(authority_key)?)?.sign(leaf_params(world, wanted)?, &PublicKey(public), None)
+    CertificateIssuer::new(authority, signer(authority_key)?)?.sign(
+        leaf_params(world, wanted)?,
+        &PublicKey(public),
+        None,
+    )
 }
 
 /// An authority with its key.
-pub(super) struct Issuer<K> {
+pub(super) struct CertificateIssuer<K> {
     subject: subject::Subject,
     key: K,
 }
 
-impl<K: rcgen::SigningKey> Issuer<K> {
-    pub fn new(authority: &[u8], key: K) -> Result<Issuer<K>> {
+impl<K: rcgen::SigningKey> CertificateIssuer<K> {
+    pub fn new(authority: &[u8], key: K) -> Result<CertificateIssuer<K>> {
         let unread = || Error::Request("the certificate of the authority has an unsupported format".into());
-        Ok(Issuer { subject: subject::read(authority).ok_or_else(unread)?, key })
+        Ok(CertificateIssuer { subject: subject::read(authority).ok_or_else(unread)?, key })
     }
 
     /// A certificate in PEM. `name` replaces that of `params`, and is in DER.
@@ -143,7 +147,7 @@ impl<K: rcgen::SigningKey> Issuer<K> {
         params.use_authority_key_identifier_extension = !self.subject.key_id.is_empty();
         let mut own = CertificateParams::default();
         own.key_identifier_method = KeyIdMethod::PreSpecified(self.subject.key_id.clone());
-        let draft = params.signed_by(public, &rcgen::Issuer::new(own, Unsigned(&self.key)));
+        let draft = params.signed_by(public, &rcgen::Issuer::new(own, PlaceholderSigningKey(&self.key)));
         let draft = draft.map_err(|error| refused(&error))?;
         let too_large = || refused(&"it is too large");
         let (signed, algorithm) = renamed(draft.der(), &self.subject.name, name).ok_or_else(too_large)?;
@@ -165,9 +169,9 @@ fn renamed<'a>(mut certificate: &'a [u8], issuer: &[u8], subject: Option<&[u8]>)
 }
 
 /// Stands for a key in a draft.
-struct Unsigned<'a, K>(&'a K);
+struct PlaceholderSigningKey<'a, K>(&'a K);
 
-impl<K: rcgen::PublicKeyData> rcgen::PublicKeyData for Unsigned<'_, K> {
+impl<K: rcgen::PublicKeyData> rcgen::PublicKeyData for PlaceholderSigningKey<'_, K> {
     fn der_bytes(&self) -> &[u8] {
         self.0.der_bytes()
     }
@@ -177,7 +181,7 @@ impl<K: rcgen::PublicKeyData> rcgen::PublicKeyData for Unsigned<'_, K> {
     }
 }
 
-impl<K: rcgen::PublicKeyData> rcgen::SigningKey for Unsigned<'_, K> {
+impl<K: rcgen::PublicKeyData> rcgen::SigningKey for PlaceholderSigningKey<'_, K> {
     fn sign(&self, _: &[u8]) -> Result<Vec<u8>, rcgen::Error> {
         Ok(Vec::new())
     }

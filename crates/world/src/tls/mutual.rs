@@ -15,7 +15,7 @@ use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SignatureScheme};
 
 use super::normalize::{Place, normalized};
 use super::verifier::{self, OfServers};
-use super::{Credential, Time, fast_provider};
+use super::{Credential, WorldTimeProvider, fast_provider};
 use crate::world::World;
 
 /// One side of a connection.
@@ -32,8 +32,8 @@ pub struct Side {
 /// # Errors
 /// Clients need a certificate, but there is no authority.
 pub fn server(world: &World, side: Side, anybody: bool) -> Result<Arc<ServerConfig>, Error> {
-    let builder =
-        ServerConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
+    let builder = ServerConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world))
+        .with_protocol_versions(&[&TLS13])?;
     let clients = verifier::of_clients(side.believes.clone(), anybody)?;
     let mut config =
         builder.with_client_cert_verifier(clients).with_cert_resolver(Arc::new(PresentedCredentials(side.shows)));
@@ -56,8 +56,8 @@ pub fn client(world: &World, side: Side, name: Option<ServerName<'static>>) -> R
 /// The same.
 pub fn client_of(world: &World, side: Side, name: Option<Name>) -> Result<Arc<ClientConfig>, Error> {
     let believed = OfServers { hints: Some(side.believes.subjects()), roots: side.believes, name };
-    let builder =
-        ClientConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
+    let builder = ClientConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world))
+        .with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(Arc::new(believed));
     let mut config = builder.with_client_cert_resolver(Arc::new(PresentedCredentials(side.shows)));
     config.resumption = Resumption::disabled();

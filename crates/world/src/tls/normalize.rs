@@ -23,7 +23,7 @@ pub enum Place {
 }
 
 /// The signed part of a certificate: as the library sees it, and as it was signed.
-type Rewritten = (Vec<u8>, Vec<u8>);
+type RewrittenTbsCertificate = (Vec<u8>, Vec<u8>);
 
 /// The certificate as the library can read it.
 pub fn normalized<'a>(certificate: &'a CertificateDer<'_>, place: Place) -> CertificateDer<'a> {
@@ -31,7 +31,7 @@ pub fn normalized<'a>(certificate: &'a CertificateDer<'_>, place: Place) -> Cert
 }
 
 /// `None` if nothing has to change, or if it is no certificate.
-fn rewrite(mut certificate: &[u8], place: Place) -> Option<(CertificateDer<'static>, Rewritten)> {
+fn rewrite(mut certificate: &[u8], place: Place) -> Option<(CertificateDer<'static>, RewrittenTbsCertificate)> {
     let mut rest = der::expect(&mut certificate, SEQUENCE).filter(|_| certificate.is_empty())?;
     let signed = der::whole(&mut rest)?;
     let (mut fields, mut copy) = (der::expect(&mut &*signed, SEQUENCE)?, Vec::new());
@@ -80,18 +80,19 @@ pub fn with_chain<T>(
         rewritten.extend(parts);
     }
     let all = provider().signature_verification_algorithms.all.iter();
-    let algorithms = Vec::from_iter(all.map(|algorithm| OfOriginal { algorithm: *algorithm, rewritten: &rewritten }));
+    let algorithms =
+        Vec::from_iter(all.map(|algorithm| OriginalSignatureVerifier { algorithm: *algorithm, rewritten: &rewritten }));
     let algorithms = Vec::from_iter(algorithms.iter().map(|one| one as &dyn SignatureVerificationAlgorithm));
     verify(&chain[0], &chain[1..], &algorithms)
 }
 
 #[derive(Debug)]
-struct OfOriginal<'a> {
+struct OriginalSignatureVerifier<'a> {
     algorithm: &'static dyn SignatureVerificationAlgorithm,
-    rewritten: &'a [Rewritten],
+    rewritten: &'a [RewrittenTbsCertificate],
 }
 
-impl SignatureVerificationAlgorithm for OfOriginal<'_> {
+impl SignatureVerificationAlgorithm for OriginalSignatureVerifier<'_> {
     fn verify_signature(&self, key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), InvalidSignature> {
         let original = self.rewritten.iter().find(|(copy, _)| copy == message).map(|(_, original)| &original[..]);
         self.algorithm.verify_signature(key, original.unwrap_or(message), signature)

@@ -90,7 +90,7 @@ pub fn private_key(text: &str) -> Result<PrivateKeyDer<'static>, PemError> {
     }
 }
 
-struct Section<'a> {
+struct PemSection<'a> {
     /// Where it begins, from 1.
     line: usize,
     label: &'a str,
@@ -98,7 +98,7 @@ struct Section<'a> {
     body: String,
 }
 
-impl Section<'_> {
+impl PemSection<'_> {
     fn decode<T: PemObject>(&self) -> Result<T, PemError> {
         let text = format!("{BEGIN}{}{DASHES}\n{}", self.label, self.body);
         T::from_pem_slice(text.as_bytes()).map_err(|_| PemError::DamagedSection(self.line))
@@ -106,7 +106,7 @@ impl Section<'_> {
 }
 
 /// Finds the sections, and the traces of lost ones, which the library would skip without an error.
-fn sections(text: &str) -> Vec<Result<Section<'_>, PemError>> {
+fn sections(text: &str) -> Vec<Result<PemSection<'_>, PemError>> {
     let (mut sections, mut lines) = (Vec::new(), lines(text).into_iter().peekable());
     // Whether an end may come without a section: after another end, or after a beginning that is commented out.
     let (mut follows_end, mut is_disabled) = (false, false);
@@ -120,7 +120,7 @@ fn sections(text: &str) -> Vec<Result<Section<'_>, PemError>> {
                     break;
                 }
             }
-            sections.push(Ok(Section { line: number, label, body }));
+            sections.push(Ok(PemSection { line: number, label, body }));
             (follows_end, is_disabled) = (true, false);
             continue;
         }

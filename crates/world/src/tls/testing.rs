@@ -50,15 +50,15 @@ impl Issued {
     pub fn trusted(&self, world: &World) -> World {
         let mut store = RootCertStore::empty();
         store.add(self.authority.clone()).unwrap();
-        World { net: Arc::new(Trusting(world.net.clone(), Arc::new(store))), ..world.clone() }
+        World { net: Arc::new(CustomTrustNetwork(world.net.clone(), Arc::new(store))), ..world.clone() }
     }
 }
 
 /// A network with other trusted authorities.
-struct Trusting(Arc<dyn Network>, Arc<RootCertStore>);
+struct CustomTrustNetwork(Arc<dyn Network>, Arc<RootCertStore>);
 
 #[async_trait]
-impl Network for Trusting {
+impl Network for CustomTrustNetwork {
     async fn listen(&self, addr: SocketAddr) -> io::Result<BoxListener> {
         self.0.listen(addr).await
     }

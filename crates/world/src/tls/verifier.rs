@@ -86,9 +86,9 @@ impl ServerCertVerifier for OfServers {
 /// Trusts the CA with this fingerprint, which the server must send behind its own certificate, and what that CA
 /// has signed of its successors.
 #[derive(Debug)]
-pub(super) struct Pinned(pub super::cluster_ca::Fingerprint);
+pub(super) struct PinnedCaVerifier(pub super::cluster_ca::Fingerprint);
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedCaVerifier {
     fn verify_server_cert(
         &self,
         server: &CertificateDer<'_>,
@@ -110,7 +110,7 @@ impl ServerCertVerifier for Pinned {
 }
 
 #[derive(Debug)]
-struct OfClients {
+struct ClientVerifier {
     roots: Arc<RootCertStore>,
     strict: Arc<dyn ClientCertVerifier>,
 }
@@ -123,10 +123,10 @@ pub fn of_clients(roots: Arc<RootCertStore>, anybody: bool) -> Result<Arc<dyn Cl
         true => builder.allow_unauthenticated().build(),
         false => builder.build(),
     };
-    Ok(Arc::new(OfClients { roots, strict: strict.map_err(|error| Error::General(error.to_string()))? }))
+    Ok(Arc::new(ClientVerifier { roots, strict: strict.map_err(|error| Error::General(error.to_string()))? }))
 }
 
-impl ClientCertVerifier for OfClients {
+impl ClientCertVerifier for ClientVerifier {
     fn client_auth_mandatory(&self) -> bool {
         self.strict.client_auth_mandatory()
     }

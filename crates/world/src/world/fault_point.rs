@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 
 /// The worst that happens at a point. Every point can stall.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Effect {
+enum FaultEffect {
     Stall,
     /// The step fails, and has changed nothing.
     Fail,
@@ -34,9 +34,9 @@ macro_rules! fault_points {
         impl FaultPoint {
             pub const ALL: &[FaultPoint] = &[$(FaultPoint::$point,)+];
 
-            fn effect(self) -> Effect {
+            fn effect(self) -> FaultEffect {
                 match self {
-                    $(FaultPoint::$point => Effect::$effect,)+
+                    $(FaultPoint::$point => FaultEffect::$effect,)+
                 }
             }
         }
@@ -123,15 +123,15 @@ pub enum InjectedFault {
 
 impl FaultPoint {
     pub fn can_fail(self) -> bool {
-        self.effect() != Effect::Stall
+        self.effect() != FaultEffect::Stall
     }
 
     #[cold]
     fn error(self) -> Error {
         match self.effect() {
-            Effect::Fail => Error::Retry(format!("an injected fault at {self:?}")),
-            Effect::LoseResult => Error::Unknown(format!("an injected fault at {self:?} has lost the result")),
-            Effect::Stall => Error::Bug(format!("{self:?} can only stall")),
+            FaultEffect::Fail => Error::Retry(format!("an injected fault at {self:?}")),
+            FaultEffect::LoseResult => Error::Unknown(format!("an injected fault at {self:?} has lost the result")),
+            FaultEffect::Stall => Error::Bug(format!("{self:?} can only stall")),
         }
     }
 }

@@ -13,16 +13,16 @@ use crate::sync::MutexExt;
 /// Clones share the files.
 #[derive(Clone, Default)]
 pub struct MemoryDisk {
-    tree: Arc<Mutex<Tree>>,
+    tree: Arc<Mutex<MemoryFileTree>>,
 }
 
 #[derive(Default)]
-struct Tree {
-    files: BTreeMap<PathBuf, Arc<Contents>>,
+struct MemoryFileTree {
+    files: BTreeMap<PathBuf, Arc<MemoryFileContents>>,
     locked: BTreeMap<PathBuf, ()>,
 }
 
-type Contents = Mutex<Vec<u8>>;
+type MemoryFileContents = Mutex<Vec<u8>>;
 
 /// A panic cannot leave the data half changed, so a poisoned lock is still usable.
 fn hold<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -80,7 +80,7 @@ impl Disk for MemoryDisk {
 }
 
 struct MemoryLock {
-    tree: Arc<Mutex<Tree>>,
+    tree: Arc<Mutex<MemoryFileTree>>,
     path: PathBuf,
 }
 impl Lock for MemoryLock {}
@@ -90,7 +90,7 @@ impl Drop for MemoryLock {
     }
 }
 
-struct MemoryFile(Arc<Contents>);
+struct MemoryFile(Arc<MemoryFileContents>);
 
 #[async_trait]
 impl File for MemoryFile {

@@ -96,7 +96,7 @@ impl World {
     /// # Errors
     /// [`TaskLost`] if it panicked or the world is shutting down.
     pub async fn run<T: Send + 'static>(&self, future: Pin<Box<dyn Future<Output = T> + Send>>) -> Result<T, TaskLost> {
-        (&mut spawn::Owned(self.spawn(future)).0).await
+        (&mut spawn::AbortOnDrop(self.spawn(future)).0).await
     }
 
     pub fn sleep(&self, duration: Duration) -> Sleep {
@@ -137,18 +137,18 @@ impl<F: Future> Future for InWorld<F> {
 
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
         let this = self.project();
-        let _exit = Exit { outer: CURRENT.replace(this.world.take()), world: this.world };
+        let _exit = RestoreWorldGuard { outer: CURRENT.replace(this.world.take()), world: this.world };
         this.future.poll(cx)
     }
 }
 
 /// Restores both worlds, also after a panic.
-struct Exit<'a> {
+struct RestoreWorldGuard<'a> {
     outer: Option<World>,
     world: &'a mut Option<World>,
 }
 
-impl Drop for Exit<'_> {
+impl Drop for RestoreWorldGuard<'_> {
     fn drop(&mut self) {
         *self.world = CURRENT.replace(self.outer.take());
     }

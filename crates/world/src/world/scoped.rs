@@ -25,7 +25,7 @@ impl World {
     }
 
     fn scoped(&self, memory_limit: Option<MemoryLimit>, problems: Option<Problems>) -> World {
-        World { spawn: Arc::new(Scoped { inner: self.spawn.clone(), memory_limit, problems }), ..self.clone() }
+        World { spawn: Arc::new(ScopedOverrides { inner: self.spawn.clone(), memory_limit, problems }), ..self.clone() }
     }
 }
 
@@ -42,7 +42,7 @@ enum MemoryLimit {
 
 /// What is `None` comes from `inner`.
 #[derive(Clone)]
-struct Scoped {
+struct ScopedOverrides {
     inner: Arc<dyn Spawn>,
     memory_limit: Option<MemoryLimit>,
     problems: Option<Problems>,
@@ -50,7 +50,7 @@ struct Scoped {
 
 #[async_trait]
 #[deny(clippy::missing_trait_methods)]
-impl Spawn for Scoped {
+impl Spawn for ScopedOverrides {
     fn memory_limit(&self) -> Option<u64> {
         match self.memory_limit {
             Some(MemoryLimit::Exactly(bytes)) => Some(bytes),
@@ -76,7 +76,10 @@ impl Spawn for Scoped {
     }
 
     fn pool(&self, pool: Pool, threads: usize) -> io::Result<Option<Arc<dyn Spawn>>> {
-        Ok(self.inner.pool(pool, threads)?.map(|inner| Arc::new(Scoped { inner, ..self.clone() }) as Arc<dyn Spawn>))
+        Ok(self
+            .inner
+            .pool(pool, threads)?
+            .map(|inner| Arc::new(ScopedOverrides { inner, ..self.clone() }) as Arc<dyn Spawn>))
     }
 
     fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {

@@ -143,9 +143,9 @@ impl<T> Future for Task<T> {
 }
 
 /// Aborts its task when it is dropped.
-pub(super) struct Owned<T>(pub Task<T>);
+pub(super) struct AbortOnDrop<T>(pub Task<T>);
 
-impl<T> Drop for Owned<T> {
+impl<T> Drop for AbortOnDrop<T> {
     fn drop(&mut self) {
         self.0.abort();
     }

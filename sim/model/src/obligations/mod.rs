@@ -21,7 +21,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use quorate_base::probe::Probe;
+use quorate_base::probe::CoverageProbe;
 use quorate_node::etcd::router::{etcd_call, etcd_calls};
 use quorate_node::http::parameters::{COMMON, FRESH, UNDER, WAIT};
 use quorate_node::http::routes::{self, Route};
@@ -101,7 +101,7 @@ pub fn all() -> BTreeSet<Item> {
     all.extend(zookeeper_opcodes().map(|opcode| Item::new(Kind::Opcode, opcode)));
     all.extend(commands::all().iter().map(|name| Item::new(Kind::Command, name)));
     all.extend(Refusal::NAMES.iter().map(|name| Item::new(Kind::Refusal, name)));
-    all.extend(Probe::all().iter().map(|probe| Item::new(Kind::Probe, probe.name)));
+    all.extend(CoverageProbe::all().iter().map(|probe| Item::new(Kind::Probe, probe.name)));
     all.extend(FaultPoint::ALL.iter().map(|point| Item::new(Kind::FaultPoint, format!("{point:?}"))));
     all
 }

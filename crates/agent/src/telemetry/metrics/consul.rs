@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::{Metric, Value};
 use crate::config::Telemetry;
-use crate::meter::Distribution;
+use crate::meter::MeterDistribution;
 
 /// Consul's name without its prefix, and ours.
 const NAMES: &[(&str, &str)] = &[
@@ -54,7 +54,7 @@ pub struct Renamed {
 pub enum Reading {
     Gauge(u64),
     Counter(u64),
-    Timer(Box<Distribution>),
+    Timer(Box<MeterDistribution>),
 }
 
 /// The metrics that pass the filter of the settings.

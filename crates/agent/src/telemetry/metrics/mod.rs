@@ -22,7 +22,7 @@ use prometheus_client::metrics::{MetricType, histogram};
 
 use crate::api::metrics::{Family, Figure, Labels};
 use crate::limits;
-use crate::meter::{BOUNDS, Distribution, Measured, Meter};
+use crate::meter::{BOUNDS, LatencyMeter, MeterDistribution, MeterSummary};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// All metrics of one node. Nodes in the same process share nothing.
@@ -98,15 +98,15 @@ pub enum Value {
     /// The same for a time.
     Elapsed(Duration),
     /// How often something happened, and how long it took in total.
-    Timer(Measured),
+    Timer(MeterSummary),
     /// The same, and how the times are distributed.
     Histogram(Arc<Latency>),
     /// The same, with the last times.
-    Times(Box<Distribution>),
+    Times(Box<MeterDistribution>),
 }
 
 impl Value {
-    pub fn times(meter: &Meter) -> Value {
+    pub fn times(meter: &LatencyMeter) -> Value {
         Value::Times(meter.distribution().into())
     }
 
@@ -130,7 +130,7 @@ impl EncodeMetric for Value {
             Value::Seconds(time) => encoder.encode_gauge(&time.as_secs_f64()),
             Value::Counter(number) => ConstCounter::new(*number).encode(encoder),
             // The library has no summaries. A histogram with one bucket has the same `_sum` and `_count`.
-            Value::Timer(Measured { times, took }) => {
+            Value::Timer(MeterSummary { times, took }) => {
                 encoder.encode_histogram::<NoLabelSet>(took.as_secs_f64(), *times, &[(f64::INFINITY, *times)], None)
             }
             Value::Histogram(latency) => latency.buckets.encode(encoder),
@@ -158,12 +158,12 @@ impl EncodeMetric for Value {
 pub struct Latency {
     buckets: histogram::Histogram,
     /// For the JSON, because the library's histogram cannot be read.
-    total: Meter,
+    total: LatencyMeter,
 }
 
 impl Default for Latency {
     fn default() -> Self {
-        Latency { buckets: histogram::Histogram::new(limits::LATENCY_BUCKETS), total: Meter::default() }
+        Latency { buckets: histogram::Histogram::new(limits::LATENCY_BUCKETS), total: LatencyMeter::default() }
     }
 }
 
@@ -177,7 +177,7 @@ impl Latency {
         Value::times(&self.total)
     }
 
-    pub fn total(&self) -> Measured {
+    pub fn total(&self) -> MeterSummary {
         self.total.read()
     }
 }

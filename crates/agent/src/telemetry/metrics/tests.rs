@@ -19,7 +19,7 @@ fn prometheus_gets_each_metric_with_its_type_and_escaped_labels() {
             },
         ]
     });
-    let time = Measured { times: 3, took: Duration::from_millis(1500) };
+    let time = MeterSummary { times: 3, took: Duration::from_millis(1500) };
     registry.register(move || vec![Metric::one("took", "Time.", Value::Timer(time))]);
     let expected = r#"# HELP keys Keys.
 # TYPE keys gauge
@@ -60,6 +60,6 @@ fn a_histogram_has_buckets_for_prometheus_and_its_total_in_the_json() {
     ] {
         assert!(text.lines().any(|written| written == line), "{line} is not in\n{text}");
     }
-    let total = Measured { times: 3, took: Duration::from_millis(60_750) };
+    let total = MeterSummary { times: 3, took: Duration::from_millis(60_750) };
     assert_eq!(registry.families(), [Family::one("took", "Time.", Figure::Time(total))]);
 }

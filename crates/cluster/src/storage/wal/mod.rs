@@ -110,7 +110,7 @@ use self::writer::Writer;
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::meter::{Distribution, Measured};
+use crate::meter::{MeterDistribution, MeterSummary};
 use crate::sync::MutexExt;
 use crate::world::{Task, World};
 
@@ -487,12 +487,12 @@ impl Wal {
     }
 
     /// The number of writes with a sync since the log was opened, and their time.
-    pub fn syncs(&self) -> Measured {
+    pub fn syncs(&self) -> MeterSummary {
         self.shared().syncs.read()
     }
 
     /// The same as a histogram.
-    pub(crate) fn sync_times(&self) -> Distribution {
+    pub(crate) fn sync_times(&self) -> MeterDistribution {
         self.shared().syncs.distribution()
     }
 

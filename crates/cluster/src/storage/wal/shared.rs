@@ -13,7 +13,7 @@ use super::record::Record;
 use super::tail::{Gap, Tail, weight};
 use super::{Done, Durable, Position};
 use crate::error::{Error, Result};
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 
 /// A record to write, and its callback.
@@ -37,7 +37,7 @@ pub(super) struct Shared {
     /// Wakes everybody who waits for a failure.
     failed: Notify,
     /// Measures each synced write.
-    pub(super) syncs: Meter,
+    pub(super) syncs: LatencyMeter,
 }
 
 pub(super) struct State {
@@ -72,7 +72,7 @@ impl Shared {
             queue: VecDeque::new(),
             closing: false,
         };
-        Shared { state: Mutex::new(state), wake: Notify::new(), failed: Notify::new(), syncs: Meter::default() }
+        Shared { state: Mutex::new(state), wake: Notify::new(), failed: Notify::new(), syncs: LatencyMeter::default() }
     }
 
     /// A panic cannot leave the state half changed, so a poisoned lock is still usable.

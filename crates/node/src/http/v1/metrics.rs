@@ -20,7 +20,7 @@ use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed
 use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome, extract};
 use crate::limits;
-use crate::meter::Meter;
+use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
 use crate::state::catalog::Status;
 use crate::telemetry::log;
@@ -69,7 +69,7 @@ pub struct Autopilot {
     /// Whether all servers are healthy, and how many may fail.
     health: ArcSwapOption<(bool, usize)>,
     /// How long ago each follower had responded, whenever the metrics were read.
-    contacts: Meter,
+    contacts: LatencyMeter,
 }
 
 /// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.

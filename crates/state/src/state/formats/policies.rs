@@ -7,7 +7,7 @@
 use quorate_api::text::portable;
 use serde_json::{Map, Value};
 
-use crate::hcl::{self, Node};
+use crate::hcl::{self, HclNode};
 
 /// The resources that the reading knows, and whether they have names.
 const RESOURCES: [(&str, bool); 10] = [
@@ -26,11 +26,11 @@ const RESOURCES: [(&str, bool); 10] = [
 /// The parts of a stored text, each as the document of a policy.
 pub(crate) struct StoredText {
     /// The rules that the reading finds, or `None` if it skips the whole policy.
-    pub found: Option<Node>,
+    pub found: Option<HclNode>,
     /// All that the text says.
-    pub written: Node,
+    pub written: HclNode,
     /// What looks like rules in comments that lack their end.
-    pub swallowed: Node,
+    pub swallowed: HclNode,
 }
 
 impl StoredText {
@@ -39,14 +39,14 @@ impl StoredText {
         let Ok((written, swallowed)) = hcl::lenient(text) else {
             // Only an import can have stored it.
             let (written, _) = hcl::lenient(&portable(text)).ok()?;
-            return Some(StoredText { found: None, written, swallowed: Node::Object(Vec::new()) });
+            return Some(StoredText { found: None, written, swallowed: HclNode::Object(Vec::new()) });
         };
         Some(StoredText { found: rules(&merged(&written, hcl::is_json(text))), written, swallowed })
     }
 }
 
 /// One entry for each rule, or `None` if a rule is malformed. It skips unknown words and fields.
-fn rules(document: &Value) -> Option<Node> {
+fn rules(document: &Value) -> Option<HclNode> {
     let mut rules = Vec::new();
     for (word, value) in document.as_object()? {
         let prefix = word.strip_suffix("_prefix");
@@ -55,25 +55,25 @@ fn rules(document: &Value) -> Option<Node> {
         if has_names {
             for (name, bodies) in objects(value)?.into_iter().flatten() {
                 for body in objects(bodies)? {
-                    let body = Node::Object(vec![("policy".into(), level(stem, body.get("policy")?)?)]);
-                    rules.push((word.clone(), Node::Object(vec![(name.clone(), body)])));
+                    let body = HclNode::Object(vec![("policy".into(), level(stem, body.get("policy")?)?)]);
+                    rules.push((word.clone(), HclNode::Object(vec![(name.clone(), body)])));
                 }
             }
         } else if prefix.is_none() {
             rules.push((word.clone(), level(stem, value)?));
         }
     }
-    Some(Node::Object(rules))
+    Some(HclNode::Object(rules))
 }
 
 /// A level counts only in lower case.
-fn level(resource: &str, value: &Value) -> Option<Node> {
+fn level(resource: &str, value: &Value) -> Option<HclNode> {
     let is_known = matches!((value.as_str()?, resource), ("deny" | "read" | "write", _) | ("list", "key"));
-    is_known.then(|| Node::Scalar(value.clone()))
+    is_known.then(|| HclNode::Scalar(value.clone()))
 }
 
 /// The last value of a key counts, except that HCL appends to a list, and makes a list of two blocks.
-fn merged(node: &Node, json: bool) -> Value {
+fn merged(node: &HclNode, json: bool) -> Value {
     let combine = |earlier, later| match (earlier, later) {
         (_, later) if json => later,
         (Value::Array(mut list), Value::Array(more)) => {
@@ -88,10 +88,11 @@ fn merged(node: &Node, json: bool) -> Value {
         (_, later) => later,
     };
     match node {
-        Node::Scalar(value) => value.clone(),
-        Node::List(list) => list.iter().map(|node| merged(node, json)).collect(),
-        Node::Object(entries) => {
-            let value = |nodes: Vec<&Node>| nodes.into_iter().map(|node| merged(node, json)).fold(Value::Null, combine);
+        HclNode::Scalar(value) => value.clone(),
+        HclNode::List(list) => list.iter().map(|node| merged(node, json)).collect(),
+        HclNode::Object(entries) => {
+            let value =
+                |nodes: Vec<&HclNode>| nodes.into_iter().map(|node| merged(node, json)).fold(Value::Null, combine);
             hcl::group(entries, str::to_owned).into_iter().map(|(key, nodes)| (key, value(nodes))).collect()
         }
     }

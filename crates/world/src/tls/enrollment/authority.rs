@@ -29,7 +29,7 @@ const POLICY_EXTENSIONS: [(ObjectIdentifier, &str); 3] = [
 
 /// What is wrong with one certificate of a chain.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Defect {
+pub(super) enum CertificateDefect {
     #[error("it cannot be read: {0}")]
     Unreadable(#[from] x509_cert::der::Error),
     #[error("it is no CA: its basic constraints need CA:TRUE")]
@@ -71,7 +71,7 @@ pub(super) struct IssuerId<'a> {
     key_id: Option<&'a [u8]>,
 }
 
-pub(super) struct Authority {
+pub(super) struct CaCertificate {
     der: CertificateDer<'static>,
     certificate: Certificate,
     key_id: Option<Vec<u8>>,
@@ -81,20 +81,22 @@ pub(super) struct Authority {
     pub requires_policy: bool,
 }
 
-fn extension<T>(certificate: &Certificate) -> Result<Option<T>, Defect>
+fn extension<T>(certificate: &Certificate) -> Result<Option<T>, CertificateDefect>
 where
     T: DecodeOwned<Error = x509_cert::der::Error> + AssociatedOid,
 {
     Ok(certificate.tbs_certificate().filter_extensions::<T>().next().transpose()?.map(|(_, value)| value))
 }
 
-impl Authority {
-    pub fn read(der: &CertificateDer<'static>) -> Result<Authority, Defect> {
+impl CaCertificate {
+    pub fn read(der: &CertificateDer<'static>) -> Result<CaCertificate, CertificateDefect> {
         let certificate = Certificate::from_der(der)?;
-        let basic = extension::<BasicConstraints>(&certificate)?.filter(|basic| basic.ca).ok_or(Defect::NoAuthority)?;
+        let basic = extension::<BasicConstraints>(&certificate)?
+            .filter(|basic| basic.ca)
+            .ok_or(CertificateDefect::NoAuthority)?;
         let issuer_key_id = extension::<AuthorityKeyIdentifier>(&certificate)?.and_then(|id| id.key_identifier);
         let policies = extension::<PolicyConstraints>(&certificate)?;
-        Ok(Authority {
+        Ok(CaCertificate {
             der: der.clone(),
             key_id: extension::<SubjectKeyIdentifier>(&certificate)?.map(|id| id.0.as_bytes().into()),
             issuer_key_id: issuer_key_id.map(|id| id.as_bytes().into()),
@@ -136,11 +138,11 @@ impl Authority {
     }
 
     /// Whether both certify one name and one key, whoever has issued them.
-    pub fn is_same_ca(&self, other: &Authority) -> bool {
+    pub fn is_same_ca(&self, other: &CaCertificate) -> bool {
         self.name() == other.name() && self.key() == other.key()
     }
 
-    pub fn is_signed_by(&self, issuer: &Authority) -> bool {
+    pub fn is_signed_by(&self, issuer: &CaCertificate) -> bool {
         // The original bytes, because the library may encode them in another way.
         let signed = der::expect(&mut &*self.der, der::SEQUENCE).and_then(|mut parts| der::whole(&mut parts));
         let Some(signed) = signed else { return false };
@@ -158,69 +160,69 @@ impl Authority {
     }
 
     /// What holds for every certificate, wherever it is in its chain.
-    fn check_content(&self, now: WallTime) -> Result<(), Defect> {
-        constraints::check_authority(&self.der).map_err(Defect::Unfit)?;
+    fn check_content(&self, now: WallTime) -> Result<(), CertificateDefect> {
+        constraints::check_authority(&self.der).map_err(CertificateDefect::Unfit)?;
         let content = self.certificate.tbs_certificate();
         let [start, end] = [content.validity().not_before, content.validity().not_after];
         if !(start.to_unix_duration().as_millis()..end.to_unix_duration().as_millis()).contains(&u128::from(now.0)) {
-            return Err(Defect::NotValidNow);
+            return Err(CertificateDefect::NotValidNow);
         }
         if content.serial_number().as_bytes().first().is_some_and(|byte| *byte >= 0x80) {
-            return Err(Defect::NegativeSerial);
+            return Err(CertificateDefect::NegativeSerial);
         }
         let mut seen = BTreeSet::new();
         if !content.extensions().into_iter().flatten().all(|extension| seen.insert(extension.extn_id)) {
-            return Err(Defect::RepeatedExtension);
+            return Err(CertificateDefect::RepeatedExtension);
         }
         if let Some(ExtendedKeyUsage(usages)) = extension(&self.certificate)?
             && !(usages.contains(&oid::ID_KP_SERVER_AUTH) && usages.contains(&oid::ID_KP_CLIENT_AUTH))
         {
-            return Err(Defect::NoTlsUsage);
+            return Err(CertificateDefect::NoTlsUsage);
         }
         let permitted = extension::<NameConstraints>(&self.certificate)?.and_then(|names| names.permitted_subtrees);
         for subtree in permitted.unwrap_or_default() {
             if let GeneralName::DnsName(domain) = subtree.base
                 && domain.as_str().starts_with('.')
             {
-                return Err(Defect::LeadingDot(domain.as_str().into()));
+                return Err(CertificateDefect::LeadingDot(domain.as_str().into()));
             }
         }
         Ok(())
     }
 
     /// What holds for every certificate but the root.
-    fn check_issued_by(&self, issuer: &Authority) -> Result<(), Defect> {
+    fn check_issued_by(&self, issuer: &CaCertificate) -> Result<(), CertificateDefect> {
         if !issuer.has_id(self.issuer()) {
-            return Err(Defect::OtherIssuer);
+            return Err(CertificateDefect::OtherIssuer);
         }
         if self.verifiers().next().is_none() {
-            return Err(Defect::UnknownAlgorithm);
+            return Err(CertificateDefect::UnknownAlgorithm);
         }
         if !self.is_signed_by(issuer) {
-            return Err(Defect::BadSignature);
+            return Err(CertificateDefect::BadSignature);
         }
         if self.requires_policy {
-            return Err(Defect::RequiresPolicy);
+            return Err(CertificateDefect::RequiresPolicy);
         }
         for extension in self.certificate.tbs_certificate().extensions().into_iter().flatten() {
             if let Some((_, name)) = POLICY_EXTENSIONS.iter().find(|(id, _)| *id == extension.extn_id)
                 && extension.critical
             {
-                return Err(Defect::CriticalPolicy(name));
+                return Err(CertificateDefect::CriticalPolicy(name));
             }
         }
         Ok(())
     }
 
-    fn check(&self, cas_below: usize, issuer: Option<&Authority>, now: WallTime) -> Result<(), Defect> {
+    fn check(&self, cas_below: usize, issuer: Option<&CaCertificate>, now: WallTime) -> Result<(), CertificateDefect> {
         self.check_content(now)?;
         match issuer {
             Some(issuer) => self.check_issued_by(issuer)?,
             None if self.is_root() => {}
-            None => return Err(Defect::NoRoot(self.issuer().name.to_string())),
+            None => return Err(CertificateDefect::NoRoot(self.issuer().name.to_string())),
         }
         match self.path_length {
-            Some(most) if usize::from(most) < cas_below => Err(Defect::PathTooLong(most)),
+            Some(most) if usize::from(most) < cas_below => Err(CertificateDefect::PathTooLong(most)),
             _ => Ok(()),
         }
     }
@@ -230,8 +232,8 @@ impl Authority {
 ///
 /// # Errors
 /// The first defect, after the number of its certificate.
-pub(super) fn check_chain(chain: &[CertificateDer<'static>], now: WallTime) -> Result<(), (usize, Defect)> {
-    let read = chain.iter().zip(1..).map(|(der, number)| Authority::read(der).map_err(|defect| (number, defect)));
+pub(super) fn check_chain(chain: &[CertificateDer<'static>], now: WallTime) -> Result<(), (usize, CertificateDefect)> {
+    let read = chain.iter().zip(1..).map(|(der, number)| CaCertificate::read(der).map_err(|defect| (number, defect)));
     let chain = read.collect::<Result<Vec<_>, _>>()?;
     for (position, authority) in chain.iter().enumerate() {
         authority.check(position, chain.get(position + 1), now).map_err(|defect| (position + 1, defect))?;

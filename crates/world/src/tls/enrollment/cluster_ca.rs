@@ -10,7 +10,7 @@ use super::succession::CaKey;
 use crate::error::Result;
 use crate::limits;
 use crate::tls::ca::RootKey;
-use crate::tls::issue::{self, Issued, Issuer, PublicKey, Wanted, refused};
+use crate::tls::issue::{self, CertificateIssuer, Issued, PublicKey, Wanted, refused};
 use crate::world::World;
 
 /// The SHA-256 of a CA's certificate.
@@ -46,7 +46,7 @@ pub fn sign(world: &World, (ca, key): (&str, &str), wanted: &Wanted, public: Vec
     params.is_ca = IsCa::ExplicitNoCa;
     params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
     params.key_identifier_method = key_id(&public);
-    Issuer::new(&issue::parse(ca)?, CaKey::from_pem(key)?)?.sign(params, &PublicKey(public), None)
+    CertificateIssuer::new(&issue::parse(ca)?, CaKey::from_pem(key)?)?.sign(params, &PublicKey(public), None)
 }
 
 pub(super) fn key_id(public: &[u8]) -> KeyIdMethod {
@@ -69,8 +69,8 @@ pub(super) mod tests {
 
     use super::*;
     use crate::tls::issue::KeyPair;
-    use crate::tls::verifier::Pinned;
-    use crate::tls::{Acceptor, Credential, Served, Time, fast_provider};
+    use crate::tls::verifier::PinnedCaVerifier;
+    use crate::tls::{Acceptor, Credential, Served, WorldTimeProvider, fast_provider};
     use crate::world::BoxStream;
 
     /// Does the client's side of a handshake, with `protocol` for ALPN.
@@ -81,10 +81,10 @@ pub(super) mod tests {
         protocol: &[u8],
     ) -> io::Result<BoxStream> {
         let name = ServerName::try_from(name.to_owned()).map_err(io::Error::other)?;
-        let builder = ClientConfig::builder_with_details(fast_provider(), Time::of(world));
+        let builder = ClientConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world));
         let builder = builder.with_protocol_versions(&[&TLS13]).map_err(io::Error::other)?;
         let mut config =
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(Pinned(ca))).with_no_client_auth();
+            builder.dangerous().with_custom_certificate_verifier(Arc::new(PinnedCaVerifier(ca))).with_no_client_auth();
         config.alpn_protocols.push(protocol.into());
         Ok(Box::new(TlsConnector::from(Arc::new(config)).connect(name, stream).await?))
     }

@@ -25,8 +25,8 @@ use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, refused};
 use crate::tls::mutual::{Name, PresentedCredentials, Side};
 use crate::tls::normalize::{Place, normalized};
-use crate::tls::verifier::{self, OfServers, Pinned};
-use crate::tls::{Credential, Time, der, fast_provider, pem, provider, subject};
+use crate::tls::verifier::{self, OfServers, PinnedCaVerifier};
+use crate::tls::{Credential, WorldTimeProvider, der, fast_provider, pem, provider, subject};
 use crate::world::World;
 
 /// The beginning of the last entry of a chain, if that is an attachment. No certificate begins like this.
@@ -160,7 +160,7 @@ pub struct Verifier {
     /// Whether it puts off the verification of other certificates too.
     defers_all: bool,
     hints: Vec<DistinguishedName>,
-    time: Arc<Time>,
+    time: Arc<WorldTimeProvider>,
 }
 
 #[derive(Debug)]
@@ -172,7 +172,7 @@ enum CaVerifier {
 impl Verifier {
     fn new(world: &World, by_ca: CaVerifier, mut hints: Vec<DistinguishedName>, own: &HostCertificate) -> Verifier {
         hints.push(marker(own.is_server));
-        Verifier { by_ca, defers_all: false, hints, time: Time::of(world) }
+        Verifier { by_ca, defers_all: false, hints, time: WorldTimeProvider::of(world) }
     }
 
     fn verify(&self, leaf: &CertificateDer<'_>, between: &[CertificateDer<'_>], now: UnixTime) -> Result<(), Error> {
@@ -249,9 +249,9 @@ impl ServerCertVerifier for Verifier {
 
 /// Shows the host's certificate to a peer that asks for it, and else one of the others.
 #[derive(Debug)]
-struct Preferred(HostCertificate, PresentedCredentials);
+struct HostCertificateResolver(HostCertificate, PresentedCredentials);
 
-impl ResolvesServerCert for Preferred {
+impl ResolvesServerCert for HostCertificateResolver {
     fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
         let named = hello.certificate_authorities().unwrap_or_default();
         match self.0.is_wanted(|marker| named.iter().any(|name| name.as_ref() == marker)) {
@@ -261,7 +261,7 @@ impl ResolvesServerCert for Preferred {
     }
 }
 
-impl ResolvesClientCert for Preferred {
+impl ResolvesClientCert for HostCertificateResolver {
     fn resolve(&self, named: &[&[u8]], schemes: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
         match self.0.is_wanted(|marker| named.contains(&marker)) {
             true => Some(self.0.certified.clone()),
@@ -286,9 +286,9 @@ pub fn server(
 ) -> Result<(ServerConfig, Arc<Verifier>), Error> {
     let by_ca = verifier::of_clients(side.believes.clone(), anybody)?;
     let verifier = Arc::new(Verifier::new(world, CaVerifier::OfClients(by_ca), side.believes.subjects(), own));
-    let builder =
-        ServerConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
-    let presented = Arc::new(Preferred(own.clone(), PresentedCredentials(side.shows)));
+    let builder = ServerConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world))
+        .with_protocol_versions(&[&TLS13])?;
+    let presented = Arc::new(HostCertificateResolver(own.clone(), PresentedCredentials(side.shows)));
     let mut config = builder.with_client_cert_verifier(verifier.clone()).with_cert_resolver(presented);
     config.send_tls13_tickets = 0;
     Ok((config, verifier))
@@ -321,7 +321,7 @@ pub fn enrolling(
     (ca, name): (Fingerprint, &str),
 ) -> Result<(ClientConfig, Arc<Verifier>), Error> {
     let name = ServerName::try_from(name.to_owned()).map_err(|error| Error::General(error.to_string()))?;
-    let verifier = Verifier::new(world, CaVerifier::OfServers(Box::new(Pinned(ca)), name), Vec::new(), own);
+    let verifier = Verifier::new(world, CaVerifier::OfServers(Box::new(PinnedCaVerifier(ca)), name), Vec::new(), own);
     client_with(world, own, Vec::new(), Verifier { defers_all: true, ..verifier })
 }
 
@@ -332,10 +332,11 @@ fn client_with(
     verifier: Verifier,
 ) -> Result<(ClientConfig, Arc<Verifier>), Error> {
     let verifier = Arc::new(verifier);
-    let builder =
-        ClientConfig::builder_with_details(fast_provider(), Time::of(world)).with_protocol_versions(&[&TLS13])?;
+    let builder = ClientConfig::builder_with_details(fast_provider(), WorldTimeProvider::of(world))
+        .with_protocol_versions(&[&TLS13])?;
     let builder = builder.dangerous().with_custom_certificate_verifier(verifier.clone());
-    let mut config = builder.with_client_cert_resolver(Arc::new(Preferred(own.clone(), PresentedCredentials(others))));
+    let mut config =
+        builder.with_client_cert_resolver(Arc::new(HostCertificateResolver(own.clone(), PresentedCredentials(others))));
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok((config, verifier))

@@ -3,9 +3,9 @@
 
 use rustls::pki_types::CertificateDer;
 
-use super::authority::Authority;
-use super::paths::{Handshake, Library};
-use super::succession::{self, Parts, certificates};
+use super::authority::CaCertificate;
+use super::paths::{HandshakeCertificates, Library};
+use super::succession::{self, CaCertificateSet, certificates};
 use crate::error::Result;
 use crate::limits;
 use crate::tls::issue::Wanted;
@@ -40,7 +40,7 @@ impl<'a> Lineage<'a> {
     /// The content of `tls/ca.pem`.
     pub fn trusted(&self) -> String {
         let all = [self.present, self.next].into_iter().chain(self.former.iter().map(|former| former.ca));
-        pem::encode_certificates(&distinct(all.flat_map(|ca| Parts::of(ca).trusted())))
+        pem::encode_certificates(&distinct(all.flat_map(|ca| CaCertificateSet::of(ca).trusted())))
     }
 
     /// What a host sends behind its own certificate, in PEM.
@@ -51,10 +51,10 @@ impl<'a> Lineage<'a> {
     fn sent(&self) -> Vec<CertificateDer<'static>> {
         let (fallbacks, preferred): (Vec<&Predecessor<'_>>, _) = self.former.iter().partition(|it| it.is_fallback);
         let mut sent = Vec::from_iter(preferred.iter().flat_map(|former| certificates(former.cross_signed)));
-        sent.extend(Parts::of(self.present).sent());
+        sent.extend(CaCertificateSet::of(self.present).sent());
         sent.extend(fallbacks.iter().flat_map(|former| certificates(former.cross_signed)));
         // A join token has only the fingerprint of a CA, so the former CAs come before their issuers, which may not fit.
-        let former = Vec::from_iter(self.former.iter().map(|former| Parts::of(former.ca).sent()));
+        let former = Vec::from_iter(self.former.iter().map(|former| CaCertificateSet::of(former.ca).sent()));
         sent.extend(former.iter().filter_map(|chain| chain.first().cloned()));
         sent.extend(former.into_iter().flatten());
         let mut sent = distinct(sent);
@@ -74,19 +74,19 @@ impl<'a> Lineage<'a> {
 
     /// The libraries that reject the hosts, in a client with the `tls/ca.pem` from the time of this CA.
     pub fn rejecting_with_file(&self, ca: &str) -> Vec<Library> {
-        self.rejecting(&Parts::of(ca).trusted())
+        self.rejecting(&CaCertificateSet::of(ca).trusted())
     }
 
     /// The same for a client that trusts only the root above this CA. Empty if the CA is a root itself.
     pub fn rejecting_with_root(&self, ca: &str) -> Vec<Library> {
-        Parts::of(ca).root().map(|root| self.rejecting(&[root])).unwrap_or_default()
+        CaCertificateSet::of(ca).root().map(|root| self.rejecting(&[root])).unwrap_or_default()
     }
 
     /// A certificate that cannot be read counts as missing, so nothing is promised for it.
     fn rejecting(&self, trusted: &[CertificateDer<'static>]) -> Vec<Library> {
         let (signer, sent, trusted) = (read(&certificates(self.present)), read(&self.sent()), read(trusted));
         let Some(signer) = signer.first() else { return Library::ALL.into() };
-        let handshake = Handshake { signer, sent: &sent, trusted: &trusted };
+        let handshake = HandshakeCertificates { signer, sent: &sent, trusted: &trusted };
         Library::ALL.into_iter().filter(|library| !handshake.succeeds_with(*library)).collect()
     }
 
@@ -107,8 +107,8 @@ impl<'a> Lineage<'a> {
     }
 }
 
-fn read(certificates: &[CertificateDer<'static>]) -> Vec<Authority> {
-    certificates.iter().filter_map(|der| Authority::read(der).ok()).collect()
+fn read(certificates: &[CertificateDer<'static>]) -> Vec<CaCertificate> {
+    certificates.iter().filter_map(|der| CaCertificate::read(der).ok()).collect()
 }
 
 fn distinct(all: impl IntoIterator<Item = CertificateDer<'static>>) -> Vec<CertificateDer<'static>> {

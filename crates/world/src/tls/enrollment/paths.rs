@@ -5,7 +5,7 @@
 
 use std::ptr;
 
-use super::authority::{Authority, IssuerId};
+use super::authority::{CaCertificate, IssuerId};
 
 /// The most CAs between a certificate and a trusted CA, if Java has to search for the path.
 const JAVA_SEARCH_DEPTH: usize = 5;
@@ -30,15 +30,15 @@ impl Library {
 }
 
 /// What a client has in a handshake. A *path* leads from the issuer of the host's certificate to a trusted CA.
-pub(super) struct Handshake<'a> {
+pub(super) struct HandshakeCertificates<'a> {
     /// The CA that has signed the host's certificate.
-    pub signer: &'a Authority,
+    pub signer: &'a CaCertificate,
     /// In the order in which the host sends them.
-    pub sent: &'a [Authority],
-    pub trusted: &'a [Authority],
+    pub sent: &'a [CaCertificate],
+    pub trusted: &'a [CaCertificate],
 }
 
-impl<'a> Handshake<'a> {
+impl<'a> HandshakeCertificates<'a> {
     pub fn succeeds_with(&self, library: Library) -> bool {
         match library {
             Library::OpenSsl => self.first_path().is_some_and(|path| self.is_valid(&path, library)),
@@ -50,16 +50,16 @@ impl<'a> Handshake<'a> {
         }
     }
 
-    fn next_issuer(&self, path: &[&'a Authority]) -> IssuerId<'a> {
+    fn next_issuer(&self, path: &[&'a CaCertificate]) -> IssuerId<'a> {
         path.last().map_or(self.signer.id(), |last| last.issuer())
     }
 
     /// OpenSSL takes the first issuer that it finds, prefers trusted ones, and never goes back. It needs a trusted root.
-    fn first_path(&self) -> Option<Vec<&'a Authority>> {
+    fn first_path(&self) -> Option<Vec<&'a CaCertificate>> {
         let (mut path, mut is_trusted) = (Vec::new(), false);
         loop {
             let id = self.next_issuer(&path);
-            let fits = |it: &&Authority| it.has_id(id) && !path.iter().any(|used| ptr::eq(*used, *it));
+            let fits = |it: &&CaCertificate| it.has_id(id) && !path.iter().any(|used| ptr::eq(*used, *it));
             let issuer = match self.trusted.iter().find(fits) {
                 Some(trusted) => {
                     is_trusted = true;
@@ -76,7 +76,7 @@ impl<'a> Handshake<'a> {
     }
 
     /// Java does not search if the names suggest that the host has sent a path.
-    fn ordered_path(&self) -> Option<Vec<&'a Authority>> {
+    fn ordered_path(&self) -> Option<Vec<&'a CaCertificate>> {
         let mut path = Vec::new();
         for authority in self.sent {
             if authority.name() != self.next_issuer(&path).name {
@@ -91,24 +91,24 @@ impl<'a> Handshake<'a> {
     }
 
     /// Tries every path that begins like this.
-    fn has_valid_path(&self, begun: &[&'a Authority], library: Library) -> bool {
+    fn has_valid_path(&self, begun: &[&'a CaCertificate], library: Library) -> bool {
         if library == Library::Java && self.may_stop_java(begun) {
             return false;
         }
-        let is_next = |it: &&Authority| self.continues(begun, it) && !begun.iter().any(|used| used.is_same_ca(it));
+        let is_next = |it: &&CaCertificate| self.continues(begun, it) && !begun.iter().any(|used| used.is_same_ca(it));
         self.trusted.iter().filter(is_next).any(|anchor| self.is_valid(&[begun, &[anchor]].concat(), library))
             || self.sent.iter().filter(is_next).any(|next| self.has_valid_path(&[begun, &[next]].concat(), library))
     }
 
     /// Java gives up on a path if it finds two self-issued certificates in a row, even if the second is not the one that it needs.
-    fn may_stop_java(&self, begun: &[&'a Authority]) -> bool {
-        let has_twin = |last: &Authority| {
+    fn may_stop_java(&self, begun: &[&'a CaCertificate]) -> bool {
+        let has_twin = |last: &CaCertificate| {
             self.sent.iter().any(|other| !ptr::eq(other, last) && other.is_self_issued() && other.name() == last.name())
         };
         begun.len() > JAVA_SEARCH_DEPTH || begun.last().is_some_and(|last| last.is_self_issued() && has_twin(last))
     }
 
-    fn continues(&self, path: &[&'a Authority], next: &Authority) -> bool {
+    fn continues(&self, path: &[&'a CaCertificate], next: &CaCertificate) -> bool {
         match path.last() {
             None => next.is_same_ca(self.signer),
             Some(last) => next.name() == last.issuer().name && last.is_signed_by(next),
@@ -116,7 +116,7 @@ impl<'a> Handshake<'a> {
     }
 
     /// Name constraints need no check, because hosts leave out every name that one of these CAs forbids.
-    fn is_valid(&self, path: &[&'a Authority], library: Library) -> bool {
+    fn is_valid(&self, path: &[&'a CaCertificate], library: Library) -> bool {
         path.iter().enumerate().all(|(position, authority)| {
             let (below, is_anchor) = (&path[..position], position + 1 == path.len());
             // Only Go also counts a self-issued CA.

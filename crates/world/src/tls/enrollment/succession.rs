@@ -12,7 +12,7 @@ use super::{authority, cluster_ca};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls::ca::RootKey;
-use crate::tls::issue::{self, Issued, Issuer, KeyPair, Wanted, refused};
+use crate::tls::issue::{self, CertificateIssuer, Issued, KeyPair, Wanted, refused};
 use crate::tls::normalize::{Place, normalized, with_chain};
 use crate::tls::{constraints, distinguished, expiry, mutual, pem, subject};
 use crate::world::World;
@@ -70,20 +70,20 @@ pub fn certificates(text: &str) -> Vec<CertificateDer<'static>> {
 }
 
 /// The certificates of a CA, by what they are for.
-pub(super) struct Parts {
+pub(super) struct CaCertificateSet {
     /// Its own, and those of its issuers.
     chain: Vec<CertificateDer<'static>>,
     /// Only an isolated CA has one.
     copy: Option<CertificateDer<'static>>,
 }
 
-impl Parts {
-    pub fn of(ca: &str) -> Parts {
+impl CaCertificateSet {
+    pub fn of(ca: &str) -> CaCertificateSet {
         let mut chain = certificates(ca);
         let is_isolated =
             matches!(&chain[..], [own, .., last] if subject::public_key(own) == subject::public_key(last));
         let copy = if is_isolated { chain.pop() } else { None };
-        Parts { chain, copy }
+        CaCertificateSet { chain, copy }
     }
 
     pub fn trusted(self) -> Vec<CertificateDer<'static>> {
@@ -120,11 +120,11 @@ pub fn is_intermediate(ca: &str) -> bool {
 }
 
 pub fn is_isolated(ca: &str) -> bool {
-    Parts::of(ca).copy.is_some()
+    CaCertificateSet::of(ca).copy.is_some()
 }
 
 pub fn have_same_chain(one: &str, other: &str) -> bool {
-    Parts::of(one).chain == Parts::of(other).chain
+    CaCertificateSet::of(one).chain == CaCertificateSet::of(other).chain
 }
 
 pub fn have_same_key(one: &str, other: &str) -> bool {
@@ -251,7 +251,7 @@ pub fn cross_sign(world: &World, former: (&str, &str), next: &Issued) -> Result<
 /// # Errors
 /// A certificate or the key cannot be read.
 pub fn isolate(world: &World, ca: Issued) -> Result<Issued> {
-    let chain = Parts::of(&ca.certificate).chain;
+    let chain = CaCertificateSet::of(&ca.certificate).chain;
     // As a root, the CA would otherwise count for every name. The nearest constraints are usually the narrowest.
     let constraints = chain.iter().find_map(|certificate| constraints::copy(certificate));
     let copy = certify(world, (&ca.certificate, &ca.key), &ca, constraints)?;
@@ -278,7 +278,11 @@ fn certify(
         true => cluster_ca::key_id(key.der_bytes()),
         false => KeyIdMethod::PreSpecified(subject.key_id),
     };
-    Issuer::new(&issue::parse(issuer)?, CaKey::from_pem(issuer_key)?)?.sign(params, &key, Some(&subject.name))
+    CertificateIssuer::new(&issue::parse(issuer)?, CaKey::from_pem(issuer_key)?)?.sign(
+        params,
+        &key,
+        Some(&subject.name),
+    )
 }
 
 #[cfg(test)]

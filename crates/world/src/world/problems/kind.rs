@@ -27,7 +27,7 @@ impl Severity {
 
 /// When a problem begins and ends.
 #[derive(Clone, Copy)]
-pub(super) struct Timing {
+pub(super) struct ProblemTiming {
     /// It begins with the first report that comes this long after the first of all.
     pub delay: Duration,
     /// It ends this long after its last report, unless it is resolved earlier.
@@ -39,17 +39,18 @@ pub(super) struct Timing {
 }
 
 /// Lasts from its first report until it is resolved.
-const CONDITION: Timing = Timing { delay: Duration::ZERO, ttl: None, grace: Duration::ZERO, logs_updates: false };
+const CONDITION: ProblemTiming =
+    ProblemTiming { delay: Duration::ZERO, ttl: None, grace: Duration::ZERO, logs_updates: false };
 /// Lasts while it recurs.
-const EVENT: Timing = Timing { ttl: Some(PROBLEM_TTL), ..CONDITION };
+const EVENT: ProblemTiming = ProblemTiming { ttl: Some(PROBLEM_TTL), ..CONDITION };
 /// The same for what a typo or a port scan causes too.
-const EXTERNAL: Timing = Timing { grace: PROBLEM_DELAY, ..EVENT };
+const EXTERNAL: ProblemTiming = ProblemTiming { grace: PROBLEM_DELAY, ..EVENT };
 /// The same for what a healthy cluster does all day, and an operator looks up when a client fails.
-const NOTE: Timing = Timing { grace: Duration::MAX, logs_updates: true, ..EVENT };
+const NOTE: ProblemTiming = ProblemTiming { grace: Duration::MAX, logs_updates: true, ..EVENT };
 /// The same for what the node itself tries again within seconds.
-const RETRIED: Timing = Timing { ttl: Some(PROBLEM_RETRY_TTL), ..CONDITION };
+const RETRIED: ProblemTiming = ProblemTiming { ttl: Some(PROBLEM_RETRY_TTL), ..CONDITION };
 /// The same for what a healthy cluster has briefly too, as during a restart.
-const SUSTAINED: Timing = Timing { delay: PROBLEM_DELAY, ..RETRIED };
+const SUSTAINED: ProblemTiming = ProblemTiming { delay: PROBLEM_DELAY, ..RETRIED };
 
 macro_rules! kinds {
     ($(
@@ -87,7 +88,7 @@ macro_rules! kinds {
                 match self { $(Self::$variant => [$($with_join_tokens,)? $cure][0],)* }
             }
 
-            pub(super) fn timing(self) -> Timing {
+            pub(super) fn timing(self) -> ProblemTiming {
                 match self { $(Self::$variant => $timing,)* }
             }
         }

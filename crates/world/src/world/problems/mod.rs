@@ -38,12 +38,12 @@ pub struct Problem {
 
 /// A handle of the register. [`World::problems`](super::World::problems) returns it.
 #[derive(Clone)]
-pub struct Problems(Arc<Register>);
+pub struct Problems(Arc<ProblemRegister>);
 
-struct Register {
+struct ProblemRegister {
     clock: Arc<dyn Clock>,
     /// Each kind has its own bounds and lock, so what a stranger can cause displaces no other kind.
-    sections: Vec<Mutex<Section>>,
+    sections: Vec<Mutex<ProblemsOfKind>>,
     has_join_tokens: AtomicBool,
     startup_wait: Mutex<Option<String>>,
 }
@@ -92,13 +92,13 @@ impl StartupWait for Problems {
 }
 
 #[derive(Default)]
-struct Section {
-    entries: BTreeMap<String, Entry>,
+struct ProblemsOfKind {
+    entries: BTreeMap<String, ProblemEntry>,
     log: LogQuotas,
 }
 
 #[derive(Default)]
-struct Entry {
+struct ProblemEntry {
     cause: String,
     /// If updates are logged: the last different causes, the oldest first. `cause` has all of them.
     recent: VecDeque<String>,
@@ -128,7 +128,7 @@ struct LogQuota {
 impl Problems {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Problems {
         let sections = ProblemKind::ALL.iter().map(|_| Mutex::default()).collect();
-        Problems(Arc::new(Register {
+        Problems(Arc::new(ProblemRegister {
             clock,
             sections,
             has_join_tokens: AtomicBool::new(false),
@@ -205,12 +205,12 @@ impl Problems {
         problems
     }
 
-    fn section(&self, kind: ProblemKind) -> &Mutex<Section> {
+    fn section(&self, kind: ProblemKind) -> &Mutex<ProblemsOfKind> {
         &self.0.sections[kind as usize]
     }
 }
 
-impl Section {
+impl ProblemsOfKind {
     fn report(&mut self, kind: ProblemKind, mut subject: String, mut cause: String, cure: &str, now: Instant) {
         self.retain(kind, now, |_, entry| !entry.has_expired(now));
         let mut timing = kind.timing();
@@ -225,7 +225,10 @@ impl Section {
             // Nobody resolves this subject.
             timing.ttl = Some(limits::PROBLEM_TTL);
         }
-        let entry = self.entries.entry(subject.clone()).or_insert_with(|| Entry { first: now, ..Entry::default() });
+        let entry = self
+            .entries
+            .entry(subject.clone())
+            .or_insert_with(|| ProblemEntry { first: now, ..ProblemEntry::default() });
         entry.set_cause(cause, if timing.logs_updates { limits::PROBLEM_CAUSES } else { 1 });
         entry.expires = timing.ttl.map(|ttl| now + ttl);
         entry.reports += 1;
@@ -234,7 +237,7 @@ impl Section {
         entry.log(kind, &subject, cure, now, &mut self.log);
     }
 
-    fn retain(&mut self, kind: ProblemKind, now: Instant, lasts: impl Fn(&str, &Entry) -> bool) {
+    fn retain(&mut self, kind: ProblemKind, now: Instant, lasts: impl Fn(&str, &ProblemEntry) -> bool) {
         self.entries.retain(|subject, entry| {
             let lasts = lasts(subject, entry);
             if !lasts {
@@ -245,7 +248,7 @@ impl Section {
     }
 }
 
-impl Entry {
+impl ProblemEntry {
     /// Keeps so many different causes, because a client can try what it does not need right after what it needs.
     fn set_cause(&mut self, cause: String, kept: usize) {
         if kept == 1 {

@@ -14,27 +14,27 @@ use crate::limits;
 use crate::sync::MutexExt;
 
 /// The paths with calls that run or wait, and the number of these calls.
-type Paths = BTreeMap<PathBuf, (Arc<Semaphore>, usize)>;
+type BusyPaths = BTreeMap<PathBuf, (Arc<Semaphore>, usize)>;
 
-fn paths() -> MutexGuard<'static, Paths> {
-    static PATHS: Mutex<Paths> = Mutex::new(BTreeMap::new());
+fn paths() -> MutexGuard<'static, BusyPaths> {
+    static PATHS: Mutex<BusyPaths> = Mutex::new(BTreeMap::new());
     PATHS.locked()
 }
 
 /// Keeps the semaphore of a path.
-struct Call(PathBuf);
+struct BlockingCallGuard(PathBuf);
 
-impl Call {
-    fn begin(path: &Path) -> (Call, Arc<Semaphore>) {
+impl BlockingCallGuard {
+    fn begin(path: &Path) -> (BlockingCallGuard, Arc<Semaphore>) {
         let mut paths = paths();
         let new = || (Arc::new(Semaphore::new(limits::CALLS_PER_PATH)), 0);
         let (permits, calls) = paths.entry(path.into()).or_insert_with(new);
         *calls += 1;
-        (Call(path.into()), permits.clone())
+        (BlockingCallGuard(path.into()), permits.clone())
     }
 }
 
-impl Drop for Call {
+impl Drop for BlockingCallGuard {
     fn drop(&mut self) {
         let mut paths = paths();
         match paths.get_mut(&self.0) {
@@ -49,7 +49,7 @@ pub(super) async fn on_path<T: Send + 'static>(
     path: &Path,
     work: impl FnOnce(&Path) -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    let (call, permits) = Call::begin(path);
+    let (call, permits) = BlockingCallGuard::begin(path);
     let permit = permits.acquire_owned().await.map_err(io::Error::other)?;
     tokio::task::spawn_blocking(move || {
         let (call, _permit) = (call, permit);

@@ -18,41 +18,41 @@ use crate::world::disk::too_large;
 use crate::world::{Disk, File, FileType, Lock, OpenMode, WallTime};
 
 pub struct RealDisk {
-    syncer: Syncer,
+    syncer: SyncWriteThread,
 }
 
 impl RealDisk {
     /// Starts the thread for synced writes. It ends when the disk and its files are dropped.
     #[expect(clippy::new_without_default, reason = "a default that starts a thread would surprise")]
     pub fn new() -> Self {
-        RealDisk { syncer: Syncer::start() }
+        RealDisk { syncer: SyncWriteThread::start() }
     }
 }
 
 /// A thread that executes synced writes in order.
 #[derive(Clone)]
-struct Syncer(mpsc::Sender<Synced>);
+struct SyncWriteThread(mpsc::Sender<SyncWriteRequest>);
 
-struct Synced {
+struct SyncWriteRequest {
     file: Arc<fs::File>,
     offset: u64,
     bytes: Vec<u8>,
     done: oneshot::Sender<io::Result<Vec<u8>>>,
 }
 
-impl Syncer {
+impl SyncWriteThread {
     fn start() -> Self {
-        let (send, requests) = mpsc::channel::<Synced>();
+        let (send, requests) = mpsc::channel::<SyncWriteRequest>();
         std::thread::Builder::new()
             .name("disk".into())
-            .spawn(move || requests.into_iter().for_each(Synced::run))
+            .spawn(move || requests.into_iter().for_each(SyncWriteRequest::run))
             // Without this thread the node cannot work.
             .expect("the operating system starts a thread");
-        Syncer(send)
+        SyncWriteThread(send)
     }
 }
 
-impl Synced {
+impl SyncWriteRequest {
     fn run(self) {
         let written = platform::write_all_at(&self.file, &self.bytes, self.offset).and_then(|()| self.file.sync_data());
         // The caller may be gone, but the write is done.
@@ -229,7 +229,7 @@ impl Lock for RealLock {}
 
 struct RealFile {
     file: Arc<fs::File>,
-    syncer: Syncer,
+    syncer: SyncWriteThread,
 }
 
 #[async_trait]
@@ -283,7 +283,7 @@ impl File for RealFile {
 
     async fn write_and_sync(&self, offset: u64, bytes: Vec<u8>) -> io::Result<Vec<u8>> {
         let (done, written) = oneshot::channel();
-        let request = Synced { file: self.file.clone(), offset, bytes, done };
+        let request = SyncWriteRequest { file: self.file.clone(), offset, bytes, done };
         let ended = || io::Error::other("the disk's thread has ended");
         self.syncer.0.send(request).map_err(|_| ended())?;
         written.await.map_err(|_| ended())?

@@ -62,7 +62,7 @@ const THREAD_STACK: usize =
 pub fn block_on<F: Future>(future: impl FnOnce(World) -> F) -> io::Result<F::Output> {
     let mut builder = tokio::runtime::Builder::new_current_thread();
     let runtime = builder.thread_stack_size(THREAD_STACK).enable_all().build()?;
-    let world = World { spawn: Arc::new(threads::Threads::of(runtime.handle().clone())), ..world() };
+    let world = World { spawn: Arc::new(threads::RuntimeThreads::of(runtime.handle().clone())), ..world() };
     let output = runtime.block_on(world.enter(future(world.clone())));
     // Does not wait for blocking work, such as a sync. It is safe to interrupt.
     runtime.shutdown_background();

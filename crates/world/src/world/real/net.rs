@@ -11,7 +11,7 @@ use rustls::RootCertStore;
 use tokio::io::{Interest, ReadBuf};
 use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 
-use super::resolver::{self, Purpose};
+use super::resolver::{self, LookupPurpose};
 use super::stream::MovableStream;
 use super::{blocking, platform};
 use crate::world::{
@@ -85,11 +85,11 @@ impl Network for RealNetwork {
     }
 
     async fn resolve(&self, host: &str) -> io::Result<Vec<IpAddr>> {
-        resolver::SYSTEM.resolve(host, Purpose::Node).await
+        resolver::SYSTEM.resolve(host, LookupPurpose::Node).await
     }
 
     async fn resolve_for_check(&self, host: &str) -> io::Result<Vec<IpAddr>> {
-        resolver::SYSTEM.resolve(host, Purpose::Check).await
+        resolver::SYSTEM.resolve(host, LookupPurpose::Check).await
     }
 
     fn interfaces(&self) -> io::Result<Vec<Interface>> {

@@ -11,10 +11,10 @@ use crate::sync::MutexExt;
 
 /// Cloning gives another handle.
 #[derive(Clone, Default)]
-pub struct LogOutput(Arc<(Mutex<Backlog>, Condvar)>);
+pub struct LogOutput(Arc<(Mutex<LogOutputBacklog>, Condvar)>);
 
 #[derive(Default)]
-struct Backlog {
+struct LogOutputBacklog {
     bytes: Vec<u8>,
     /// The numbers of the last line that was queued, and of the last that was written.
     queued: u64,
@@ -56,11 +56,11 @@ impl LogOutput {
         self.wait(self.backlog(), timeout);
     }
 
-    fn backlog(&self) -> MutexGuard<'_, Backlog> {
+    fn backlog(&self) -> MutexGuard<'_, LogOutputBacklog> {
         self.0.0.locked()
     }
 
-    fn wait(&self, backlog: MutexGuard<'_, Backlog>, timeout: Duration) {
+    fn wait(&self, backlog: MutexGuard<'_, LogOutputBacklog>, timeout: Duration) {
         let last = backlog.queued;
         let waited = self.0.1.wait_timeout_while(backlog, timeout, |backlog| backlog.written < last);
         let (mut backlog, outcome) = waited.unwrap_or_else(PoisonError::into_inner);

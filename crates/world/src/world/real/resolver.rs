@@ -18,51 +18,51 @@ use crate::limits;
 use crate::sync::MutexExt;
 
 /// The threads belong to the process, so all its worlds share them.
-pub(super) static SYSTEM: LazyLock<Arc<Resolver>> = LazyLock::new(|| {
+pub(super) static SYSTEM: LazyLock<Arc<HostNameResolver>> = LazyLock::new(|| {
     let lookup = |host: &str| Ok((host, 0).to_socket_addrs()?.map(|addr| addr.ip()).collect());
-    Resolver::new(Box::new(lookup), limits::SLOW_LOOKUP)
+    HostNameResolver::new(Box::new(lookup), limits::SLOW_LOOKUP)
 });
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum LookupPurpose {
     Node,
     Check,
 }
 
-type Lookup = Box<dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync>;
-type Pending = Shared<oneshot::Receiver<Result<Vec<IpAddr>, Arc<io::Error>>>>;
+type HostLookupFn = Box<dyn Fn(&str) -> io::Result<Vec<IpAddr>> + Send + Sync>;
+type PendingLookup = Shared<oneshot::Receiver<Result<Vec<IpAddr>, Arc<io::Error>>>>;
 
-pub(super) struct Resolver {
-    lookup: Lookup,
+pub(super) struct HostNameResolver {
+    lookup: HostLookupFn,
     slow_after: Duration,
-    node: Capacity,
-    checks: Capacity,
-    names: Mutex<Names>,
+    node: LookupCapacity,
+    checks: LookupCapacity,
+    names: Mutex<LookupState>,
 }
 
-struct Capacity {
+struct LookupCapacity {
     usual: Arc<Semaphore>,
     slow: Arc<Semaphore>,
 }
 
 #[derive(Default)]
-struct Names {
-    pending: BTreeMap<String, Pending>,
+struct LookupState {
+    pending: BTreeMap<String, PendingLookup>,
     slow: BTreeSet<String>,
 }
 
-impl Resolver {
-    fn new(lookup: Lookup, slow_after: Duration) -> Arc<Resolver> {
-        let capacity = |usual| Capacity {
+impl HostNameResolver {
+    fn new(lookup: HostLookupFn, slow_after: Duration) -> Arc<HostNameResolver> {
+        let capacity = |usual| LookupCapacity {
             usual: Arc::new(Semaphore::new(usual)),
             slow: Arc::new(Semaphore::new(limits::SLOW_LOOKUPS)),
         };
         let (node, checks) = (capacity(limits::NODE_LOOKUPS), capacity(limits::CHECK_LOOKUPS));
-        Arc::new(Resolver { lookup, slow_after, node, checks, names: Mutex::default() })
+        Arc::new(HostNameResolver { lookup, slow_after, node, checks, names: Mutex::default() })
     }
 
     /// The caller limits the time.
-    pub(super) async fn resolve(self: &Arc<Self>, host: &str, purpose: Purpose) -> io::Result<Vec<IpAddr>> {
+    pub(super) async fn resolve(self: &Arc<Self>, host: &str, purpose: LookupPurpose) -> io::Result<Vec<IpAddr>> {
         if let Ok(address) = host.parse() {
             return Ok(vec![address]);
         }
@@ -74,14 +74,14 @@ impl Resolver {
         pending.await.map_err(io::Error::other)?.map_err(|error| io::Error::new(error.kind(), error))
     }
 
-    fn permits(&self, host: &str, purpose: Purpose) -> Arc<Semaphore> {
+    fn permits(&self, host: &str, purpose: LookupPurpose) -> Arc<Semaphore> {
         // `localhost` needs no name server, so it must not wait for one.
-        let is_check = purpose == Purpose::Check && !host.eq_ignore_ascii_case("localhost");
+        let is_check = purpose == LookupPurpose::Check && !host.eq_ignore_ascii_case("localhost");
         let capacity = if is_check { &self.checks } else { &self.node };
         if self.names().slow.contains(host) { capacity.slow.clone() } else { capacity.usual.clone() }
     }
 
-    fn start(self: &Arc<Self>, host: &str, permit: OwnedSemaphorePermit) -> io::Result<Pending> {
+    fn start(self: &Arc<Self>, host: &str, permit: OwnedSemaphorePermit) -> io::Result<PendingLookup> {
         let mut names = self.names();
         // Another caller may have got its permit first.
         if let Some(pending) = names.pending.get(host) {
@@ -116,7 +116,7 @@ impl Resolver {
         result
     }
 
-    fn names(&self) -> MutexGuard<'_, Names> {
+    fn names(&self) -> MutexGuard<'_, LookupState> {
         self.names.locked()
     }
 }
@@ -140,10 +140,10 @@ mod tests {
     }
 
     impl NameServer {
-        fn resolver(slow_after: Duration) -> (Arc<NameServer>, Arc<Resolver>) {
+        fn resolver(slow_after: Duration) -> (Arc<NameServer>, Arc<HostNameResolver>) {
             let server = Arc::new(NameServer::default());
             let shared = server.clone();
-            (server, Resolver::new(Box::new(move |host| shared.look_up(host)), slow_after))
+            (server, HostNameResolver::new(Box::new(move |host| shared.look_up(host)), slow_after))
         }
 
         fn look_up(&self, host: &str) -> io::Result<Vec<IpAddr>> {
@@ -162,14 +162,14 @@ mod tests {
     }
 
     /// Checks that time out.
-    async fn abandon(resolver: &Arc<Resolver>, names: usize) {
+    async fn abandon(resolver: &Arc<HostNameResolver>, names: usize) {
         for number in 0..names {
-            assert!(resolver.resolve(&format!("silent{number}"), Purpose::Check).now_or_never().is_none());
+            assert!(resolver.resolve(&format!("silent{number}"), LookupPurpose::Check).now_or_never().is_none());
             tokio::task::yield_now().await;
         }
     }
 
-    async fn is_found(world: &World, resolver: &Arc<Resolver>, host: &str, purpose: Purpose) -> bool {
+    async fn is_found(world: &World, resolver: &Arc<HostNameResolver>, host: &str, purpose: LookupPurpose) -> bool {
         let result = world.timeout(Duration::from_secs(60), resolver.resolve(host, purpose)).await;
         result.is_some_and(|result| result.unwrap() == [IpAddr::from(ADDRESS)])
     }
@@ -179,7 +179,8 @@ mod tests {
         let (server, resolver) = NameServer::resolver(Duration::MAX);
         server.set_silent(true);
         let run = block_on(async |_| {
-            let mut callers = Vec::from_iter((0..20).map(|_| Box::pin(resolver.resolve("silent", Purpose::Check))));
+            let mut callers =
+                Vec::from_iter((0..20).map(|_| Box::pin(resolver.resolve("silent", LookupPurpose::Check))));
             assert!(callers.iter_mut().all(|caller| caller.now_or_never().is_none()));
             drop(callers.remove(0));
             server.set_silent(false);
@@ -188,7 +189,7 @@ mod tests {
                 assert_eq!((error.kind(), error.to_string().as_str()), (io::ErrorKind::TimedOut, "no answer"));
             }
             assert_eq!(*server.lookups.lock().unwrap(), 1);
-            resolver.resolve("silent", Purpose::Check).await.unwrap_err();
+            resolver.resolve("silent", LookupPurpose::Check).await.unwrap_err();
             assert_eq!(*server.lookups.lock().unwrap(), 2);
         });
         run.unwrap();
@@ -201,8 +202,8 @@ mod tests {
         let run = block_on(async |world| {
             abandon(&resolver, 1000).await;
             assert_eq!(resolver.names().pending.len(), limits::CHECK_LOOKUPS);
-            assert!(is_found(&world, &resolver, "server", Purpose::Node).await);
-            assert!(is_found(&world, &resolver, "localhost", Purpose::Check).await);
+            assert!(is_found(&world, &resolver, "server", LookupPurpose::Node).await);
+            assert!(is_found(&world, &resolver, "localhost", LookupPurpose::Check).await);
             assert_eq!(world.timeout(Duration::from_secs(60), world.blocking(|| 7)).await, Some(Ok(7)));
         });
         server.set_silent(false);
@@ -215,12 +216,12 @@ mod tests {
         let run = block_on(async |world| {
             let names = limits::CHECK_LOOKUPS + 1;
             for number in 0..names {
-                resolver.resolve(&format!("silent{number}"), Purpose::Check).await.unwrap_err();
+                resolver.resolve(&format!("silent{number}"), LookupPurpose::Check).await.unwrap_err();
             }
             server.set_silent(true);
             abandon(&resolver, names).await;
             assert_eq!(resolver.names().pending.len(), limits::SLOW_LOOKUPS);
-            assert!(is_found(&world, &resolver, "web", Purpose::Check).await);
+            assert!(is_found(&world, &resolver, "web", LookupPurpose::Check).await);
         });
         server.set_silent(false);
         run.unwrap();

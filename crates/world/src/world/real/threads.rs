@@ -24,20 +24,20 @@ thread_local! {
     pub(super) static POOL: Cell<usize> = const { Cell::new(0) };
 }
 
-pub(super) struct Threads {
+pub(super) struct RuntimeThreads {
     runtime: Handle,
     /// Dropping the sender ends the pool.
     pool: Option<(Pool, oneshot::Sender<()>)>,
 }
 
-impl Threads {
-    pub fn of(runtime: Handle) -> Threads {
-        Threads { runtime, pool: None }
+impl RuntimeThreads {
+    pub fn of(runtime: Handle) -> RuntimeThreads {
+        RuntimeThreads { runtime, pool: None }
     }
 }
 
 #[async_trait]
-impl Spawn for Threads {
+impl Spawn for RuntimeThreads {
     fn spawn(&self, task: BoxTask) -> Box<dyn Abort> {
         Box::new(TokioTask(match self.runtime.runtime_flavor() {
             RuntimeFlavor::CurrentThread => self.runtime.spawn(wake::batched(task)),
@@ -70,7 +70,7 @@ impl Spawn for Threads {
             let _ = runtime.block_on(stopped);
             runtime.shutdown_timeout(SHUTDOWN);
         })?;
-        let owner = Owner(Some((stop, thread)));
+        let owner = RuntimeOwner(Some((stop, thread)));
         let trimming = trim::serve(handle.clone(), threads);
         self.runtime.spawn(async move {
             tokio::select! {
@@ -80,7 +80,7 @@ impl Spawn for Threads {
             }
             drop(owner);
         });
-        Ok(Some(Arc::new(Threads { runtime: handle, pool: Some((pool, alive)) })))
+        Ok(Some(Arc::new(RuntimeThreads { runtime: handle, pool: Some((pool, alive)) })))
     }
 
     fn processors(&self) -> usize {
@@ -121,9 +121,9 @@ impl Spawn for Threads {
 }
 
 /// Ends a runtime. Its tasks can hold ports and files, which the next node of this process may want.
-struct Owner(Option<(oneshot::Sender<()>, thread::JoinHandle<()>)>);
+struct RuntimeOwner(Option<(oneshot::Sender<()>, thread::JoinHandle<()>)>);
 
-impl Drop for Owner {
+impl Drop for RuntimeOwner {
     fn drop(&mut self) {
         let Some((stop, thread)) = self.0.take() else { return };
         drop(stop);

@@ -17,7 +17,8 @@ use crate::world::BoxTask;
 thread_local! {
     /// Whether this thread polls a task of [`batched`] now.
     static IS_POLLING: Cell<bool> = const { Cell::new(false) };
-    /// The tasks of other threads that it has woken. While there are any, its runtime has a task with a [`Flush`].
+    /// The tasks of other threads that it has woken. While there are any, its runtime has a task with a
+    /// [`WakeBatchGuard`].
     static BATCH: RefCell<Vec<Arc<BatchedWaker>>> = const { RefCell::new(Vec::new()) };
 }
 
@@ -27,15 +28,15 @@ pub(super) fn batched(mut task: BoxTask) -> impl Future<Output = ()> {
     poll_fn(move |cx| {
         // A task keeps its waker and its thread.
         let new = || Arc::new(BatchedWaker { waker: cx.waker().clone(), pool: POOL.get(), runtime: Handle::current() });
-        let _polling = Polling(IS_POLLING.replace(true));
+        let _polling = PollingFlagGuard(IS_POLLING.replace(true));
         task.as_mut().poll(&mut Context::from_waker(waker.get_or_insert_with(|| Waker::from(new()))))
     })
 }
 
 /// Restores [`IS_POLLING`], also after a panic.
-struct Polling(bool);
+struct PollingFlagGuard(bool);
 
-impl Drop for Polling {
+impl Drop for PollingFlagGuard {
     fn drop(&mut self) {
         IS_POLLING.set(self.0);
     }
@@ -61,7 +62,7 @@ impl Wake for BatchedWaker {
             batch.len() == 1
         });
         if is_first {
-            let flush = Flush;
+            let flush = WakeBatchGuard;
             // It runs after the tasks that are ready now.
             tokio::spawn(async move { drop(flush) });
         }
@@ -69,9 +70,9 @@ impl Wake for BatchedWaker {
 }
 
 /// Sends the batch when it is dropped. So a runtime that ends sends it, too.
-struct Flush;
+struct WakeBatchGuard;
 
-impl Drop for Flush {
+impl Drop for WakeBatchGuard {
     fn drop(&mut self) {
         for tasks in BATCH.take().chunk_by(|one, other| one.pool == other.pool) {
             if let [only] = tasks {

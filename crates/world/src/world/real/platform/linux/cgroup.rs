@@ -15,20 +15,20 @@ pub(super) type ReadFile<'a> = &'a dyn Fn(&Path) -> Option<Vec<u8>>;
 #[derive(Clone)]
 pub(super) struct Cgroup {
     dir: PathBuf,
-    version: Version,
+    version: CgroupVersion,
     /// Whether the process is directly in it.
     is_own: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Version {
+enum CgroupVersion {
     One,
     Two,
 }
 
 /// In bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Charges {
+pub(super) struct CgroupMemoryCharges {
     pub anonymous: u64,
     /// Page tables, stacks and the like.
     pub kernel: u64,
@@ -46,11 +46,11 @@ impl Cgroup {
         let number = |file, name| proc::number(read(&self.dir.join(file))?.into_iter(), name);
         let limits = match self.version {
             // Only the second shows the limit of an ancestor outside the mount.
-            Version::One if self.is_own => {
+            CgroupVersion::One if self.is_own => {
                 [number("memory.limit_in_bytes", ""), number("memory.stat", "hierarchical_memory_limit ")]
             }
-            Version::One => [number("memory.limit_in_bytes", ""), None],
-            Version::Two => [number("memory.max", ""), None],
+            CgroupVersion::One => [number("memory.limit_in_bytes", ""), None],
+            CgroupVersion::Two => [number("memory.max", ""), None],
         };
         limits.into_iter().flatten().min()
     }
@@ -58,26 +58,26 @@ impl Cgroup {
     /// The memory that is charged to it and its descendants, without what the kernel can drop at any time.
     ///
     /// This is a sum from one file. The whole charge less the page cache would jump when the cache changes between two reads.
-    pub(super) fn unreclaimable(&self, read: ReadFile<'_>) -> Option<Charges> {
+    pub(super) fn unreclaimable(&self, read: ReadFile<'_>) -> Option<CgroupMemoryCharges> {
         let stat = read(&self.dir.join("memory.stat"))?;
         let number = |name: &str| proc::number(stat.iter().copied(), name);
         let sum = |names: &[&str]| names.iter().filter_map(|name| number(name)).fold(0, u64::saturating_add);
         // The lists of anonymous pages have those of tmpfs too.
         Some(match self.version {
             // It charges sockets elsewhere, and does not tell the kernel's own memory from its caches.
-            Version::One => Charges {
+            CgroupVersion::One => CgroupMemoryCharges {
                 anonymous: sum(&["total_active_anon ", "total_inactive_anon ", "total_unevictable "]),
                 kernel: 0,
                 sockets: 0,
             },
-            Version::Two => {
+            CgroupVersion::Two => {
                 let kernel = match number("kernel ") {
                     Some(all) => all.saturating_sub(sum(&["slab_reclaimable "])),
                     // Linux before 5.18.
                     None => sum(&["kernel_stack ", "pagetables ", "percpu ", "slab_unreclaimable "]),
                 };
                 let anonymous = sum(&["active_anon ", "inactive_anon ", "unevictable "]);
-                Charges { anonymous, kernel, sockets: sum(&["sock "]) }
+                CgroupMemoryCharges { anonymous, kernel, sockets: sum(&["sock "]) }
             }
         })
     }
@@ -94,8 +94,10 @@ fn in_mount(membership: &[u8], mount: &[u8]) -> Option<Vec<Cgroup>> {
     // The type, the source and the options follow a varying number of fields.
     let mut fields = fields.skip_while(|field| *field != b"-").skip(1);
     let (version, controller): (_, &[u8]) = match (fields.next()?, fields.nth(1)?) {
-        (b"cgroup", options) if split(options, b',').any(|option| option == b"memory") => (Version::One, b"memory"),
-        (b"cgroup2", _) => (Version::Two, b""),
+        (b"cgroup", options) if split(options, b',').any(|option| option == b"memory") => {
+            (CgroupVersion::One, b"memory")
+        }
+        (b"cgroup2", _) => (CgroupVersion::Two, b""),
         _ => return None,
     };
     let own = split(membership, b'\n').find_map(|line| {
@@ -173,13 +175,15 @@ mod tests {
             inactive_file 5000\nactive_file 3997\nunevictable 3\nslab_reclaimable 800\nslab_unreclaimable 30\nslab 830\n\
             workingset_refault_anon 77\n";
         let older = two.replace("kernel 864\n", "").replace("vmalloc 3\n", "");
-        for (version, stat, kernel, sockets) in
-            [(Version::One, one, 0, 0), (Version::Two, two, 64, 4000), (Version::Two, &older, 61, 4000)]
-        {
+        for (version, stat, kernel, sockets) in [
+            (CgroupVersion::One, one, 0, 0),
+            (CgroupVersion::Two, two, 64, 4000),
+            (CgroupVersion::Two, &older, 61, 4000),
+        ] {
             let cgroup = Cgroup { dir: PathBuf::new(), version, is_own: true };
             assert_eq!(
                 cgroup.unreclaimable(&|_| Some(stat.into())),
-                Some(Charges { anonymous: 123, kernel, sockets }),
+                Some(CgroupMemoryCharges { anonymous: 123, kernel, sockets }),
                 "{stat}"
             );
         }

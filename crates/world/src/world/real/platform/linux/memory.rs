@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustix::io::Errno;
 use rustix::process::{Resource, getrlimit};
 
-use super::cgroup::{self, Cgroup, Charges, ReadFile};
+use super::cgroup::{self, Cgroup, CgroupMemoryCharges, ReadFile};
 use super::{heap, proc, since_boot};
 use crate::limits;
 use crate::sync::MutexExt;
@@ -36,7 +36,7 @@ fn own_socket_buffers(charged: u64) -> u64 {
 }
 
 pub fn memory_available() -> Option<u64> {
-    bounds().share.map(Share::total)
+    bounds().share.map(CgroupMemoryShare::total)
 }
 
 pub fn memory_used(limit: u64) -> Option<u64> {
@@ -65,7 +65,7 @@ fn swapped(status: &[u8]) -> u64 {
 fn used(
     status: &[u8],
     limit: u64,
-    share: Option<Share>,
+    share: Option<CgroupMemoryShare>,
     address_space_limits: [Option<u64>; 2],
     fixed: Option<u64>,
 ) -> Option<u64> {
@@ -83,18 +83,18 @@ fn used(
 
 /// What the other processes of a cgroup leave to this one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Share {
+struct CgroupMemoryShare {
     /// The anonymous memory with which this process would fill the cgroup, and what it has in the swap space.
     anonymous: u64,
     /// What the kernel holds for the sockets of this process.
     sockets: u64,
 }
 
-impl Share {
-    fn of(limit: u64, all: Charges, status: &[u8], own_sockets: u64) -> Option<Share> {
+impl CgroupMemoryShare {
+    fn of(limit: u64, all: CgroupMemoryCharges, status: &[u8], own_sockets: u64) -> Option<CgroupMemoryShare> {
         let others = all.anonymous.saturating_sub(anonymous(status)?);
         let left = limit.saturating_sub(others).saturating_sub(all.kernel).saturating_sub(all.sockets);
-        Some(Share { anonymous: left + swapped(status), sockets: own_sockets })
+        Some(CgroupMemoryShare { anonymous: left + swapped(status), sockets: own_sockets })
     }
 
     fn total(self) -> u64 {
@@ -104,15 +104,15 @@ impl Share {
 
 /// What the machine and the cgroups allow this process.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-struct Bounds {
+struct MemoryBounds {
     limit: Option<u64>,
     /// That of the fullest cgroup.
-    share: Option<Share>,
+    share: Option<CgroupMemoryShare>,
 }
 
 /// The bounds, at most [`limits::MEMORY_BOUNDS_AGE`] old.
-fn bounds() -> Bounds {
-    static LAST: Mutex<Option<(Duration, Reading)>> = Mutex::new(None);
+fn bounds() -> MemoryBounds {
+    static LAST: Mutex<Option<(Duration, MemoryReading)>> = Mutex::new(None);
     let (mut last, now) = (LAST.locked(), since_boot());
     if let Some((at, reading)) = &*last
         && now.saturating_sub(*at) < limits::MEMORY_BOUNDS_AGE
@@ -128,7 +128,7 @@ fn bounds() -> Bounds {
         file.ok()
     };
     let before = last.take().map(|(_, reading)| reading);
-    let new = Reading::take(&read, before.as_ref());
+    let new = MemoryReading::take(&read, before.as_ref());
     let reading = match before {
         Some(before) if is_incomplete.get() => before,
         _ => new,
@@ -136,15 +136,15 @@ fn bounds() -> Bounds {
     last.insert((now, reading)).1.bounds
 }
 
-struct Reading {
+struct MemoryReading {
     /// The content of `/proc/self/cgroup`.
     membership: Vec<u8>,
     cgroups: Vec<Cgroup>,
-    bounds: Bounds,
+    bounds: MemoryBounds,
 }
 
-impl Reading {
-    fn take(read: ReadFile<'_>, before: Option<&Reading>) -> Reading {
+impl MemoryReading {
+    fn take(read: ReadFile<'_>, before: Option<&MemoryReading>) -> MemoryReading {
         let file = |path| read(Path::new(path)).unwrap_or_default();
         let membership = file("/proc/self/cgroup");
         // The list of mounts can be long, so it is read only after a move to another cgroup.
@@ -153,7 +153,7 @@ impl Reading {
             _ => cgroup::find(&membership, &file("/proc/self/mountinfo")),
         };
         let machine = proc::size(file("/proc/meminfo").into_iter(), "MemTotal:");
-        let mut bounds = Bounds { limit: machine, share: None };
+        let mut bounds = MemoryBounds { limit: machine, share: None };
         for cgroup in &cgroups {
             bounds.limit = bounds.limit.into_iter().chain(cgroup.throttling_limit(read)).min();
             // A container can show its own limit as the memory of the machine.
@@ -162,11 +162,11 @@ impl Reading {
             };
             let share = cgroup
                 .unreclaimable(read)
-                .and_then(|all| Share::of(limit, all, &file(STATUS), own_socket_buffers(all.sockets)));
+                .and_then(|all| CgroupMemoryShare::of(limit, all, &file(STATUS), own_socket_buffers(all.sockets)));
             bounds.limit = bounds.limit.into_iter().chain([limit]).min();
             bounds.share = bounds.share.into_iter().chain(share).min_by_key(|share| share.anonymous);
         }
-        Reading { membership, cgroups, bounds }
+        MemoryReading { membership, cgroups, bounds }
     }
 }
 
@@ -177,7 +177,7 @@ mod tests {
     const UNIFIED: &str = "42 36 0:38 / /cg rw shared:9 - cgroup2 cgroup2 rw";
 
     /// On a machine with 16 KiB, for a process that has 1 KiB.
-    fn reading(groups: &str, mounts: &str, files: &[(&str, &str)], before: Option<&Reading>) -> Reading {
+    fn reading(groups: &str, mounts: &str, files: &[(&str, &str)], before: Option<&MemoryReading>) -> MemoryReading {
         let of_proc = [
             ("/proc/self/cgroup", groups),
             ("/proc/self/mountinfo", mounts),
@@ -186,7 +186,7 @@ mod tests {
         ];
         let text =
             |path: &Path| files.iter().chain(&of_proc).find(|(name, _)| Path::new(name) == path).map(|file| file.1);
-        Reading::take(&|path| Some(format!("{}\n", text(path)?).into()), before)
+        MemoryReading::take(&|path| Some(format!("{}\n", text(path)?).into()), before)
     }
 
     fn limit(groups: &str, mounts: &str, files: &[(&str, &str)]) -> Option<u64> {
@@ -245,7 +245,7 @@ mod tests {
     #[test]
     fn a_limit_that_ends_no_process_leaves_the_neighbours_out() {
         let files = [("/cg/memory.high", "8000"), ("/cg/memory.stat", "active_anon 7900")];
-        assert_eq!(reading("0::/", UNIFIED, &files, None).bounds, Bounds { limit: Some(8000), share: None });
+        assert_eq!(reading("0::/", UNIFIED, &files, None).bounds, MemoryBounds { limit: Some(8000), share: None });
     }
 
     #[test]
@@ -262,8 +262,8 @@ mod tests {
             ([14_006, 0, 200, 200, 1_000], [6, 2_000]),
             ([14_006, 0, 200, 200, 1_900], [106, 2_000]),
         ] {
-            let all = Charges { anonymous: anonymous * MIB, kernel: kernel * MIB, sockets: sockets * MIB };
-            let share = Share::of(16_000 * MIB, all, status, own * MIB).unwrap();
+            let all = CgroupMemoryCharges { anonymous: anonymous * MIB, kernel: kernel * MIB, sockets: sockets * MIB };
+            let share = CgroupMemoryShare::of(16_000 * MIB, all, status, own * MIB).unwrap();
             let used = used(status, share.total().min(limit * MIB), Some(share), [None; 2], None).unwrap();
             assert_eq!([used / MIB, share.total() / MIB], expected, "beside {all:?}");
         }
@@ -272,7 +272,13 @@ mod tests {
     #[test]
     fn swapped_pages_take_none_of_the_free_memory() {
         let status = b"RssAnon:\t 100 kB\nVmSwap:\t 400 kB\n";
-        let share = Share::of(2000 << 10, Charges { anonymous: 1600 << 10, kernel: 0, sockets: 0 }, status, 0).unwrap();
+        let share = CgroupMemoryShare::of(
+            2000 << 10,
+            CgroupMemoryCharges { anonymous: 1600 << 10, kernel: 0, sockets: 0 },
+            status,
+            0,
+        )
+        .unwrap();
         let used = used(status, share.total(), Some(share), [None; 2], None);
         assert_eq!((used, share.total()), (Some(500 << 10), 900 << 10));
     }

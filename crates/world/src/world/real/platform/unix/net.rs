@@ -35,7 +35,7 @@ pub async fn listen_path(path: &Path, owner: &SocketOwner) -> io::Result<BoxList
     // Nobody can connect before it listens, and by then it has its permissions.
     let socket = tokio::net::UnixSocket::new_stream()?;
     socket.bind(path)?;
-    let bound = Bound(path.into());
+    let bound = SocketFileGuard(path.into());
     chown(path, user, group)?;
     owner.mode.map_or(Ok(()), |mode| fs::set_permissions(path, fs::Permissions::from_mode(mode)))?;
     Ok(Box::new(PathListener { listener: socket.listen(4096)?, _bound: bound }))
@@ -48,9 +48,9 @@ fn id(text: &Option<String>, find: impl Fn(&str) -> io::Result<Option<u32>>) -> 
 }
 
 /// Removes the name of a socket when it is dropped.
-struct Bound(PathBuf);
+struct SocketFileGuard(PathBuf);
 
-impl Drop for Bound {
+impl Drop for SocketFileGuard {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.0);
     }
@@ -58,7 +58,7 @@ impl Drop for Bound {
 
 struct PathListener {
     listener: UnixListener,
-    _bound: Bound,
+    _bound: SocketFileGuard,
 }
 
 #[async_trait]

@@ -38,7 +38,7 @@ pub fn supervise(margins: Margins, program: &Program) -> io::Result<()> {
     let _ = writeln!(owner, "started {}", child.id());
     let pid = i32::try_from(child.id()).ok().and_then(Pid::from_raw).ok_or(io::ErrorKind::InvalidData)?;
     let waiter = os::Waiter::new(pid)?;
-    Supervisor { owner, words, listens: true, child, pid, waiter, watchdog, asked: vec![pid.as_raw_pid()] }.run()
+    JobSupervisor { owner, words, listens: true, child, pid, waiter, watchdog, asked: vec![pid.as_raw_pid()] }.run()
 }
 
 /// systemd sends SIGTERM to all processes at once. If the supervisor died from it, the kernel would kill the job
@@ -93,7 +93,7 @@ fn start(program: &Program, stdin: Option<OwnedFd>) -> io::Result<Child> {
         .spawn()
 }
 
-struct Supervisor {
+struct JobSupervisor {
     owner: UnixStream,
     words: Words,
     listens: bool,
@@ -105,7 +105,7 @@ struct Supervisor {
     asked: Vec<i32>,
 }
 
-impl Supervisor {
+impl JobSupervisor {
     fn run(mut self) -> io::Result<()> {
         loop {
             let next = match self.watchdog.step(RealClock.now()) {

@@ -33,21 +33,21 @@ const EVENTS: usize = 4;
 
 /// A running job. Dropping it stops the job.
 pub struct Supervised {
-    processes: Arc<Processes>,
-    orders: watch::Sender<Orders>,
+    processes: Arc<OuterJobObject>,
+    orders: watch::Sender<SupervisorOrders>,
     events: mpsc::Receiver<Event>,
 }
 
 #[derive(Clone, Copy)]
-struct Orders {
+struct SupervisorOrders {
     until: Instant,
     stop: bool,
 }
 
 /// The outer job object.
-struct Processes(Mutex<Box<dyn ChildWrapper>>);
+struct OuterJobObject(Mutex<Box<dyn ChildWrapper>>);
 
-impl Processes {
+impl OuterJobObject {
     fn job(&self) -> MutexGuard<'_, Box<dyn ChildWrapper>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -70,8 +70,9 @@ pub fn start(job: &Job, until: Instant) -> io::Result<Supervised> {
     let mut command = Command::new(std::env::current_exe()?);
     protocol::describe(command.args([SUPERVISOR, &name]), job);
     command.stdin(if job.pass_stdin { Stdio::inherit() } else { Stdio::null() });
-    let processes = Arc::new(Processes(Mutex::new(in_job(command).spawn()?)));
-    let ((orders, given), (heard, events)) = (watch::channel(Orders { until, stop: false }), mpsc::channel(EVENTS));
+    let processes = Arc::new(OuterJobObject(Mutex::new(in_job(command).spawn()?)));
+    let ((orders, given), (heard, events)) =
+        (watch::channel(SupervisorOrders { until, stop: false }), mpsc::channel(EVENTS));
     tokio::spawn(relay(pipe, processes.clone(), given, heard));
     Ok(Supervised { processes, orders, events })
 }
@@ -90,8 +91,8 @@ pub fn hidden(args: &[OsString]) -> Option<ExitCode> {
 /// Carries orders and events, until the supervisor is gone or [`Supervised`] is dropped.
 async fn relay(
     pipe: NamedPipeServer,
-    processes: Arc<Processes>,
-    mut orders: watch::Receiver<Orders>,
+    processes: Arc<OuterJobObject>,
+    mut orders: watch::Receiver<SupervisorOrders>,
     events: mpsc::Sender<Event>,
 ) {
     let gone = async {
@@ -106,7 +107,7 @@ async fn relay(
     let (from, mut to) = tokio::io::split(pipe);
     let tell = async {
         loop {
-            let Orders { until, stop } = *orders.borrow_and_update();
+            let SupervisorOrders { until, stop } = *orders.borrow_and_update();
             let lines = protocol::deadline(until) + if stop { protocol::STOP } else { "" };
             // If the supervisor is gone, the reading side notices, after its last words.
             let _ = to.write_all(lines.as_bytes()).await;

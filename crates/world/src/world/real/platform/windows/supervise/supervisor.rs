@@ -27,7 +27,7 @@ pub fn supervise(pipe: &OsStr, margins: Margins, program: &Program) -> io::Resul
     tokio::runtime::Builder::new_current_thread().enable_all().build()?.block_on(async {
         // Ctrl-Break reaches all processes of a console. If the supervisor died from it, the job would get no warning.
         let _outlived = ctrl_break()?;
-        let mut owner = Owner { pipe: ClientOptions::new().open(pipe)?, words: Words::default() };
+        let mut owner = OwnerPipe { pipe: ClientOptions::new().open(pipe)?, words: Words::default() };
         let Some(first) = owner.hear().await else { return Ok(()) };
         let Some(watchdog) = protocol::first_orders(first, margins, RealClock.now()) else { return Ok(()) };
         match command_of(program).and_then(|command| in_job(command).wrap(KillOnDrop).spawn()) {
@@ -48,7 +48,7 @@ fn command_of(program: &Program) -> io::Result<Command> {
     Ok(command(name, args))
 }
 
-async fn watch(owner: &mut Owner, mut job: Box<dyn ChildWrapper>, mut watchdog: Watchdog) -> io::Result<()> {
+async fn watch(owner: &mut OwnerPipe, mut job: Box<dyn ChildWrapper>, mut watchdog: Watchdog) -> io::Result<()> {
     let group = job.id().ok_or(io::ErrorKind::InvalidData)?;
     owner.tell(&format!("started {group}")).await;
     let mut listens = true;
@@ -86,12 +86,12 @@ async fn watch(owner: &mut Owner, mut job: Box<dyn ChildWrapper>, mut watchdog: 
     Ok(())
 }
 
-struct Owner {
+struct OwnerPipe {
     pipe: NamedPipeClient,
     words: Words,
 }
 
-impl Owner {
+impl OwnerPipe {
     /// The next lines, or `None` if the owner is gone. It is safe to drop the future.
     async fn hear(&mut self) -> Option<Vec<String>> {
         let mut bytes = [0; MAX_MESSAGE];
