@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use quorate_state::archive;
-use quorate_state::archive::{Archive, Origin};
+use quorate_state::archive::{BackupArchive, BackupOrigin};
 use quorate_state::state::acl::{Change, Token};
 use quorate_state::state::{Command, Entry};
 use uuid::Uuid;
@@ -20,7 +20,7 @@ fn now() -> u64 {
 
 /// Adds two management tokens to a backup, and returns when the short one ends. The API would let it live for a minute.
 fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
-    let Archive { meta, mut state, .. } = archive::read(&mut &backup[..]).unwrap();
+    let BackupArchive { meta, mut state, .. } = archive::read(&mut &backup[..]).unwrap();
     let (root, created, short) = (state.acl().borne(ROOT).unwrap().1.token.clone(), now(), 5_000);
     for (number, secret, millis) in [(1 << 100, SHORT, short), (1 << 101, LONG, 3_600_000)] {
         let mut token = Token { created, ends: Some(created + millis), ..root.clone() };
@@ -31,7 +31,7 @@ fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
         state.apply(meta.term, &Entry::new(state.log_time(), command), &mut Vec::new());
         assert!(state.acl().borne(secret).is_some());
     }
-    let origin = Origin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };
+    let origin = BackupOrigin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };
     let mut file = Vec::new();
     archive::write(&state, &origin, &mut file).unwrap();
     (file, created + short)

@@ -7,7 +7,7 @@ use arc_swap::ArcSwap;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex as AsyncMutex, watch};
 
-use crate::acl::{Named, Purpose};
+use crate::acl::{AgentTokenPurpose, TokensByPurpose};
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::secret::Secret;
@@ -18,7 +18,7 @@ use crate::world::World;
 /// The tokens of this agent. Those from the API override the configuration.
 pub struct Tokens {
     world: World,
-    now: ArcSwap<Named>,
+    now: ArcSwap<TokensByPurpose>,
     parts: Mutex<Parts>,
     changes: watch::Sender<()>,
     /// The file for tokens from the API (`acl.enable_token_persistence`). It has one writer at a time.
@@ -28,16 +28,16 @@ pub struct Tokens {
 #[derive(Default)]
 struct Parts {
     /// From the enrollment of this host. The others override them.
-    issued: Named,
-    configured: Named,
-    given: Named,
+    issued: TokensByPurpose,
+    configured: TokensByPurpose,
+    given: TokensByPurpose,
     /// See [`Tokens::prefer_own`].
     prefers_own: bool,
 }
 
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Given(Named);
+struct Given(TokensByPurpose);
 
 stored!(Given, "tokens of the agent", version 1);
 
@@ -46,7 +46,7 @@ impl Tokens {
     ///
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read.
-    pub async fn open(world: &World, configured: Named, file: Option<PathBuf>) -> Result<Arc<Tokens>> {
+    pub async fn open(world: &World, configured: TokensByPurpose, file: Option<PathBuf>) -> Result<Arc<Tokens>> {
         let kept = match &file {
             Some(path) => {
                 small::read(world, path).await.map_err(|e| Error::io(format!("cannot read {}", path.display()), &e))?
@@ -62,7 +62,7 @@ impl Tokens {
             })?,
             _ => Given::default(),
         };
-        let parts = Parts { issued: Named::default(), configured, given: given.0, prefers_own: false };
+        let parts = Parts { issued: TokensByPurpose::default(), configured, given: given.0, prefers_own: false };
         let now = ArcSwap::from_pointee(parts.together());
         Ok(Arc::new(Tokens {
             world: world.clone(),
@@ -74,7 +74,7 @@ impl Tokens {
     }
 
     /// Writes the file, as if these tokens had come from the API.
-    pub async fn import(world: &World, tokens: Named, path: &Path) -> Result<()> {
+    pub async fn import(world: &World, tokens: TokensByPurpose, path: &Path) -> Result<()> {
         let bytes = codec::encode(&Given(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
         small::replace(world, path, |_| bytes)
             .await
@@ -82,19 +82,19 @@ impl Tokens {
     }
 
     /// The token for a purpose. Empty if there is none.
-    pub fn get(&self, purpose: Purpose) -> String {
+    pub fn get(&self, purpose: AgentTokenPurpose) -> String {
         self.now.load().get(&purpose).map(|secret| secret.0.clone()).unwrap_or_default()
     }
 
     /// The token for DNS, or else the default token.
     pub fn for_names(&self) -> String {
-        self.or_default(Purpose::Dns).0
+        self.or_default(AgentTokenPurpose::Dns).0
     }
 
     /// The token for a purpose, or else the default token.
-    pub fn or_default(&self, purpose: Purpose) -> Secret {
+    pub fn or_default(&self, purpose: AgentTokenPurpose) -> Secret {
         let tokens = self.now.load();
-        tokens.get(&purpose).or_else(|| tokens.get(&Purpose::Default)).cloned().unwrap_or_default()
+        tokens.get(&purpose).or_else(|| tokens.get(&AgentTokenPurpose::Default)).cloned().unwrap_or_default()
     }
 
     /// Tells when a token is set, or the configuration is read again.
@@ -103,24 +103,26 @@ impl Tokens {
     }
 
     /// Replaces the tokens of the configuration.
-    pub fn configure(&self, configured: Named) {
+    pub fn configure(&self, configured: TokensByPurpose) {
         self.change(|parts| parts.configured = configured);
     }
 
     /// Sets the token that the cluster has issued to this host.
     pub fn set_issued(&self, secret: &Secret) {
-        self.change(|parts| parts.issued = [Purpose::Agent, Purpose::Dns].map(|it| (it, secret.clone())).into());
+        self.change(|parts| {
+            parts.issued = [AgentTokenPurpose::Agent, AgentTokenPurpose::Dns].map(|it| (it, secret.clone())).into()
+        });
     }
 
     pub(crate) fn is_issued(&self, secret: &Secret) -> bool {
-        self.parts.locked().issued.get(&Purpose::Agent) == Some(secret)
+        self.parts.locked().issued.get(&AgentTokenPurpose::Agent) == Some(secret)
     }
 
     /// Sets the token for a purpose. An empty one removes it.
     ///
     /// # Errors
     /// The token cannot be stored. It is used until the agent stops.
-    pub async fn give(&self, purpose: Purpose, secret: Secret) -> Result<()> {
+    pub async fn give(&self, purpose: AgentTokenPurpose, secret: Secret) -> Result<()> {
         let path = match &self.file {
             Some(file) => Some(file.clone().lock_owned().await),
             None => None,
@@ -138,7 +140,7 @@ impl Tokens {
     }
 
     /// Makes a change, and returns the tokens from the API.
-    fn change(&self, change: impl FnOnce(&mut Parts)) -> Named {
+    fn change(&self, change: impl FnOnce(&mut Parts)) -> TokensByPurpose {
         let mut parts = self.parts.locked();
         change(&mut parts);
         self.now.store(Arc::new(parts.together()));
@@ -153,13 +155,13 @@ impl Tokens {
 }
 
 impl Parts {
-    fn together(&self) -> Named {
+    fn together(&self) -> TokensByPurpose {
         let mut own = self.configured.clone();
         own.extend(self.given.clone());
         let mut together = self.issued.clone();
         if self.prefers_own {
-            let has_default = own.get(&Purpose::Default).is_some_and(|secret| !secret.0.is_empty());
-            together.retain(|purpose, _| *purpose == Purpose::Agent && !has_default);
+            let has_default = own.get(&AgentTokenPurpose::Default).is_some_and(|secret| !secret.0.is_empty());
+            together.retain(|purpose, _| *purpose == AgentTokenPurpose::Agent && !has_default);
         }
         together.extend(own);
         together.retain(|_, secret| !secret.0.is_empty());

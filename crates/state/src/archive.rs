@@ -9,8 +9,8 @@
 //! This module does no I/O and reads no clock. The same state gives the same bytes. The reader checks every size before
 //! it allocates memory.
 //!
-//! Both directions work in bounded steps, which never wait. Start with [`Sizer`] and `unpacking.rs`. [`write()`] and
-//! [`read()`] take all steps at once.
+//! Both directions work in bounded steps, which never wait. Start with [`BackupSizer`] and `unpacking.rs`. [`write()`]
+//! and [`read()`] take all steps at once.
 
 mod capacity;
 mod content;
@@ -30,9 +30,9 @@ use uuid::Uuid;
 use crate::error::{Error, Result};
 use crate::state::{State, StoredRow};
 
-pub use capacity::Capacity;
-pub use encoder::{Encoder, Sizer};
-pub(crate) use unpacking::{Unpacked, Unpacker, pump};
+pub use capacity::RestoreCapacity;
+pub use encoder::{BackupEncoder, BackupSizer};
+pub(crate) use unpacking::{BackupUnpacker, UnpackedBackup, pump};
 pub use unpacking::{read, read_meta};
 
 const META: &str = "meta.json";
@@ -48,7 +48,7 @@ const LAYOUT: u32 = 1;
 const BLOCK: u64 = 512;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Origin {
+pub struct BackupOrigin {
     pub cluster: Uuid,
     /// The last log entry in the backup.
     pub index: u64,
@@ -61,7 +61,7 @@ pub struct Origin {
 /// `meta.json`. The names are those of Consul's raft library, except in [`Own`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Meta {
+pub struct BackupMeta {
     /// The version of this description. Always 1.
     pub version: u64,
     /// `<term>-<index>-<revision>`.
@@ -73,7 +73,7 @@ pub struct Meta {
     pub term: u64,
     /// Always `None`: an old form of `configuration`.
     pub peers: Option<String>,
-    pub configuration: Configuration,
+    pub configuration: BackupRaftConfiguration,
     /// Always 0, because quorate does not use it.
     pub configuration_index: u64,
     /// The size of the state before compression.
@@ -85,14 +85,14 @@ pub struct Meta {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Configuration {
+pub struct BackupRaftConfiguration {
     /// `null` without servers.
-    pub servers: Option<Vec<Server>>,
+    pub servers: Option<Vec<BackupRaftServer>>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Server {
+pub struct BackupRaftServer {
     /// 0 stands for a voting server.
     pub suffrage: u64,
     #[serde(rename = "ID")]
@@ -114,8 +114,8 @@ pub struct Own {
 
 /// A backup that was read and checked.
 #[derive(Debug, Clone)]
-pub struct Archive {
-    pub meta: Meta,
+pub struct BackupArchive {
+    pub meta: BackupMeta,
     /// The encoded rows.
     pub chunks: Vec<Bytes>,
     pub state: State,
@@ -123,25 +123,25 @@ pub struct Archive {
 
 /// The size of one kind of data.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Share {
+pub struct DataKindSize {
     pub name: String,
     pub count: u64,
     /// In bytes, as they are stored.
     pub size: u64,
 }
 
-impl Archive {
+impl BackupArchive {
     /// The size of each kind of rows, the largest first.
-    pub fn kinds(&self) -> Vec<Share> {
-        let mut shares = Shares::default();
+    pub fn kinds(&self) -> Vec<DataKindSize> {
+        let mut shares = DataKindSizes::default();
         shares.add_rows(self.state.rows_after(None));
         shares.sorted()
     }
 
     /// The size of the keys that begin with `prefix`, grouped by their first `depth` parts between slashes, the largest
     /// first.
-    pub fn keys(&self, prefix: &str, depth: usize) -> Vec<Share> {
-        let mut shares = Shares::default();
+    pub fn keys(&self, prefix: &str, depth: usize) -> Vec<DataKindSize> {
+        let mut shares = DataKindSizes::default();
         shares.add_keys(&self.state, prefix, depth);
         shares.sorted()
     }
@@ -149,52 +149,52 @@ impl Archive {
 
 /// Why a backup is read. That decides what stays in memory. All of it is checked in any case.
 #[derive(Debug, Clone)]
-pub enum Purpose {
+pub enum BackupReadPurpose {
     /// Keeps only the description.
     Verify,
     /// Adds the rows to a summary.
-    Inspect(Summary),
-    /// Keeps [`Archive::chunks`], and of the state only its version and indexes.
-    Restore(Capacity),
+    Inspect(BackupSummary),
+    /// Keeps [`BackupArchive::chunks`], and of the state only its version and indexes.
+    Restore(RestoreCapacity),
     /// Keeps the chunks and the whole state.
     Load,
 }
 
-impl Purpose {
+impl BackupReadPurpose {
     /// The bound of what is kept. `None` if no chunks are.
-    pub(crate) fn capacity(&self) -> Option<Capacity> {
+    pub(crate) fn capacity(&self) -> Option<RestoreCapacity> {
         match self {
-            Purpose::Verify | Purpose::Inspect(_) => None,
-            Purpose::Restore(capacity) => Some(*capacity),
-            Purpose::Load => Some(Capacity::default()),
+            BackupReadPurpose::Verify | BackupReadPurpose::Inspect(_) => None,
+            BackupReadPurpose::Restore(capacity) => Some(*capacity),
+            BackupReadPurpose::Load => Some(RestoreCapacity::default()),
         }
     }
 
     /// The summary, with the rows that are still in this state.
-    pub(crate) fn summarize(self, state: &State) -> Summary {
-        let Purpose::Inspect(mut summary) = self else { return Summary::default() };
+    pub(crate) fn summarize(self, state: &State) -> BackupSummary {
+        let BackupReadPurpose::Inspect(mut summary) = self else { return BackupSummary::default() };
         summary.kinds.add_rows(state.rows_after(None).take(1));
         summary.add_tables(state);
         summary
     }
 }
 
-/// [`Archive::kinds`] and [`Archive::keys`] of a backup that is never in memory as a whole.
+/// [`BackupArchive::kinds`] and [`BackupArchive::keys`] of a backup that is never in memory as a whole.
 #[derive(Debug, Clone, Default)]
-pub struct Summary {
-    kinds: Shares,
+pub struct BackupSummary {
+    kinds: DataKindSizes,
     /// With the prefix and the depth.
-    keys: Option<(String, usize, Shares)>,
+    keys: Option<(String, usize, DataKindSizes)>,
 }
 
-impl Summary {
+impl BackupSummary {
     /// A summary that also groups the keys.
-    pub fn with_keys(prefix: &str, depth: usize) -> Summary {
-        Summary { kinds: Shares::default(), keys: Some((prefix.into(), depth, Shares::default())) }
+    pub fn with_keys(prefix: &str, depth: usize) -> BackupSummary {
+        BackupSummary { kinds: DataKindSizes::default(), keys: Some((prefix.into(), depth, DataKindSizes::default())) }
     }
 
     /// The kinds of rows, and the groups of keys if they were asked for.
-    pub fn into_shares(self) -> (Vec<Share>, Option<Vec<Share>>) {
+    pub fn into_shares(self) -> (Vec<DataKindSize>, Option<Vec<DataKindSize>>) {
         (self.kinds.sorted(), self.keys.map(|(_, _, shares)| shares.sorted()))
     }
 
@@ -208,9 +208,9 @@ impl Summary {
 }
 
 #[derive(Debug, Clone, Default)]
-struct Shares(BTreeMap<String, (u64, u64)>);
+struct DataKindSizes(BTreeMap<String, (u64, u64)>);
 
-impl Shares {
+impl DataKindSizes {
     fn add_rows(&mut self, rows: impl Iterator<Item = StoredRow>) {
         for row in rows {
             self.add(row.kind().to_string(), row.key.len() + row.row.as_ref().map_or(0, Vec::len));
@@ -231,9 +231,9 @@ impl Shares {
         *total += size as u64;
     }
 
-    fn sorted(self) -> Vec<Share> {
-        let mut shares: Vec<Share> =
-            self.0.into_iter().map(|(name, (count, size))| Share { name, count, size }).collect();
+    fn sorted(self) -> Vec<DataKindSize> {
+        let mut shares: Vec<DataKindSize> =
+            self.0.into_iter().map(|(name, (count, size))| DataKindSize { name, count, size }).collect();
         shares.sort_by_key(|share| std::cmp::Reverse(share.size));
         shares
     }
@@ -243,21 +243,22 @@ impl Shares {
 ///
 /// # Errors
 /// [`Error::Operator`] if `out` fails.
-pub fn write(state: &State, origin: &Origin, out: &mut dyn Write) -> Result<()> {
+pub fn write(state: &State, origin: &BackupOrigin, out: &mut dyn Write) -> Result<()> {
     let failed = |error: io::Error| Error::io("cannot write the backup", &error);
-    let mut encoder = Sizer::new(state.clone(), origin.clone()).finish()?;
+    let mut encoder = BackupSizer::new(state.clone(), origin.clone()).finish()?;
     encoder.try_for_each(|piece| out.write_all(&piece)).and_then(|()| out.flush()).map_err(failed)
 }
 
-fn describe(state: &State, origin: &Origin, size: u64) -> Meta {
-    let server = |(id, address): &(Uuid, String)| Server { suffrage: 0, id: id.to_string(), address: address.clone() };
-    Meta {
+fn describe(state: &State, origin: &BackupOrigin, size: u64) -> BackupMeta {
+    let server =
+        |(id, address): &(Uuid, String)| BackupRaftServer { suffrage: 0, id: id.to_string(), address: address.clone() };
+    BackupMeta {
         version: 1,
         id: format!("{}-{}-{}", origin.term, origin.index, state.revision()),
         index: origin.index,
         term: origin.term,
         peers: None,
-        configuration: Configuration { servers: Some(origin.servers.iter().map(server).collect()) },
+        configuration: BackupRaftConfiguration { servers: Some(origin.servers.iter().map(server).collect()) },
         configuration_index: 0,
         size,
         own: Own {

@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use clap::Args;
-use quorate_state::archive::{Purpose, Share, Summary};
-use quorate_state::import::{Decoded, Report};
+use quorate_state::archive::{BackupReadPurpose, BackupSummary, DataKindSize};
+use quorate_state::import::{DecodedBackup, ImportReport};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -48,7 +48,7 @@ struct Inspection {
     keys_size: u64,
     /// Only for a snapshot of Consul.
     #[serde(skip_serializing_if = "Option::is_none")]
-    import: Option<Report>,
+    import: Option<ImportReport>,
 }
 
 #[derive(Serialize)]
@@ -74,9 +74,10 @@ struct Kind {
 }
 
 pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode> {
-    let summary = inspect.kvdetails.then(|| Summary::with_keys(&inspect.kvfilter, inspect.kvdepth));
+    let summary = inspect.kvdetails.then(|| BackupSummary::with_keys(&inspect.kvfilter, inspect.kvdepth));
     let mut input = inspect.source.open(cx).await?;
-    let inspection = to_inspection(input.check(cx, Purpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
+    let inspection =
+        to_inspection(input.check(cx, BackupReadPurpose::Inspect(summary.unwrap_or_default()), |_| Ok(())).await?);
     match cx.is_json() {
         // Three spaces, as in Consul.
         true => cx.write_json("   ", &inspection)?,
@@ -85,10 +86,10 @@ pub async fn run(cx: &mut Context, inspect: Inspect) -> anyhow::Result<ExitCode>
     Ok(ExitCode::SUCCESS)
 }
 
-fn to_inspection(Decoded { archive, summary, report, .. }: Decoded) -> Inspection {
+fn to_inspection(DecodedBackup { archive, summary, report, .. }: DecodedBackup) -> Inspection {
     let (meta, own) = (&archive.meta, &archive.meta.own);
     let (kinds, keys) = summary.into_shares();
-    let size = |shares: &[Share]| shares.iter().map(|share| share.size).sum();
+    let size = |shares: &[DataKindSize]| shares.iter().map(|share| share.size).sum();
     Inspection {
         meta: Description {
             id: meta.id.clone(),
@@ -108,8 +109,8 @@ fn to_inspection(Decoded { archive, summary, report, .. }: Decoded) -> Inspectio
     }
 }
 
-impl From<Share> for Kind {
-    fn from(Share { name, count, size }: Share) -> Kind {
+impl From<DataKindSize> for Kind {
+    fn from(DataKindSize { name, count, size }: DataKindSize) -> Kind {
         Kind { name, sum: size, count }
     }
 }

@@ -18,8 +18,8 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use quorate_agent::backup::AsyncBackupDecoder;
 use quorate_agent::backup::reading::{AgeIdentityFile, BackupReader};
-use quorate_state::archive::Purpose;
-use quorate_state::import::Decoded;
+use quorate_state::archive::BackupReadPurpose;
+use quorate_state::import::DecodedBackup;
 
 use super::context::Context;
 use crate::limits;
@@ -97,9 +97,9 @@ impl<'a> Input<'a> {
     async fn check(
         &mut self,
         cx: &Context,
-        purpose: Purpose,
+        purpose: BackupReadPurpose,
         mut visit: impl FnMut(Bytes) -> crate::error::Result<()>,
-    ) -> anyhow::Result<Decoded> {
+    ) -> anyhow::Result<DecodedBackup> {
         let (bar, name) = (progress(cx, "Checking", self.reader.size())?, self.path.display().to_string());
         let mut decoder = AsyncBackupDecoder::new(&cx.world, purpose);
         while let Some(piece) = self.next().await? {

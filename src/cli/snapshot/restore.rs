@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use clap::Args;
 use quorate_api::api::restore::{RestoreReport, RevivedToken};
 use quorate_client::snapshot::reported::ReportedUpload;
-use quorate_state::archive::{Capacity, Purpose};
+use quorate_state::archive::{BackupReadPurpose, RestoreCapacity};
 use serde_json::json;
 
 use super::Source;
@@ -61,10 +61,10 @@ pub async fn run(cx: &mut Context, restore: Restore) -> anyhow::Result<ExitCode>
     let mut input = restore.source.open(cx).await?;
     // A pipe can be read only once, so it stays in memory.
     let (is_pipe, mut piped, mut size) = (input.reader.size().is_none(), Vec::new(), 0);
-    let checked = input.check(cx, Purpose::Verify, |piece| {
+    let checked = input.check(cx, BackupReadPurpose::Verify, |piece| {
         size += piece.len() as u64;
         piped.extend(is_pipe.then_some(piece));
-        Capacity::default().check_file(size)
+        RestoreCapacity::default().check_file(size)
     });
     if let Some(report) = checked.await?.report {
         write!(cx.err, "{report}")?;

@@ -7,7 +7,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::{Args, ValueEnum};
 use quorate_agent::backup::writing::{BackupEncryptor, EncryptionReceipt};
 use quorate_agent::config::recipients::Recipients;
-use quorate_state::archive::{Meta, Purpose};
+use quorate_state::archive::{BackupMeta, BackupReadPurpose};
 use serde_json::json;
 
 use super::Input;
@@ -126,7 +126,12 @@ fn extended(path: &Path, parts: &[String]) -> PathBuf {
 }
 
 /// Writes a backup, checks it, and renames it.
-async fn keep(cx: &Context, path: &Path, download: Download, recipients: Option<&Recipients>) -> anyhow::Result<Meta> {
+async fn keep(
+    cx: &Context,
+    path: &Path,
+    download: Download,
+    recipients: Option<&Recipients>,
+) -> anyhow::Result<BackupMeta> {
     let disk = &cx.world.disk;
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let prefix = format!("{}.unverified", path.file_name().unwrap_or_default().to_string_lossy());
@@ -159,9 +164,14 @@ fn is_temporary(name: &str, prefix: &str) -> bool {
     name.strip_prefix(prefix).is_some_and(|rest| rest.is_empty() || rest.strip_prefix('-').is_some_and(is_number))
 }
 
-async fn read_back(cx: &Context, path: &Path, receipt: Option<EncryptionReceipt>) -> anyhow::Result<Meta> {
+async fn read_back(cx: &Context, path: &Path, receipt: Option<EncryptionReceipt>) -> anyhow::Result<BackupMeta> {
     let Some(receipt) = receipt else {
-        return Ok(Input::open(cx, path, None).await?.check(cx, Purpose::Verify, |_| Ok(())).await?.archive.meta);
+        return Ok(Input::open(cx, path, None)
+            .await?
+            .check(cx, BackupReadPurpose::Verify, |_| Ok(()))
+            .await?
+            .archive
+            .meta);
     };
     let matches =
         super::waiting(cx, "Checking", Some(receipt.meta.size), receipt.matches(&cx.world, path, || {})).await?;

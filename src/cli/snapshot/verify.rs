@@ -4,8 +4,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 use quorate_agent::backup::AsyncBackupDecoder;
-use quorate_state::archive::Purpose;
-use quorate_state::import::Decoded;
+use quorate_state::archive::BackupReadPurpose;
+use quorate_state::import::DecodedBackup;
 use quorate_state::state::{Difference, Mismatch};
 use serde_json::json;
 
@@ -36,14 +36,14 @@ pub struct Verify {
 pub async fn run(cx: &mut Context, verify: Verify) -> anyhow::Result<ExitCode> {
     let client = verify.http.client(cx).await?;
     let mut input = verify.source.open(cx).await?;
-    let Decoded { archive, report, .. } = input.check(cx, Purpose::Load, |_| Ok(())).await?;
+    let DecodedBackup { archive, report, .. } = input.check(cx, BackupReadPurpose::Load, |_| Ok(())).await?;
     drop(archive.chunks);
     // What the import leaves out is on neither side.
     if let Some(report) = report {
         write!(cx.err, "{report}")?;
     }
     let mut download = client.snapshot_download(verify.http.stale, verify.http.datacenter.as_deref()).await?;
-    let mut decoder = AsyncBackupDecoder::new(&cx.world, Purpose::Load);
+    let mut decoder = AsyncBackupDecoder::new(&cx.world, BackupReadPurpose::Load);
     while let Some(piece) = download.next().await? {
         decoder.feed(piece).await?;
     }

@@ -18,7 +18,7 @@ use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use crate::acl::Purpose;
+use crate::acl::AgentTokenPurpose;
 use crate::agent::Events;
 use crate::api::decode::{self, Unknown};
 use crate::api::exec::{Call, EVENT, Job, Word};
@@ -92,7 +92,7 @@ async fn run_event(own: &Own, payload: &[u8]) -> Result<()> {
     let unreadable = |error| Error::Request(format!("cannot read what is asked for: {error}"));
     let call: Call = decode::read(payload, Unknown::Ignored).map_err(unreadable)?;
     // Without a token the agent counts as a client without a token.
-    let token = Some(own.tokens.get(Purpose::Agent)).filter(|token| !token.is_empty());
+    let token = Some(own.tokens.get(AgentTokenPurpose::Agent)).filter(|token| !token.is_empty());
     let http = Http::new(own.world.clone(), own.agent.clone(), token.as_deref())?;
     let Some(job) = http.kv_get(&call.job(), &ReadOptions::default()).await?.data else { return Ok(()) };
     let job: Job = decode::read(&job.value, Unknown::Ignored).map_err(unreadable)?;

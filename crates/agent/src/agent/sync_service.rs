@@ -23,7 +23,7 @@ use super::calls::{
 };
 use super::distant::Distant;
 use super::servers::{NodeView, Seen, Servers, SyncError};
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::codec::{self, Stored};
 use crate::config::Config;
 use crate::context::Context;
@@ -407,7 +407,7 @@ fn delta(catalog: &Catalog, sees: &Authorizer, node: &str, since: u64) -> Option
 
 fn reads_all(catalog: &Catalog, sees: &Authorizer, node: &str) -> bool {
     catalog.node(node).is_some_and(|row| sees.node(&row.node.name))
-        && sees.permissions().allows_all(Resource::Service, "", Access::Read)
+        && sees.permissions().allows_all(AclResource::Service, "", AccessLevel::Read)
 }
 
 /// The rows of a node after a cursor. With a size, the page ends with the row that fills it.

@@ -21,7 +21,7 @@ use super::writing::BackupEncryptor;
 use super::{AsyncBackupDecoder, AsyncBackupEncoder, FileChunkReader};
 use crate::api::problem::BackupFile;
 use crate::api::time::date;
-use crate::archive::{self, Purpose};
+use crate::archive::{self, BackupReadPurpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -253,7 +253,7 @@ impl BackupDirectory {
         let unread = |error: io::Error| self.failed("read", path, &error);
         let damaged = |reason: Error| damaged(path, reason);
         let mut reader = FileChunkReader::open(&self.world, path).await.map_err(unread)?;
-        let mut decoder = AsyncBackupDecoder::new(&self.world, Purpose::Verify);
+        let mut decoder = AsyncBackupDecoder::new(&self.world, BackupReadPurpose::Verify);
         while let Some(piece) = reader.next().await.map_err(unread)? {
             decoder.feed(piece).await.map_err(damaged)?;
             progress();

@@ -8,9 +8,9 @@ use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
 
-use crate::archive::{self, Purpose, Sizer};
+use crate::archive::{self, BackupReadPurpose, BackupSizer};
 use crate::error::{Error, Result};
-use crate::import::{self, Decoded};
+use crate::import::{self, DecodedBackup};
 use crate::limits;
 use crate::login;
 use crate::store::Backup;
@@ -47,7 +47,7 @@ fn stopped() -> Error {
 
 /// The bytes of a backup's file, made as they are asked for.
 pub struct AsyncBackupEncoder {
-    inner: BlockingStepper<archive::Encoder>,
+    inner: BlockingStepper<archive::BackupEncoder>,
     /// The size of the whole file.
     pub size: u64,
 }
@@ -55,11 +55,11 @@ pub struct AsyncBackupEncoder {
 impl AsyncBackupEncoder {
     /// Makes the first pass over the state. `progress` is called after each step.
     pub async fn new(world: &World, backup: Box<Backup>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
-        let mut sizer = BlockingStepper::new(world, Sizer::new(backup.state, backup.origin));
-        while sizer.step(Sizer::step).await? {
+        let mut sizer = BlockingStepper::new(world, BackupSizer::new(backup.state, backup.origin));
+        while sizer.step(BackupSizer::step).await? {
             progress();
         }
-        let encoder = sizer.finish(Sizer::finish).await?;
+        let encoder = sizer.finish(BackupSizer::finish).await?;
         if encoder.plain_size() > limits::MAX_ARCHIVE {
             let (bytes, limit) = (encoder.plain_size(), limits::MAX_ARCHIVE);
             tracing::error!(bytes, limit, "this backup is larger than a restore accepts: delete data");
@@ -74,13 +74,13 @@ impl AsyncBackupEncoder {
 
 /// Checks a backup or a snapshot of Consul as it arrives.
 pub struct AsyncBackupDecoder {
-    inner: BlockingStepper<import::Decoder>,
+    inner: BlockingStepper<import::BackupDecoder>,
     has_begun: bool,
 }
 
 impl AsyncBackupDecoder {
-    pub fn new(world: &World, purpose: Purpose) -> AsyncBackupDecoder {
-        AsyncBackupDecoder { inner: BlockingStepper::new(world, import::Decoder::new(purpose)), has_begun: false }
+    pub fn new(world: &World, purpose: BackupReadPurpose) -> AsyncBackupDecoder {
+        AsyncBackupDecoder { inner: BlockingStepper::new(world, import::BackupDecoder::new(purpose)), has_begun: false }
     }
 
     pub async fn feed(&mut self, mut bytes: Bytes) -> Result<()> {
@@ -99,9 +99,9 @@ impl AsyncBackupDecoder {
         Ok(())
     }
 
-    pub async fn finish(self) -> Result<Decoded> {
+    pub async fn finish(self) -> Result<DecodedBackup> {
         let now = self.inner.world.clock.wall().0;
-        let finish = move |decoder: import::Decoder| {
+        let finish = move |decoder: import::BackupDecoder| {
             let mut decoded = decoder.finish(now)?;
             if let Some(report) = &mut decoded.report {
                 login::check_imported(decoded.archive.state.acl(), report);

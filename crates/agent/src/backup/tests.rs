@@ -15,7 +15,7 @@ use uuid::Uuid;
 use super::directory::{BackupDirectory, BackupListing, StoredBackup};
 use super::first_pause;
 use super::reading::{AgeIdentityFile, BackupReadError, BackupReader};
-use crate::archive::{self, Origin};
+use crate::archive::{self, BackupOrigin};
 use crate::config::recipients::{RecipientError, Recipients};
 use crate::raft::room::DiskNeeds;
 use crate::state::{self, Command, Key, LogTime, State};
@@ -34,7 +34,7 @@ fn backup(writes: u64) -> Box<Backup> {
         let command = Command::KvSet { key, value, flags: 0, cas: None };
         state.apply(1, &state::Entry::new(LogTime(number), command), &mut Vec::new());
     }
-    let origin = Origin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() };
+    let origin = BackupOrigin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() };
     Box::new(Backup { state: state.backup(), origin })
 }
 

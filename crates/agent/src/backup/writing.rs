@@ -12,7 +12,7 @@ use ring::digest::{Context, Digest, SHA256};
 
 use super::buffer::CipherBuffer;
 use super::steps::{AsyncBackupDecoder, BlockingStepper, FileChunkReader};
-use crate::archive::{Meta, Purpose};
+use crate::archive::{BackupMeta, BackupReadPurpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::world::World;
@@ -31,7 +31,7 @@ struct AgeCipher {
 
 /// Says that a whole backup was encrypted, and what its file must contain.
 pub struct EncryptionReceipt {
-    pub meta: Meta,
+    pub meta: BackupMeta,
     hash: Digest,
 }
 
@@ -41,7 +41,7 @@ impl BackupEncryptor {
         let encryptor = age::Encryptor::with_recipients(recipients.keys().into_iter()).map_err(failed)?;
         let writer = encryptor.wrap_output(output.clone()).map_err(failed)?;
         let cipher = BlockingStepper::new(world, AgeCipher { writer, output, hash: Context::new(&SHA256) });
-        Ok(BackupEncryptor { decoder: AsyncBackupDecoder::new(world, Purpose::Verify), cipher })
+        Ok(BackupEncryptor { decoder: AsyncBackupDecoder::new(world, BackupReadPurpose::Verify), cipher })
     }
 
     /// Returns the next bytes of the file, which can be none.

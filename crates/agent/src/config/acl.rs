@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::rules::{Read, time};
-use crate::acl::Access;
+use crate::acl::AccessLevel;
 use crate::acl::DownPolicy;
-use crate::acl::{Named, Purpose};
+use crate::acl::{AgentTokenPurpose, TokensByPurpose};
 use crate::error::Result;
 use crate::secret::Secret;
 
@@ -13,7 +13,7 @@ use crate::secret::Secret;
 pub struct Acl {
     pub enabled: bool,
     /// The permissions where no policy matches: all or none.
-    pub default_policy: Access,
+    pub default_policy: AccessLevel,
     /// What a client agent does without servers, and a secondary datacenter without the primary one.
     pub down_policy: DownPolicy,
     /// Whether listing keys needs the permission `list`.
@@ -25,17 +25,17 @@ pub struct Acl {
     /// The secret of a first token with all permissions, which is created with the cluster.
     pub initial_management: Option<Secret>,
     /// The tokens of this agent.
-    pub tokens: Named,
+    pub tokens: TokensByPurpose,
 }
 
 /// The configuration keys of the agent's tokens, with their purposes.
-const PURPOSES: [(&str, Purpose); 6] = [
-    ("acl.tokens.default", Purpose::Default),
-    ("acl.tokens.agent", Purpose::Agent),
-    ("acl.tokens.agent_recovery", Purpose::Recovery),
-    ("acl.tokens.config_file_service_registration", Purpose::Registration),
-    ("acl.tokens.dns", Purpose::Dns),
-    ("acl.tokens.replication", Purpose::Replication),
+const PURPOSES: [(&str, AgentTokenPurpose); 6] = [
+    ("acl.tokens.default", AgentTokenPurpose::Default),
+    ("acl.tokens.agent", AgentTokenPurpose::Agent),
+    ("acl.tokens.agent_recovery", AgentTokenPurpose::Recovery),
+    ("acl.tokens.config_file_service_registration", AgentTokenPurpose::Registration),
+    ("acl.tokens.dns", AgentTokenPurpose::Dns),
+    ("acl.tokens.replication", AgentTokenPurpose::Replication),
 ];
 
 /// The primary datacenter, if it is not ours.
@@ -51,8 +51,8 @@ pub(super) fn primary(read: &Read) -> Option<String> {
 pub(super) fn read(read: &Read, server: bool) -> Result<Acl> {
     let secret = |key| read.text(key).filter(|text| !text.is_empty()).map(|text| Secret(text.into()));
     let allow = |text: &str| match text {
-        "allow" => Ok(Access::Write),
-        "deny" => Ok(Access::Deny),
+        "allow" => Ok(AccessLevel::Write),
+        "deny" => Ok(AccessLevel::Deny),
         other => Err(format!("{other:?} is neither \"allow\" nor \"deny\"")),
     };
     let down = |text: &str| match text {
@@ -69,7 +69,7 @@ pub(super) fn read(read: &Read, server: bool) -> Result<Acl> {
     }
     Ok(Acl {
         enabled: read.flag("acl.enabled", old),
-        default_policy: read.parsed("acl.default_policy", allow)?.unwrap_or(Access::Write),
+        default_policy: read.parsed("acl.default_policy", allow)?.unwrap_or(AccessLevel::Write),
         down_policy: read.parsed("acl.down_policy", down)?.unwrap_or(DownPolicy::Extend),
         key_lists: read.flag("acl.enable_key_list_policy", false),
         persist: read.flag("acl.enable_token_persistence", false),

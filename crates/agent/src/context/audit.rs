@@ -6,7 +6,7 @@ use percent_encoding::percent_decode_str;
 use uuid::Uuid;
 
 use super::{Backend, Context};
-use crate::acl::Bearer;
+use crate::acl::TokenBearer;
 use crate::secret::Secret;
 use crate::store::Caller;
 use crate::telemetry::audit::{Audit, Record};
@@ -82,13 +82,13 @@ impl Context {
     fn accessor(&self, secret: &str) -> Option<String> {
         let bearer = match &self.backend {
             _ if self.is_recovery_token(secret) => return Some("agent-recovery".into()),
-            _ if secret.is_empty() || self.enforces_tokens() == Some(false) => Bearer::Anonymous,
+            _ if secret.is_empty() || self.enforces_tokens() == Some(false) => TokenBearer::Anonymous,
             Backend::Server(store) => {
                 store.unchecked().here(|state| self.access.permissions(state, secret).ok())?.bearer().clone()
             }
             Backend::Client(_) => self.token_cache.bearer(secret)?,
         };
-        Some(if let Bearer::Token(accessor) = bearer { accessor.to_string() } else { "anonymous".into() })
+        Some(if let TokenBearer::Token(accessor) = bearer { accessor.to_string() } else { "anonymous".into() })
     }
 }
 

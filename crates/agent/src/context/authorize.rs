@@ -3,7 +3,7 @@
 //! A server asks its store. A client agent asks a server for the permissions of the token, and caches them (A4).
 
 use super::{Backend, Context, remote_permissions};
-use crate::acl::{Authorizer, Bearer, Denied, Permissions, Purpose};
+use crate::acl::{AgentTokenPurpose, Authorizer, PermissionDenied, Permissions, TokenBearer};
 use crate::budget::{Client, Host};
 use crate::forward::Forwarder;
 use crate::secret::Secret;
@@ -17,7 +17,7 @@ impl Context {
     pub async fn authorize(
         &self,
         caller: &Caller,
-        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+        may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Authorizer, AccessError> {
         if !self.checks_tokens().await && !self.requires_login(caller) {
             return Ok(Authorizer::open());
@@ -38,7 +38,7 @@ impl Context {
     }
 
     pub fn is_recovery_token(&self, secret: &str) -> bool {
-        !secret.is_empty() && secret == self.tokens.get(Purpose::Recovery)
+        !secret.is_empty() && secret == self.tokens.get(AgentTokenPurpose::Recovery)
     }
 
     /// Who pays for the requests of a caller. A client agent knows only the tokens that it has resolved.
@@ -48,7 +48,7 @@ impl Context {
             Backend::Server(store) => store.client(caller),
             Backend::Client(_) if self.enforces_tokens() != Some(true) => Client::Host(host()),
             Backend::Client(_) => match self.token_cache.bearer(caller.token()) {
-                Some(Bearer::Token(accessor)) => Client::Token(accessor),
+                Some(TokenBearer::Token(accessor)) => Client::Token(accessor),
                 _ => Client::Anonymous(host()),
             },
         }

@@ -21,7 +21,7 @@ use tokio::sync::watch;
 pub use self::audit::Audited;
 use self::enforcement::Enforcement;
 use self::token_cache::TokenCache;
-use crate::acl::{AccessControl, DownPolicy, Purpose};
+use crate::acl::{AccessControl, AgentTokenPurpose, DownPolicy};
 use crate::budget::Budgets;
 use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder, Relay};
@@ -102,7 +102,7 @@ impl Context {
         let backend = match data {
             Data::Here(store) => {
                 let tokens = tokens.clone();
-                let is_recovery = Box::new(move |secret: &str| secret == tokens.get(Purpose::Recovery));
+                let is_recovery = Box::new(move |secret: &str| secret == tokens.get(AgentTokenPurpose::Recovery));
                 Backend::Server(AuthorizedStore::start(store, access.clone(), is_recovery, stopping.clone()))
             }
             Data::Elsewhere(forwarder) => Backend::Client(forwarder),

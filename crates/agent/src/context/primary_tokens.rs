@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 
 use super::token_cache::TokenCache;
 use super::{Setup, remote_permissions};
-use crate::acl::{DownPolicy, Resolution, TokenResolver};
+use crate::acl::{DownPolicy, TokenResolution, TokenResolver};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::secret::Secret;
@@ -39,7 +39,7 @@ pub(super) fn install(setup: &Setup) {
 }
 
 impl PrimaryTokens {
-    fn ask(&self, secret: &str) -> impl Future<Output = Result<Resolution>> + use<> {
+    fn ask(&self, secret: &str) -> impl Future<Output = Result<TokenResolution>> + use<> {
         let link = self.wan.upgrade().and_then(|wan| wan.known_link(&self.primary));
         let (datacenter, secret) = (self.datacenter.clone(), Secret(secret.into()));
         async move {
@@ -60,7 +60,7 @@ impl fmt::Debug for PrimaryTokens {
 }
 
 impl TokenResolver for PrimaryTokens {
-    fn cached(&self, secret: &str) -> Option<Resolution> {
+    fn cached(&self, secret: &str) -> Option<TokenResolution> {
         let (asked, resolution) = self.cache.cached(secret)?;
         // A stream sends no new request that would renew its permissions.
         if self.is_outdated(asked) {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
-use crate::acl::{Permissions, Resolution};
+use crate::acl::{Permissions, TokenResolution};
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
@@ -87,12 +87,12 @@ impl Stored for ResolveTokenResponse {
 
 /// The permissions of a token, or `None` if no token has the secret. A server without a leader is believed only if no
 /// other one has a leader, because it may be cut off and have missed a revocation.
-pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution> {
+pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<TokenResolution> {
     for stale in [false, true] {
         let request = ResolveTokenRequest { secret: secret.clone(), stale, life: true, datacenter: None };
         if let Ok(ResolveTokenResponse { permissions, life, .. }) = call(&forwarder, request).await {
             probe!(stale, "a server without a leader resolves a token for an agent");
-            return Ok(Resolution { permissions, life });
+            return Ok(TokenResolution { permissions, life });
         }
     }
     // The servers are slow, or still starting. Without one call that waits for them, the down policy would decide.
@@ -102,11 +102,11 @@ pub async fn resolve(forwarder: Forwarder, secret: Secret) -> Result<Resolution>
 }
 
 /// The permissions that a token of the primary datacenter has in this one.
-pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: Secret) -> Result<Resolution> {
+pub(super) async fn resolve_for(datacenter: String, primary: Forwarder, secret: Secret) -> Result<TokenResolution> {
     let request = ResolveTokenRequest { secret, stale: false, life: true, datacenter: Some(datacenter) };
     let ResolveTokenResponse { permissions, life, .. } =
         primary.invoke::<ResolveToken>(&request, limits::LEADER_WAIT, Retry::EachServerOnce).await?;
-    Ok(Resolution { permissions, life })
+    Ok(TokenResolution { permissions, life })
 }
 
 /// Whether the cluster has access control, and applies it to its agents.

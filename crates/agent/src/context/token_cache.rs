@@ -13,7 +13,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 use tokio::sync::watch;
 
-use crate::acl::{Access, Bearer, DownPolicy, Permissions, Resolution, Rules, UnknownToken};
+use crate::acl::{AccessLevel, AclRules, DownPolicy, Permissions, TokenBearer, TokenResolution, UnknownToken};
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::store::AccessError;
@@ -21,7 +21,7 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
 use crate::{busy, limits};
 
-type Resolved = Result<Resolution>;
+type Resolved = Result<TokenResolution>;
 
 pub(super) struct TokenCache {
     world: World,
@@ -36,7 +36,7 @@ pub(super) struct TokenCache {
 struct Tables {
     /// The last response, with the time of its request. That a token is unknown counts only while no server responds,
     /// because the token can be created at any moment.
-    cached: BTreeMap<String, (Instant, Resolution)>,
+    cached: BTreeMap<String, (Instant, TokenResolution)>,
     /// The secrets of `cached` in the order of eviction: whether the token is known, and the time. Unknown tokens go first,
     /// so that wrong secrets cannot push out what an outage needs.
     eviction: BTreeSet<(bool, Instant, String)>,
@@ -81,7 +81,7 @@ impl TokenCache {
     ) -> Result<Permissions, AccessError>
     where
         F: Future<Output = Result<R>> + Send + 'static,
-        R: Into<Resolution>,
+        R: Into<TokenResolution>,
     {
         Ok(self.resolve(secret, resolve).await?.ok_or(UnknownToken)?)
     }
@@ -94,7 +94,7 @@ impl TokenCache {
     ) -> Result<Option<Permissions>>
     where
         F: Future<Output = Result<R>> + Send + 'static,
-        R: Into<Resolution>,
+        R: Into<TokenResolution>,
     {
         let now = self.world.clock.now();
         let cached = self.cached(secret).map(|(since, resolution)| (since, resolution.permissions));
@@ -118,7 +118,9 @@ impl TokenCache {
             (Ok(resolution), _) => resolution.permissions,
             (Err(_), _) if fresh.is_some() => fresh,
             (Err(_), DownPolicy::Allow) => Some(Permissions::everything()),
-            (Err(_), DownPolicy::Deny) => Some(Permissions::new(Bearer::Anonymous, Rules::default(), Access::Deny)),
+            (Err(_), DownPolicy::Deny) => {
+                Some(Permissions::new(TokenBearer::Anonymous, AclRules::default(), AccessLevel::Deny))
+            }
             // Whatever became of the call, the client's request was not executed.
             (Err(error), DownPolicy::Extend) => {
                 probe!(cached.is_some(), "the down policy extends the cached rights of a token");
@@ -128,10 +130,10 @@ impl TokenCache {
     }
 
     /// The last response as it counts now, with the time of its request. A token that has expired since is unknown.
-    pub fn cached(&self, secret: &str) -> Option<(Instant, Resolution)> {
-        let (since, Resolution { permissions, life }) = self.tables().cached.get(secret)?.clone();
+    pub fn cached(&self, secret: &str) -> Option<(Instant, TokenResolution)> {
+        let (since, TokenResolution { permissions, life }) = self.tables().cached.get(secret)?.clone();
         let life = life.map(|life| life.saturating_sub(self.world.clock.now().since(since)));
-        Some((since, Resolution { permissions: permissions.filter(|_| life != Some(Duration::ZERO)), life }))
+        Some((since, TokenResolution { permissions: permissions.filter(|_| life != Some(Duration::ZERO)), life }))
     }
 
     /// Forgets all permissions if the servers have been restored or replaced.
@@ -156,7 +158,7 @@ impl TokenCache {
     }
 
     /// Whose token this was when a server last resolved it.
-    pub fn bearer(&self, secret: &str) -> Option<Bearer> {
+    pub fn bearer(&self, secret: &str) -> Option<TokenBearer> {
         Some(self.tables().cached.get(secret)?.1.permissions.as_ref()?.bearer().clone())
     }
 
@@ -164,7 +166,7 @@ impl TokenCache {
     fn lookup<F, R>(self: &Arc<Self>, secret: &str, resolve: impl FnOnce() -> F) -> Result<Lookup>
     where
         F: Future<Output = Result<R>> + Send + 'static,
-        R: Into<Resolution>,
+        R: Into<TokenResolution>,
     {
         let (started, mut tables) = (self.world.clock.now(), self.tables());
         if let Some(lookup) = tables.pending.get(secret) {
@@ -233,7 +235,7 @@ impl Tables {
     }
 }
 
-fn footprint(resolution: &Resolution) -> usize {
+fn footprint(resolution: &TokenResolution) -> usize {
     resolution.permissions.as_ref().map_or(0, Permissions::footprint)
 }
 
@@ -251,7 +253,7 @@ mod tests {
     use crate::world::real;
 
     fn reader() -> Permissions {
-        Permissions::new(Bearer::Anonymous, Rules::default(), Access::Read)
+        Permissions::new(TokenBearer::Anonymous, AclRules::default(), AccessLevel::Read)
     }
 
     #[test]
@@ -274,12 +276,12 @@ mod tests {
             let cache = TokenCache::new(&world, (Duration::from_secs(600), DownPolicy::Extend), false);
             for (secret, life) in [("expiring", Some(Duration::from_millis(20))), ("lasting", None)] {
                 cache
-                    .permissions(secret, || ready(Ok(Resolution { permissions: Some(reader()), life })))
+                    .permissions(secret, || ready(Ok(TokenResolution { permissions: Some(reader()), life })))
                     .await
                     .unwrap();
             }
             world.sleep(Duration::from_millis(20)).await;
-            let down = || ready(Err::<Resolution, _>(timed_out()));
+            let down = || ready(Err::<TokenResolution, _>(timed_out()));
             assert_eq!(cache.resolve("expiring", down).await, Ok(None));
             assert_eq!(cache.resolve("lasting", down).await, Ok(Some(reader())));
             cache.follow(1);
@@ -301,8 +303,9 @@ mod tests {
 
     #[test]
     fn tokens_with_large_rules_evict_the_oldest() {
-        let rules = Rules::one(crate::acl::Resource::Key, &"k".repeat(10_000), Access::Read);
-        let (mut tables, large) = (Tables::default(), Permissions::new(Bearer::Anonymous, rules, Access::Deny));
+        let rules = AclRules::one(crate::acl::AclResource::Key, &"k".repeat(10_000), AccessLevel::Read);
+        let (mut tables, large) =
+            (Tables::default(), Permissions::new(TokenBearer::Anonymous, rules, AccessLevel::Deny));
         for number in 0..5 {
             tables.finish(number.to_string(), Instant(number), &Ok(Some(large.clone()).into()), 25_000);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::acl::templates::{Template, is_identity_name};
+use crate::acl::templates::{PolicyTemplate, is_identity_name};
 use crate::api::login::Claims;
 use crate::filter::Filter;
 use crate::state::Acl;
@@ -101,7 +101,7 @@ fn target(rule: &BindingRule, claim: Lookup<'_>) -> Result<Target, String> {
     match (&*rule.bind_type, &rule.bind_variable) {
         ("templated-policy", variable) => {
             let variable = interpolate(variable.as_deref().unwrap_or_default(), claim)?;
-            Template::find(&name)?.render(&variable)?;
+            PolicyTemplate::find(&name)?.render(&variable)?;
             Ok(Target::Template(TemplatedPolicy { template: name, name: variable, datacenters: Vec::new() }))
         }
         (_, Some(_)) => Err("only the BindType templated-policy has BindVars".into()),

@@ -27,7 +27,7 @@ use serde::de::DeserializeOwned;
 
 use crate::api::decode::{self, Unknown};
 use crate::api::login::{Claims, OidcAuthUrlRequest, OidcCallbackRequest};
-use crate::import::Report;
+use crate::import::ImportReport;
 use crate::limits;
 use crate::state::Acl;
 use crate::state::acl::{AuthMethod, Identity, Indexed};
@@ -106,7 +106,7 @@ fn is_https(url: &str) -> bool {
 
 /// Adds the imported methods and rules that would be refused as new ones to a report. They stay, because the tokens of a
 /// method go with it, and because its operator can repair them.
-pub(crate) fn check_imported(acl: &Acl, report: &mut Report) {
+pub(crate) fn check_imported(acl: &Acl, report: &mut ImportReport) {
     // The import itself reports other types.
     let methods = acl
         .all_auth_methods()

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::keys::KeySet;
-use crate::import::Report;
+use crate::import::ImportReport;
 use crate::state::acl::{AuthMethod, BindingRule, Change, Indexed};
 use crate::state::{ClusterChange, Command, Entry, LogTime, State};
 
@@ -124,7 +124,7 @@ fn an_import_names_the_methods_and_rules_that_do_not_work() {
         rule(1, "value.job == web"),
         rule(2, "value.team == web"),
     ];
-    let (mut state, mut report) = (State::default(), Report::default());
+    let (mut state, mut report) = (State::default(), ImportReport::default());
     let upgrade = Command::Cluster(ClusterChange::Upgrade { version: 8, new: true });
     for command in [upgrade].into_iter().chain(changes.map(|change| Command::Acl(change.into()))) {
         let response = state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());

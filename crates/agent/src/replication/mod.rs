@@ -16,7 +16,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::acl::{AccessControl, Purpose};
+use crate::acl::{AccessControl, AgentTokenPurpose};
 use crate::config::{self, Config};
 use crate::error::{Error, Result};
 use crate::forward::{Forwarder, Retry};
@@ -172,7 +172,7 @@ impl Replica {
     }
 
     fn subscription(&self, position: Option<Position>) -> SubscribeRequest {
-        let token = Secret(self.node.tokens.get(Purpose::Replication));
+        let token = Secret(self.node.tokens.get(AgentTokenPurpose::Replication));
         SubscribeRequest {
             dataset: self.dataset.clone(),
             hashed: self.source.hashed,
@@ -276,7 +276,7 @@ impl Supervisor {
             // A replica that this server's configuration does not name goes on. The others may have a newer one.
             store.here(|state| {
                 // Without access control, the copy of the tokens ends with the replication token.
-                let has_token = !self.node.tokens.get(Purpose::Replication).is_empty();
+                let has_token = !self.node.tokens.get(AgentTokenPurpose::Replication).is_empty();
                 let is_on = self.has_acl || state.acl_mode() > AclMode::Off || !state.is_current();
                 for row in state.replicas().iter().filter(|row| is_on || has_token || row.dataset != Dataset::Acl) {
                     wanted.entry(row.dataset.clone()).or_insert_with(|| Some(row.source.clone()));

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, watch};
 
 use super::Replica;
 use super::lineage::Offer;
-use crate::acl::Primary;
+use crate::acl::PrimaryDatacenter;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::State;
@@ -110,7 +110,7 @@ impl fmt::Debug for Monitor {
     }
 }
 
-impl Primary for Monitor {
+impl PrimaryDatacenter for Monitor {
     fn is_down(&self) -> bool {
         self.lag().is_none_or(|lag| lag > self.ttl)
     }

@@ -15,7 +15,7 @@ use super::messages::{
     DatasetDescription, SourcePosition, SourcePositionResponse, SubscribeRequest, SubscribeResponse, parts, receive,
     send,
 };
-use crate::acl::{Access, AccessControl, Resource};
+use crate::acl::{AccessControl, AccessLevel, AclResource};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::call::TypedCall;
@@ -166,14 +166,16 @@ impl Source {
         let refused = |reason: String| Error::Operator(format!("{name} refuses acl.tokens.replication: {reason}"));
         let permissions = access.permissions(state, &token.0).map_err(|unknown| refused(unknown.to_string()))?;
         let allowed = match dataset {
-            Dataset::Acl => permissions.demand(Resource::Acl, "", if *hashed { Access::Read } else { Access::Write }),
+            Dataset::Acl => {
+                permissions.demand(AclResource::Acl, "", if *hashed { AccessLevel::Read } else { AccessLevel::Write })
+            }
             // Whoever may write tokens can give itself that permission.
             Dataset::Config => {
-                permissions.demand(Resource::Acl, "", Access::Write).or_else(|_| permissions.demand_config())
+                permissions.demand(AclResource::Acl, "", AccessLevel::Write).or_else(|_| permissions.demand_config())
             }
             Dataset::Prefix(prefix) => {
-                let wanted = if access.key_lists { Access::List } else { Access::Read };
-                permissions.demand_all(Resource::Key, prefix.as_bytes(), wanted)
+                let wanted = if access.key_lists { AccessLevel::List } else { AccessLevel::Read };
+                permissions.demand_all(AclResource::Key, prefix.as_bytes(), wanted)
             }
         };
         probe!(allowed.is_err(), "a source refuses the replication token");

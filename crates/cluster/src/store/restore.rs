@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::query::{ReadOptions, ReadResponse};
 use super::{ReadResult, Store};
 use crate::api::restore::{RestoreLockDelay, RestoreReport, RevivedToken};
-use crate::archive::{Archive, Capacity, Origin};
+use crate::archive::{BackupArchive, BackupOrigin, RestoreCapacity};
 use crate::error::{Error, Result};
 use crate::rpc::is_fork_of;
 use crate::state::acl::{ANONYMOUS, Acl};
@@ -30,7 +30,7 @@ use crate::{busy, limits};
 pub struct Backup {
     /// The part of the state that a backup contains.
     pub state: State,
-    pub origin: Origin,
+    pub origin: BackupOrigin,
 }
 
 /// Who restores a backup.
@@ -64,7 +64,7 @@ struct Kept {
 /// [`Store::restore`] for a caller. Also returns what has happened to the tokens and the locks.
 pub fn restore_as(
     store: &Store,
-    archive: Archive,
+    archive: BackupArchive,
     restorer: Restorer,
 ) -> BoxFuture<'static, Result<(u64, RestoreReport)>> {
     let own = store.clone();
@@ -84,7 +84,7 @@ impl Store {
         let view = &look.view;
         let raft = &self.inner.raft;
         let cluster = raft.cluster().ok_or_else(|| Error::Retry("this server belongs to no cluster yet".into()))?;
-        let origin = Origin {
+        let origin = BackupOrigin {
             cluster,
             index: view.applied_index().unwrap_or_default(),
             term: view.applied_term().unwrap_or_default(),
@@ -99,14 +99,14 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`].
-    pub async fn restore_capacity(&self) -> Result<Capacity> {
+    pub async fn restore_capacity(&self) -> Result<RestoreCapacity> {
         let raft = &self.inner.raft;
         // The data may just have been deleted through another server.
         Box::pin(raft.linearizable()).await?;
         let memory = Box::pin(raft.update_server_memory()).await.map_err(unchanged)?;
         // Other programs in this server's container can leave it less.
         let memory = memory.map(|planned| planned.min(raft.measured_memory_limit().unwrap_or(planned)));
-        Ok(self.here(|state| Capacity::with_memory(state, memory)))
+        Ok(self.here(|state| RestoreCapacity::with_memory(state, memory)))
     }
 
     /// Replaces the content of the cluster with a backup, and returns the revision of that moment. The restore
@@ -114,12 +114,12 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::submit`]. [`Error::Unknown`] is possible only for the last entry. Before that, nothing has changed.
-    pub async fn restore(&self, archive: Archive) -> Result<u64> {
+    pub async fn restore(&self, archive: BackupArchive) -> Result<u64> {
         restore_as(self, archive, Restorer::default()).await.map(|(revision, _)| revision)
     }
 
-    async fn bring_in(self, archive: Archive, restorer: Restorer) -> Result<(u64, RestoreReport)> {
-        let Archive { meta, chunks, state } = archive;
+    async fn bring_in(self, archive: BackupArchive, restorer: Restorer) -> Result<(u64, RestoreReport)> {
+        let BackupArchive { meta, chunks, state } = archive;
         let position = BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision };
         if self.awaits_newer_backup(position).await? {
             return Err(Error::Request(

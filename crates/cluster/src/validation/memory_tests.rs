@@ -194,7 +194,7 @@ fn a_new_policy_takes_memory_in_proportion_to_its_text() {
     ] {
         let text = repeated(template, TIMES);
         let _bound = Bound::LINEAR.enforce(text.len());
-        let _ = acl::Rules::check_storable(&acl::Rules::storable(text));
+        let _ = acl::AclRules::check_storable(&acl::AclRules::storable(text));
     }
 }
 

@@ -18,7 +18,7 @@ use super::names::{self, Asked};
 use super::question::Question;
 use super::settings::Settings;
 use super::wire::{Answer, AnswerRecord, Data, Name, Record, encode};
-use crate::acl::{AccessControl, Authorizer, Filtered};
+use crate::acl::{AccessControl, Authorizer, FilteredByAclFlag};
 use crate::api::query::Query;
 use crate::limits;
 use crate::prepared_query::{self, near};
@@ -214,7 +214,7 @@ impl<'a> Search<'a> {
         // The query has already decided which checks count.
         let context = self.context;
         let own = (!query.token.is_empty())
-            .then(|| context.access.authorizer_or_deny(state, &query.token, &Filtered::default()));
+            .then(|| context.access.authorizer_or_deny(state, &query.token, &FilteredByAclFlag::default()));
         let rows = rows.into_iter().filter(|row| own.as_ref().unwrap_or(context.authorizer).instance(row));
         let instances = rows.filter_map(|row| instance(state.catalog(), row, Status::Critical));
         self.instances(name, zone, kind, ttl, instances)

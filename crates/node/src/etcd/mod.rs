@@ -40,7 +40,7 @@ use self::messages::ResponseHeader;
 use self::metrics::Counters;
 use self::router::Router;
 use self::status::Status;
-use crate::acl::{Access, Authorizer, Bearer, Permission, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer, CommandAuthorization, TokenBearer};
 use crate::budget::Account;
 use crate::budget::eviction::on_pressure;
 use crate::config::{Config, Etcd};
@@ -241,8 +241,8 @@ impl Call {
     /// Refuses a client that may neither read nor write any key, in the words of any other refusal.
     async fn demand_any_permission(&self) -> Result<(), Status> {
         let may = |authorizer: &Authorizer| {
-            let any = |wanted| authorizer.permissions().demand_any(Resource::EtcdKey, wanted);
-            any(Access::Read).or_else(|_| any(Access::Write))
+            let any = |wanted| authorizer.permissions().demand_any(AclResource::EtcdKey, wanted);
+            any(AccessLevel::Read).or_else(|_| any(AccessLevel::Write))
         };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
         Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
@@ -251,7 +251,7 @@ impl Call {
     /// Refuses a client that has neither logged in nor may read any key. It needs no leader.
     async fn demand_login(&self) -> Result<(), Status> {
         let may = |authorizer: &Authorizer| match authorizer.permissions().bearer() {
-            Bearer::Anonymous => authorizer.permissions().demand_any(Resource::EtcdKey, Access::Read),
+            TokenBearer::Anonymous => authorizer.permissions().demand_any(AclResource::EtcdKey, AccessLevel::Read),
             _ => Ok(()),
         };
         let caller = self.caller.clone().confirming(Confirm::IfPossible);
@@ -274,7 +274,7 @@ impl Call {
     }
 
     /// Checks permissions that are about no key.
-    async fn authorize(&self, needs: &'static [Permission], confirm: Confirm) -> Result<(), Status> {
+    async fn authorize(&self, needs: &'static [CommandAuthorization], confirm: Confirm) -> Result<(), Status> {
         let caller = self.caller.clone().needing(needs).confirming(confirm);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
     }

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use http::StatusCode;
 
-use crate::acl::Denied;
+use crate::acl::PermissionDenied;
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{Invalid, Refusal};
@@ -34,7 +34,7 @@ pub(super) struct Status {
     pub code: Code,
     pub message: Cow<'static, str>,
     /// The missing permission, for the operator.
-    pub denied: Option<Box<Denied>>,
+    pub denied: Option<Box<PermissionDenied>>,
 }
 
 macro_rules! known {

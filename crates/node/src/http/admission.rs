@@ -16,7 +16,7 @@ use super::routes::{Content, Route};
 use super::server::body::{self, Limit};
 use super::server::reply::Failure;
 use super::{Call, Edge, Incoming};
-use crate::acl::{Access, Authorizer, Denied, Permission, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer, CommandAuthorization, PermissionDenied};
 use crate::api::decode;
 use crate::budget::{self, Account, Connection, Permit};
 use crate::context::Backend;
@@ -136,7 +136,7 @@ impl Call {
         &self,
         body: Body,
         limit: &Limit,
-        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+        may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Bytes, Failure> {
         let (edge, headers) = (&self.edge, &self.head.headers);
         let body = body::measured(&edge.world, body, limit).await?;
@@ -157,7 +157,10 @@ impl Call {
     }
 
     /// The handler checks again, so a permission in this server's state is enough, however old that is.
-    async fn check_early(&self, may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync)) -> Result<(), Failure> {
+    async fn check_early(
+        &self,
+        may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
+    ) -> Result<(), Failure> {
         match &self.edge.backend {
             Backend::Server(store) if store.authorizer_here(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
             _ => self.demand(may).await.map(drop),
@@ -166,22 +169,22 @@ impl Call {
 }
 
 /// Checks that some body exists that the client may send to a route with these permissions.
-fn could_use(authorizer: &Authorizer, needs: &[Permission]) -> Result<(), Denied> {
-    use Resource::{EtcdKey, Event, Intention, Key, Mesh, Node, Service, Session};
-    let (resources, access): (&[Resource], Access) = match needs.first() {
-        Some(Permission::Key(access)) => (&[Key], *access),
-        Some(Permission::Session(access)) => (&[Session], *access),
-        Some(Permission::Event(access)) => (&[Event], *access),
-        Some(Permission::EtcdKey(access)) => (&[EtcdKey], *access),
-        Some(Permission::Node(access)) => (&[Node, Service], *access),
-        Some(Permission::Intention(access)) => (&[Intention, Service], *access),
+fn could_use(authorizer: &Authorizer, needs: &[CommandAuthorization]) -> Result<(), PermissionDenied> {
+    use AclResource::{EtcdKey, Event, Intention, Key, Mesh, Node, Service, Session};
+    let (resources, access): (&[AclResource], AccessLevel) = match needs.first() {
+        Some(CommandAuthorization::Key(access)) => (&[Key], *access),
+        Some(CommandAuthorization::Session(access)) => (&[Session], *access),
+        Some(CommandAuthorization::Event(access)) => (&[Event], *access),
+        Some(CommandAuthorization::EtcdKey(access)) => (&[EtcdKey], *access),
+        Some(CommandAuthorization::Node(access)) => (&[Node, Service], *access),
+        Some(CommandAuthorization::Intention(access)) => (&[Intention, Service], *access),
         // A check can belong to the node, and the kind of a config entry decides its resource.
-        Some(Permission::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
-        Some(Permission::EachOperation) => (&[Key, Node, Service, Session], Access::Read),
-        Some(Permission::Query(access)) => (&[Resource::Query, Session, Service], *access),
+        Some(CommandAuthorization::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
+        Some(CommandAuthorization::EachOperation) => (&[Key, Node, Service, Session], AccessLevel::Read),
+        Some(CommandAuthorization::Query(access)) => (&[AclResource::Query, Session, Service], *access),
         // The others are checked before the handler runs.
         _ => return Ok(()),
     };
-    let demand = |resource: &Resource| authorizer.permissions().demand_any(*resource, access);
+    let demand = |resource: &AclResource| authorizer.permissions().demand_any(*resource, access);
     demand(&resources[0]).or_else(|denied| resources[1..].iter().find_map(|other| demand(other).ok()).ok_or(denied))
 }

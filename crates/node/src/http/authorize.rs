@@ -4,7 +4,7 @@ use percent_encoding::percent_decode_str;
 
 use super::Call;
 use super::server::reply::{Failure, Response};
-use crate::acl::{Access, Authorizer, Bearer, Denied, Permissions, Resource, UnknownToken};
+use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied, Permissions, TokenBearer, UnknownToken};
 use crate::context::{Backend, remote_permissions};
 use crate::secret::Secret;
 use crate::store::AccessError;
@@ -47,7 +47,7 @@ impl Call {
     /// a whole.
     pub async fn demand(
         &self,
-        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+        may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Authorizer, Failure> {
         let authorizer = self.edge.authorize(&self.caller, may).await?;
         // Else a list of a client agent would look empty.
@@ -95,7 +95,12 @@ impl Call {
     }
 
     /// [`Call::demand`] for a secret. A client agent relies on its cache only if no server responds soon.
-    pub(super) async fn demand_fresh(&self, resource: Resource, name: &str, wanted: Access) -> Result<(), Failure> {
+    pub(super) async fn demand_fresh(
+        &self,
+        resource: AclResource,
+        name: &str,
+        wanted: AccessLevel,
+    ) -> Result<(), Failure> {
         let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
         if let Backend::Client(forwarder) = &self.edge.backend
             && !authorizer.is_open()
@@ -116,7 +121,8 @@ impl Call {
         let permissions = remote_permissions::resolve(link, Secret(self.caller.token().into())).await;
         // A datacenter without access control gives that permission to anybody, as nobody's.
         let is_manager = |permissions: Permissions| {
-            matches!(permissions.bearer(), Bearer::Token(_)) && permissions.allows(Resource::Acl, "", Access::Write)
+            matches!(permissions.bearer(), TokenBearer::Token(_))
+                && permissions.allows(AclResource::Acl, "", AccessLevel::Write)
         };
         permissions.ok().and_then(|resolution| resolution.permissions).is_some_and(is_manager)
     }

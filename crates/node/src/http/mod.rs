@@ -161,7 +161,7 @@ impl std::ops::Deref for Edge {
 impl Edge {
     /// Whether a request without a token may get more than the anonymous token allows.
     fn is_open(&self) -> bool {
-        self.default_acl_policy() != "deny" || !self.tokens.get(crate::acl::Purpose::Default).is_empty()
+        self.default_acl_policy() != "deny" || !self.tokens.get(crate::acl::AgentTokenPurpose::Default).is_empty()
     }
 
     /// What happens to a request that no policy covers.

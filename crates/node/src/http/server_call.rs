@@ -13,7 +13,7 @@ use super::server::document::Document;
 use super::server::rendered::{Audience, Question};
 use super::server::reply::{self, Failure};
 use super::{Call, Outcome, extract};
-use crate::acl::{Authorizer, Visibility};
+use crate::acl::{Authorizer, CatalogVisibility};
 use crate::api::json;
 use crate::budget::Resource;
 use crate::limits;
@@ -191,7 +191,7 @@ impl ServerCall {
         let audience = match (list, subject) {
             (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.permissions())),
             (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Place) => {
-                Audience::Catalog(Visibility::new(authorizer.permissions(), None))
+                Audience::Catalog(CatalogVisibility::new(authorizer.permissions(), None))
             }
             _ => Audience::of(authorizer),
         };

@@ -10,7 +10,7 @@ use ipnet::IpNet;
 
 use super::Rates;
 use super::ui::Ui;
-use crate::acl::Access;
+use crate::acl::AccessLevel;
 use crate::config::{Config, Mesh, Sockets, Telemetry};
 use crate::telemetry::log;
 use crate::tls;
@@ -96,7 +96,7 @@ impl Settings {
         if config.wan.translate {
             headers.insert("x-consul-translate-addresses", HeaderValue::from_static("true"));
         }
-        let (limits, denies) = (&config.limits, config.acl.enabled && config.acl.default_policy == Access::Deny);
+        let (limits, denies) = (&config.limits, config.acl.enabled && config.acl.default_policy == AccessLevel::Deny);
         Settings {
             listen: config.http_addrs(),
             secure: None,

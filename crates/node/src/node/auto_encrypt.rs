@@ -10,7 +10,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::protection::Issued;
-use crate::acl::{Access, AccessControl, Purpose, Resource};
+use crate::acl::{AccessControl, AccessLevel, AclResource, AgentTokenPurpose};
 use crate::backoff::Backoff;
 use crate::config::AutoEncrypt;
 use crate::forward::{Content, Forwarder};
@@ -51,7 +51,7 @@ pub(super) async fn handle(store: &Store, access: &AccessControl, guard: &Guard,
         let read = |state: &State| (access.permissions(state, &token.0), state.authority().clone());
         let found = store.glance(&ReadOptions::default(), read).await?.value;
         let (permissions, current) = found.ok_or_else(|| anyhow::anyhow!("there is no state"))?;
-        permissions?.demand(Resource::Node, &node, Access::Write)?;
+        permissions?.demand(AclResource::Node, &node, AccessLevel::Write)?;
         if let Some(name) =
             names.iter().find(|name| name.to_ascii_lowercase().starts_with("server.") || name.contains('*'))
         {
@@ -165,7 +165,7 @@ impl AutoEncryptClient {
         let loopback = [std::net::Ipv4Addr::LOCALHOST.into(), std::net::Ipv6Addr::LOCALHOST.into()];
         let request = Request {
             node: self.node.clone(),
-            token: self.tokens.or_default(Purpose::Agent),
+            token: self.tokens.or_default(AgentTokenPurpose::Agent),
             public_key: public,
             names: [vec!["localhost".into()], self.settings.names.clone()].concat(),
             addresses: [&loopback[..], &self.settings.addresses].concat(),

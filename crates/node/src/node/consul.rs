@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 
-use crate::acl::{Named, Purpose};
+use crate::acl::{AgentTokenPurpose, TokensByPurpose};
 use crate::agent::local::Kept;
 use crate::agent::{self, States};
 use crate::api::decode::{self, Unknown};
@@ -226,9 +226,11 @@ impl Source<'_> {
         Ok((kept, states))
     }
 
-    async fn tokens(&self) -> Result<Named> {
+    async fn tokens(&self) -> Result<TokensByPurpose> {
         let file = self.json(&self.dir.join("acl-tokens.json")).await?;
-        let token = |(name, secret): (&String, &Value)| Some((Purpose::named(name)?, Secret(secret.as_str()?.into())));
+        let token = |(name, secret): (&String, &Value)| {
+            Some((AgentTokenPurpose::named(name)?, Secret(secret.as_str()?.into())))
+        };
         Ok(file
             .as_object()
             .into_iter()

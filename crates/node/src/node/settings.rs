@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::acl::{AccessControl, ClusterView, Purpose};
+use crate::acl::{AccessControl, AgentTokenPurpose, ClusterView};
 use crate::api::duration::GoDuration;
 use crate::backup::details::is_encrypted;
 use crate::config::Config;
@@ -57,7 +57,7 @@ pub(super) fn shared(config: &Config) -> SharedSettings {
             ("acl.enable_key_list_policy", acl.key_lists.to_string()),
             ("acl.enable_token_replication", replication.tokens.to_string()),
             ("acl.token_ttl", duration(acl.token_ttl)),
-            ("acl.tokens.replication", text(acl.tokens.contains_key(&Purpose::Replication).then_some("set"))),
+            ("acl.tokens.replication", text(acl.tokens.contains_key(&AgentTokenPurpose::Replication).then_some("set"))),
         ]);
     }
     // One plain backup gives away what the others encrypt. The keys themselves may differ.
@@ -94,7 +94,7 @@ impl ClusterView for Cluster {
 
     /// Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
     fn expects_copy(&self) -> bool {
-        self.secondary.as_ref().is_some_and(|tokens| !tokens.get(Purpose::Replication).is_empty())
+        self.secondary.as_ref().is_some_and(|tokens| !tokens.get(AgentTokenPurpose::Replication).is_empty())
             || self.store.here(|state| state.replicas().acl().is_some())
     }
 }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use arc_swap::ArcSwap;
 
-use crate::acl::Purpose;
+use crate::acl::AgentTokenPurpose;
 use crate::context::Context;
 use crate::secret::Secret;
 use crate::store::Caller;
@@ -27,7 +27,7 @@ impl ImplicitToken {
 
     pub fn current(&self, context: &Context, tokens: &CertificateTokens) -> Secret {
         let own = self.common_name.as_deref().and_then(|name| tokens.load().get(name).cloned());
-        own.unwrap_or_else(|| Secret(context.tokens.get(Purpose::Default)))
+        own.unwrap_or_else(|| Secret(context.tokens.get(AgentTokenPurpose::Default)))
     }
 
     /// The common name, unless it has a token. It can then name a user.

@@ -5,7 +5,7 @@
 
 use std::cell::Cell;
 
-use super::{Access, Denied, Permissions, Resource, authorize};
+use super::{AccessLevel, AclResource, PermissionDenied, Permissions, authorize};
 use crate::state::{Command, State};
 
 /// How to execute a command that its caller may send.
@@ -20,47 +20,64 @@ impl CommandAuthorization {
     ///
     /// # Errors
     /// A permission is missing.
-    pub fn of(state: &State, permissions: &Permissions, command: &Command) -> Result<CommandAuthorization, Denied> {
-        let demands = Demands::new(permissions);
+    pub fn of(
+        state: &State,
+        permissions: &Permissions,
+        command: &Command,
+    ) -> Result<CommandAuthorization, PermissionDenied> {
+        let demands = CommandAuthorizer::new(permissions);
         authorize::on_command(state, &demands, command)?;
         Ok(CommandAuthorization { may_propose: demands.is_exercised.get() })
     }
 }
 
 /// Checks the permissions for one command, and notes whether a write permission was among them.
-pub(super) struct Demands<'a> {
+pub(super) struct CommandAuthorizer<'a> {
     pub permissions: &'a Permissions,
     is_exercised: Cell<bool>,
 }
 
-impl<'a> Demands<'a> {
+impl<'a> CommandAuthorizer<'a> {
     pub fn new(permissions: &'a Permissions) -> Self {
-        Demands { permissions, is_exercised: Cell::new(false) }
+        CommandAuthorizer { permissions, is_exercised: Cell::new(false) }
     }
 
     /// Runs a check whose success permits an entry.
-    pub fn exercise(&self, check: impl FnOnce(&Permissions) -> Result<(), Denied>) -> Result<(), Denied> {
+    pub fn exercise(
+        &self,
+        check: impl FnOnce(&Permissions) -> Result<(), PermissionDenied>,
+    ) -> Result<(), PermissionDenied> {
         check(self.permissions).inspect(|()| self.is_exercised.set(true))
     }
 
-    pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+    pub fn demand(
+        &self,
+        resource: AclResource,
+        name: impl AsRef<[u8]>,
+        wanted: AccessLevel,
+    ) -> Result<(), PermissionDenied> {
         self.permissions.demand(resource, name, wanted).inspect(|()| self.note(wanted))
     }
 
-    pub fn demand_all(&self, resource: Resource, prefix: &[u8], wanted: Access) -> Result<(), Denied> {
+    pub fn demand_all(
+        &self,
+        resource: AclResource,
+        prefix: &[u8],
+        wanted: AccessLevel,
+    ) -> Result<(), PermissionDenied> {
         self.permissions.demand_all(resource, prefix, wanted).inspect(|()| self.note(wanted))
     }
 
     /// For a command that may do nothing now, but could write this resource in a later state. If the caller may write
     /// any of its names, the command gets an entry, so that a late copy of it counts as a repeat (R3).
-    pub fn offer(&self, resource: Resource) {
-        if self.permissions.allows_some(resource, "", Access::Write) {
+    pub fn offer(&self, resource: AclResource) {
+        if self.permissions.allows_some(resource, "", AccessLevel::Write) {
             self.is_exercised.set(true);
         }
     }
 
-    fn note(&self, granted: Access) {
-        if granted == Access::Write {
+    fn note(&self, granted: AccessLevel) {
+        if granted == AccessLevel::Write {
             self.is_exercised.set(true);
         }
     }

@@ -6,10 +6,10 @@
 
 use uuid::Uuid;
 
-use super::authorization::Demands;
+use super::authorization::CommandAuthorizer;
 use super::restrict::permit_read;
-use crate::acl::Access::{Read, Write};
-use crate::acl::{Denied, Permissions, Resource};
+use crate::acl::AccessLevel::{Read, Write};
+use crate::acl::{AclResource, PermissionDenied, Permissions};
 use crate::api::catalog::Mesh;
 use crate::api::config_entry;
 use crate::api::rollout::OPT_IN_FILTER;
@@ -22,11 +22,11 @@ use crate::state::{Command, Key, Registration, State};
 pub use crate::api::sidecar::PROXY;
 
 /// The resource whose rules apply to config entries of a kind. Everybody may read those of the whole mesh.
-pub fn guarding(kind: &str) -> Resource {
+pub fn guarding(kind: &str) -> AclResource {
     match kind {
-        config_entry::SERVICE_INTENTIONS => Resource::Intention,
-        config_entry::PROXY_DEFAULTS | config_entry::MESH => Resource::Mesh,
-        _ => Resource::Service,
+        config_entry::SERVICE_INTENTIONS => AclResource::Intention,
+        config_entry::PROXY_DEFAULTS | config_entry::MESH => AclResource::Mesh,
+        _ => AclResource::Service,
     }
 }
 
@@ -34,11 +34,15 @@ pub fn guarding(kind: &str) -> Resource {
 ///
 /// # Errors
 /// A permission is missing.
-pub fn permit(state: &State, permissions: &Permissions, command: &Command) -> Result<(), Denied> {
-    on_command(state, &Demands::new(permissions), command)
+pub fn permit(state: &State, permissions: &Permissions, command: &Command) -> Result<(), PermissionDenied> {
+    on_command(state, &CommandAuthorizer::new(permissions), command)
 }
 
-pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Command) -> Result<(), Denied> {
+pub(super) fn on_command(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    command: &Command,
+) -> Result<(), PermissionDenied> {
     let catalog = state.catalog();
     match command {
         Command::KvSet { key, .. }
@@ -47,23 +51,25 @@ pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Com
         | Command::KvRelease { key, .. }
         | Command::LockQueue { lock: key, .. }
         | Command::LockCallOff { lock: key, .. }
-        | Command::LockRelease { lock: key, .. } => permissions.demand(Resource::Key, key.as_bytes(), Write),
-        Command::KvDeleteTree { prefix } => permissions.demand_all(Resource::Key, prefix.as_bytes(), Write),
+        | Command::LockRelease { lock: key, .. } => permissions.demand(AclResource::Key, key.as_bytes(), Write),
+        Command::KvDeleteTree { prefix } => permissions.demand_all(AclResource::Key, prefix.as_bytes(), Write),
         Command::KvFenced { key, verb, .. } => on_key(permissions, key.as_bytes(), verb),
         Command::SessionCreateWithin { session, .. } => {
-            on_node_name(catalog, permissions, Resource::Session, &session.node)
+            on_node_name(catalog, permissions, AclResource::Session, &session.node)
         }
-        Command::SessionCreate { session, .. } => on_node_name(catalog, permissions, Resource::Session, &session.node),
+        Command::SessionCreate { session, .. } => {
+            on_node_name(catalog, permissions, AclResource::Session, &session.node)
+        }
         Command::SessionDestroy { id } => on_session(state, permissions, *id),
         Command::Txn(operations) => on_txn(state, permissions, operations),
         Command::Register(registration) => register(state, permissions, registration),
         // Whoever may remove a node may remove its parts. Agents deregister with this permission.
-        Command::Deregister { node, service, check } => on_node_name(catalog, permissions, Resource::Node, node)
+        Command::Deregister { node, service, check } => on_node_name(catalog, permissions, AclResource::Node, node)
             .or_else(|denied| match (service, check) {
                 (_, Some(id)) => on_old_check(catalog, permissions, node, id),
                 (Some(id), None) => {
                     let row = catalog.service(node, id).ok_or(denied)?;
-                    permissions.demand(Resource::Service, &row.service.name, Write)
+                    permissions.demand(AclResource::Service, &row.service.name, Write)
                 }
                 (None, None) => Err(denied),
             }),
@@ -73,19 +79,19 @@ pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Com
         }
         Command::QueryDelete { id } => on_query(state, permissions, *id),
         Command::Cluster(crate::state::ClusterChange::Configure { enforce_agent_tokens: Some(_), .. }) => {
-            permissions.demand(Resource::Acl, "", Write)
+            permissions.demand(AclResource::Acl, "", Write)
         }
         Command::Cluster(crate::state::ClusterChange::LowerAcl(_) | crate::state::ClusterChange::RaiseAcl(_)) => {
-            permissions.demand(Resource::Acl, "", Write)
+            permissions.demand(AclResource::Acl, "", Write)
         }
         Command::AutopilotSet { .. } | Command::Cluster(_) | Command::Authority(_) => {
-            permissions.demand(Resource::Operator, "", Write)
+            permissions.demand(AclResource::Operator, "", Write)
         }
         Command::Config(change) => permissions.demand(guarding(change.target().0), change.target().1, Write),
         Command::Users(_) => permissions.exercise(|permissions| super::permit_users(state, permissions, Write)),
         Command::Etcd(change) => super::etcd::permit(state.etcd(), permissions, change),
         Command::Migration(change) if change.protocol == crate::state::migration::Protocol::Etcd => {
-            permissions.demand_all(Resource::EtcdKey, b"", Write)
+            permissions.demand_all(AclResource::EtcdKey, b"", Write)
         }
         Command::Folder(change) => on_folder(state, permissions, change),
         // A backup contains tokens, and imported znodes ignore all access lists. Only servers propose the others.
@@ -103,7 +109,7 @@ pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Com
         | Command::InstallRoot { .. }
         | Command::Enrollment(_)
         | Command::KeepHistory(_)
-        | Command::LockPass => permissions.demand(Resource::Acl, "", Write),
+        | Command::LockPass => permissions.demand(AclResource::Acl, "", Write),
     }
 }
 
@@ -111,17 +117,26 @@ pub(super) fn on_command(state: &State, permissions: &Demands<'_>, command: &Com
 /// what the client may not see.
 pub fn refused_parts(state: &State, permissions: &Permissions, operations: &[Operation]) -> Vec<Failure> {
     let refused = |at: usize| {
-        let denied = permit_part(state, &Demands::new(permissions), operations, at).err()?;
+        let denied = permit_part(state, &CommandAuthorizer::new(permissions), operations, at).err()?;
         Some(Failure { operation: at as u32, reason: denied.to_string() })
     };
     (0..operations.len()).filter_map(refused).collect()
 }
 
-fn on_txn(state: &State, permissions: &Demands<'_>, operations: &[Operation]) -> Result<(), Denied> {
+fn on_txn(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    operations: &[Operation],
+) -> Result<(), PermissionDenied> {
     (0..operations.len()).try_for_each(|at| permit_part(state, permissions, operations, at))
 }
 
-fn permit_part(state: &State, permissions: &Demands<'_>, operations: &[Operation], at: usize) -> Result<(), Denied> {
+fn permit_part(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    operations: &[Operation],
+    at: usize,
+) -> Result<(), PermissionDenied> {
     let catalog = state.catalog();
     if let Err(denied) = permit_read(permissions.permissions, &operations[at])
         && !operations.iter().all(Operation::only_reads)
@@ -142,11 +157,11 @@ fn permit_part(state: &State, permissions: &Demands<'_>, operations: &[Operation
             on_service(catalog, permissions, node, service)
         }
         Operation::Service { node, service, .. } => {
-            permissions.offer(Resource::Service);
+            permissions.offer(AclResource::Service);
             let there = catalog.service(node, &service.id).map(|row| &row.service.name);
-            there.map_or(Ok(()), |name| permissions.demand(Resource::Service, name, Write))?;
+            there.map_or(Ok(()), |name| permissions.demand(AclResource::Service, name, Write))?;
             let name = if service.name.is_empty() { there } else { Some(&service.name) };
-            name.map_or(Ok(()), |name| permissions.demand(Resource::Service, name, Write))
+            name.map_or(Ok(()), |name| permissions.demand(AclResource::Service, name, Write))
         }
         Operation::Check {
             verb: CatalogVerb::Delete | CatalogVerb::DeleteCas(_) | CatalogVerb::DeleteAt(_),
@@ -166,55 +181,59 @@ fn permit_part(state: &State, permissions: &Demands<'_>, operations: &[Operation
     }
 }
 
-fn on_key(permissions: &Demands<'_>, key: &[u8], verb: &KvVerb) -> Result<(), Denied> {
+fn on_key(permissions: &CommandAuthorizer<'_>, key: &[u8], verb: &KvVerb) -> Result<(), PermissionDenied> {
     match verb {
         KvVerb::Get | KvVerb::GetOrEmpty | KvVerb::GetTree => Ok(()),
         KvVerb::CheckSession(_) | KvVerb::CheckIndex(_) | KvVerb::CheckFence(_) => {
-            permissions.demand(Resource::Key, key, Read)
+            permissions.demand(AclResource::Key, key, Read)
         }
-        KvVerb::DeleteTree => permissions.demand_all(Resource::Key, key, Write),
+        KvVerb::DeleteTree => permissions.demand_all(AclResource::Key, key, Write),
         KvVerb::Set { .. }
         | KvVerb::Cas { .. }
         | KvVerb::Lock { .. }
         | KvVerb::Unlock { .. }
         | KvVerb::Delete
-        | KvVerb::DeleteCas(_) => permissions.demand(Resource::Key, key, Write),
+        | KvVerb::DeleteCas(_) => permissions.demand(AclResource::Key, key, Write),
         // As in Consul. It only reads, so it permits no entry.
-        KvVerb::CheckNotExists => permissions.permissions.demand(Resource::Key, key, Write),
+        KvVerb::CheckNotExists => permissions.permissions.demand(AclResource::Key, key, Write),
     }
 }
 
-fn on_folder(state: &State, permissions: &Demands<'_>, change: &FolderChange) -> Result<(), Denied> {
-    let on_edit = |edit: &Edit| permissions.demand(Resource::Key, edit.key.as_bytes(), Write);
+fn on_folder(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    change: &FolderChange,
+) -> Result<(), PermissionDenied> {
+    let on_edit = |edit: &Edit| permissions.demand(AclResource::Key, edit.key.as_bytes(), Write);
     // A draft belongs to those who may write all its keys.
     let on_draft = |prefix: &Key, name: &str| {
         let mut edits = state.draft(prefix, name).into_iter().flat_map(|draft| state.edits_of(draft)).peekable();
         match edits.peek() {
             Some(_) => edits.try_for_each(on_edit),
-            None => permissions.demand(Resource::Key, prefix.as_bytes(), Write),
+            None => permissions.demand(AclResource::Key, prefix.as_bytes(), Write),
         }
     };
     match change {
         FolderChange::SetRule { prefix, .. }
         | FolderChange::SetExtendedRule { prefix, .. }
         | FolderChange::Erase { prefix, recurse: true, .. } => {
-            permissions.demand(Resource::Operator, "", Write)?;
-            permissions.demand_all(Resource::Key, prefix.as_bytes(), Write)
+            permissions.demand(AclResource::Operator, "", Write)?;
+            permissions.demand_all(AclResource::Key, prefix.as_bytes(), Write)
         }
         FolderChange::Erase { prefix, .. } => {
-            permissions.demand(Resource::Operator, "", Write)?;
-            permissions.demand(Resource::Key, prefix.as_bytes(), Write)
+            permissions.demand(AclResource::Operator, "", Write)?;
+            permissions.demand(AclResource::Key, prefix.as_bytes(), Write)
         }
         FolderChange::EraseCopies { keys, bases } => {
-            permissions.demand(Resource::Operator, "", Write)?;
+            permissions.demand(AclResource::Operator, "", Write)?;
             let mut keys = keys.iter().chain(bases.iter().map(|(key, _)| key));
-            keys.try_for_each(|key| permissions.demand(Resource::Key, key.as_bytes(), Write))
+            keys.try_for_each(|key| permissions.demand(AclResource::Key, key.as_bytes(), Write))
         }
         FolderChange::Merge { name, merged, .. } => on_draft(&merged.prefix, name),
         FolderChange::Stage { edits, .. } => edits.iter().try_for_each(on_edit),
         FolderChange::Commit(Commit { prefix, edits, draft, .. }) => {
             if edits.is_empty() {
-                permissions.demand(Resource::Key, prefix.as_bytes(), Write)?;
+                permissions.demand(AclResource::Key, prefix.as_bytes(), Write)?;
             }
             edits.iter().try_for_each(on_edit)?;
             // A filter can select every host, and so would replace the review.
@@ -222,7 +241,7 @@ fn on_folder(state: &State, permissions: &Demands<'_>, change: &FolderChange) ->
             let (rules, folder) = (state.rules(), prefix.as_bytes());
             let mut rules = rules.protecting(folder).map(|it| (it.prefix, it.rule)).chain(rules.under(folder));
             if draft.as_ref().is_some_and(|new| !is_limited(&new.canary)) && rules.any(|(_, rule)| rule.review) {
-                permissions.demand(Resource::Operator, "", Write)?;
+                permissions.demand(AclResource::Operator, "", Write)?;
             }
             let replaced = draft.as_ref().filter(|new| state.draft(prefix, &new.name).is_some());
             replaced.map_or(Ok(()), |new| on_draft(prefix, &new.name))
@@ -232,44 +251,54 @@ fn on_folder(state: &State, permissions: &Demands<'_>, change: &FolderChange) ->
         FolderChange::Report { prefix, .. }
         | FolderChange::InstanceReport { prefix, .. }
         | FolderChange::RetireHost { prefix, .. } => {
-            permissions.exercise(|permissions| permissions.demand(Resource::Key, prefix.as_bytes(), Read))
+            permissions.exercise(|permissions| permissions.demand(AclResource::Key, prefix.as_bytes(), Read))
         }
         // Only the server that has staged the parts proposes this.
-        FolderChange::Abandon { .. } => permissions.demand(Resource::Acl, "", Write),
+        FolderChange::Abandon { .. } => permissions.demand(AclResource::Acl, "", Write),
     }
 }
 
 /// Ending a session that does not exist needs no permission.
-fn on_session(state: &State, permissions: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
+fn on_session(state: &State, permissions: &CommandAuthorizer<'_>, id: Uuid) -> Result<(), PermissionDenied> {
     let node = state.sessions().get(id).map(|row| &row.session.node);
-    node.map_or(Ok(()), |node| on_node_name(state.catalog(), permissions, Resource::Session, node))
+    node.map_or(Ok(()), |node| on_node_name(state.catalog(), permissions, AclResource::Session, node))
 }
 
 /// Checks the permission to write a node or its sessions, under the given name and under the registered one.
 pub fn permit_on_node(
     catalog: &Catalog,
     permissions: &Permissions,
-    resource: Resource,
+    resource: AclResource,
     node: &str,
-) -> Result<(), Denied> {
-    on_node_name(catalog, &Demands::new(permissions), resource, node)
+) -> Result<(), PermissionDenied> {
+    on_node_name(catalog, &CommandAuthorizer::new(permissions), resource, node)
 }
 
-fn on_node_name(catalog: &Catalog, permissions: &Demands<'_>, resource: Resource, node: &str) -> Result<(), Denied> {
+fn on_node_name(
+    catalog: &Catalog,
+    permissions: &CommandAuthorizer<'_>,
+    resource: AclResource,
+    node: &str,
+) -> Result<(), PermissionDenied> {
     permissions.demand(resource, node, Write)?;
     catalog.node(node).map_or(Ok(()), |row| permissions.demand(resource, &row.node.name, Write))
 }
 
 /// Writing an instance needs the permission for its service, for the instance that it replaces, and for the service
 /// whose traffic it gets as a proxy.
-fn on_service(catalog: &Catalog, permissions: &Demands<'_>, node: &str, service: &Service) -> Result<(), Denied> {
+fn on_service(
+    catalog: &Catalog,
+    permissions: &CommandAuthorizer<'_>,
+    node: &str,
+    service: &Service,
+) -> Result<(), PermissionDenied> {
     on_service_name(catalog, permissions, &service.name)?;
     if let Some(row) = catalog.service(node, &service.id) {
-        permissions.demand(Resource::Service, &row.service.name, Write)?;
+        permissions.demand(AclResource::Service, &row.service.name, Write)?;
     }
     // This marks a server, and the leader removes the node of a server that raft does not know.
     if service.id == "consul" && service.meta.contains_key("raft_version") {
-        on_node_name(catalog, permissions, Resource::Node, node)?;
+        on_node_name(catalog, permissions, AclResource::Node, node)?;
     }
     if service.kind == PROXY {
         let mesh: Mesh = serde_json::from_str(&service.mesh).unwrap_or_default();
@@ -280,12 +309,12 @@ fn on_service(catalog: &Catalog, permissions: &Demands<'_>, node: &str, service:
 
 /// An instance of `DB` is found by those who look for `db`. So a new spelling needs the permission for the existing
 /// ones.
-fn on_service_name(catalog: &Catalog, permissions: &Demands<'_>, name: &str) -> Result<(), Denied> {
-    permissions.demand(Resource::Service, name, Write)?;
+fn on_service_name(catalog: &Catalog, permissions: &CommandAuthorizer<'_>, name: &str) -> Result<(), PermissionDenied> {
+    permissions.demand(AclResource::Service, name, Write)?;
     if catalog.instances(name).any(|row| row.service.name == name) {
         return Ok(());
     }
-    catalog.instances(name).try_for_each(|row| permissions.demand(Resource::Service, &row.service.name, Write))
+    catalog.instances(name).try_for_each(|row| permissions.demand(AclResource::Service, &row.service.name, Write))
 }
 
 /// The id of the service for which the id of a check is reserved, or an empty text for the node. Such an id has its
@@ -300,21 +329,21 @@ pub fn reserved_for(check: &str) -> Option<&str> {
 
 /// If a node is registered with the id of another node, the other node is removed with everything on it. So this needs
 /// the permission for both.
-fn on_node(catalog: &Catalog, permissions: &Demands<'_>, node: &Node) -> Result<(), Denied> {
-    on_node_name(catalog, permissions, Resource::Node, &node.name)?;
+fn on_node(catalog: &Catalog, permissions: &CommandAuthorizer<'_>, node: &Node) -> Result<(), PermissionDenied> {
+    on_node_name(catalog, permissions, AclResource::Node, &node.name)?;
     let before = node.id.and_then(|id| catalog.node_by_id(id));
-    before.map_or(Ok(()), |row| permissions.demand(Resource::Node, &row.node.name, Write))
+    before.map_or(Ok(()), |row| permissions.demand(AclResource::Node, &row.node.name, Write))
 }
 
 /// Writing a check needs the permission for its service or node, and also for the service or node that it belonged to
 /// before. `beside` is a service that the same request registers.
 fn on_check(
     catalog: &Catalog,
-    permissions: &Demands<'_>,
+    permissions: &CommandAuthorizer<'_>,
     node: &str,
     check: &Check,
     beside: Option<&Service>,
-) -> Result<(), Denied> {
+) -> Result<(), PermissionDenied> {
     if catalog.check(node, &check.id).is_some() {
         on_old_check(catalog, permissions, node, &check.id)?;
     }
@@ -327,25 +356,39 @@ fn on_check(
 
 /// Removing a check needs the permission for its service or node. Without a check, the permission for the node is
 /// enough.
-fn on_old_check(catalog: &Catalog, permissions: &Demands<'_>, node: &str, id: &str) -> Result<(), Denied> {
+fn on_old_check(
+    catalog: &Catalog,
+    permissions: &CommandAuthorizer<'_>,
+    node: &str,
+    id: &str,
+) -> Result<(), PermissionDenied> {
     // The name in the check is an old one if the service was renamed.
     let service = catalog.check(node, id).and_then(|row| catalog.service(node, &row.check.service_id));
     on_part(catalog, permissions, node, service.map_or("", |row| &row.service.name))
 }
 
 /// The check of a service needs a permission for the service, all others a permission for the node.
-fn on_part(catalog: &Catalog, permissions: &Demands<'_>, node: &str, service: &str) -> Result<(), Denied> {
+fn on_part(
+    catalog: &Catalog,
+    permissions: &CommandAuthorizer<'_>,
+    node: &str,
+    service: &str,
+) -> Result<(), PermissionDenied> {
     match service {
-        "" => on_node_name(catalog, permissions, Resource::Node, node),
-        service => permissions.demand(Resource::Service, service, Write),
+        "" => on_node_name(catalog, permissions, AclResource::Node, node),
+        service => permissions.demand(AclResource::Service, service, Write),
     }
 }
 
-fn register(state: &State, permissions: &Demands<'_>, registration: &Registration) -> Result<(), Denied> {
+fn register(
+    state: &State,
+    permissions: &CommandAuthorizer<'_>,
+    registration: &Registration,
+) -> Result<(), PermissionDenied> {
     let Registration { node, skip_node, service, checks } = registration;
     let catalog = state.catalog();
     if service.is_none() && checks.is_empty() {
-        permissions.offer(Resource::Node);
+        permissions.offer(AclResource::Node);
     }
     // A registration that does not change the node needs no permission for it.
     let known = |row: &Node| {
@@ -366,24 +409,24 @@ fn register(state: &State, permissions: &Demands<'_>, registration: &Registratio
 }
 
 /// Checks the permission for the existing query, if there is one.
-fn on_query(state: &State, permissions: &Demands<'_>, id: Uuid) -> Result<(), Denied> {
+fn on_query(state: &State, permissions: &CommandAuthorizer<'_>, id: Uuid) -> Result<(), PermissionDenied> {
     let there = state.queries().get(id).map(|row| &row.query);
     there.map_or(Ok(()), |query| by_name(permissions, &query.name, query.template))
 }
 
 /// No rule applies to a query without a name. It is open to whoever may write any query, session or service.
-fn by_name(permissions: &Demands<'_>, name: &str, template: bool) -> Result<(), Denied> {
+fn by_name(permissions: &CommandAuthorizer<'_>, name: &str, template: bool) -> Result<(), PermissionDenied> {
     if !name.is_empty() || template {
-        return permissions.demand(Resource::Query, name, Write);
+        return permissions.demand(AclResource::Query, name, Write);
     }
     let any = |resource| permissions.exercise(|permissions| permissions.demand_any(resource, Write));
-    any(Resource::Session).or_else(|_| any(Resource::Service)).or_else(|_| any(Resource::Query))
+    any(AclResource::Session).or_else(|_| any(AclResource::Service)).or_else(|_| any(AclResource::Query))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::{Access, Bearer, Rules};
+    use crate::acl::{AccessLevel, AclRules, TokenBearer};
     use crate::state::{Entry, LogTime};
 
     /// Node `a` with service `web` and its check, and node `b`.
@@ -418,7 +461,7 @@ mod tests {
     }
 
     fn permissions(rules: &str) -> Permissions {
-        Permissions::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny)
+        Permissions::new(TokenBearer::Anonymous, AclRules::parse(rules).unwrap(), AccessLevel::Deny)
     }
 
     /// Whether a registration and a transaction may write a check of node `a`. Both must give the same response.

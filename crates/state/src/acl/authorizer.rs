@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{Access, Bearer, Denied, Permissions, Resource};
+use super::{AccessLevel, AclResource, PermissionDenied, Permissions, TokenBearer};
 use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
 use crate::state::txn::{Given, Operation};
@@ -12,69 +12,69 @@ use crate::state::{SessionRow, State};
 /// A permission, by its kind. The name of the key or the node is in the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
-pub enum Permission {
-    Key(Access),
-    Session(Access),
-    Node(Access),
-    Service(Access),
-    Query(Access),
-    Agent(Access),
-    Event(Access),
-    Operator(Access),
-    Acl(Access),
-    Keyring(Access),
+pub enum CommandAuthorization {
+    Key(AccessLevel),
+    Session(AccessLevel),
+    Node(AccessLevel),
+    Service(AccessLevel),
+    Query(AccessLevel),
+    Agent(AccessLevel),
+    Event(AccessLevel),
+    Operator(AccessLevel),
+    Acl(AccessLevel),
+    Keyring(AccessLevel),
     /// Each operation of a transaction needs its own permission.
     EachOperation,
     /// Everything, secrets included.
     Everything,
-    Intention(Access),
-    EtcdKey(Access),
-    Znode(Access),
+    Intention(AccessLevel),
+    EtcdKey(AccessLevel),
+    Znode(AccessLevel),
 }
 
-impl Permission {
+impl CommandAuthorization {
     /// The resource by which this permission filters a list.
-    pub(super) fn filtered(self) -> Option<Resource> {
+    pub(super) fn filtered(self) -> Option<AclResource> {
         match self {
-            Permission::Key(_) => Some(Resource::Key),
-            Permission::Session(_) => Some(Resource::Session),
-            Permission::Node(_) => Some(Resource::Node),
-            Permission::Service(_) => Some(Resource::Service),
-            Permission::Query(_) => Some(Resource::Query),
-            Permission::Event(_) => Some(Resource::Event),
-            Permission::Intention(_) => Some(Resource::Intention),
+            CommandAuthorization::Key(_) => Some(AclResource::Key),
+            CommandAuthorization::Session(_) => Some(AclResource::Session),
+            CommandAuthorization::Node(_) => Some(AclResource::Node),
+            CommandAuthorization::Service(_) => Some(AclResource::Service),
+            CommandAuthorization::Query(_) => Some(AclResource::Query),
+            CommandAuthorization::Event(_) => Some(AclResource::Event),
+            CommandAuthorization::Intention(_) => Some(AclResource::Intention),
             _ => None,
         }
     }
 
     /// What this permission demands of every request to the node `agent`. `None` if the request names the resource, so
     /// that only its handler can check it.
-    pub fn fixed(self, agent: &str) -> Option<(Resource, &str, Access)> {
+    pub fn fixed(self, agent: &str) -> Option<(AclResource, &str, AccessLevel)> {
         match self {
-            Permission::Acl(access) => Some((Resource::Acl, "", access)),
-            Permission::Everything => Some((Resource::Acl, "", Access::Write)),
-            Permission::Keyring(access) => Some((Resource::Keyring, "", access)),
-            Permission::Operator(access) => Some((Resource::Operator, "", access)),
-            Permission::Agent(access) => Some((Resource::Agent, agent, access)),
-            Permission::Key(_)
-            | Permission::Session(_)
-            | Permission::Node(_)
-            | Permission::Service(_)
-            | Permission::Query(_)
-            | Permission::Event(_)
-            | Permission::Intention(_)
-            | Permission::EtcdKey(_)
-            | Permission::Znode(_)
-            | Permission::EachOperation => None,
+            CommandAuthorization::Acl(access) => Some((AclResource::Acl, "", access)),
+            CommandAuthorization::Everything => Some((AclResource::Acl, "", AccessLevel::Write)),
+            CommandAuthorization::Keyring(access) => Some((AclResource::Keyring, "", access)),
+            CommandAuthorization::Operator(access) => Some((AclResource::Operator, "", access)),
+            CommandAuthorization::Agent(access) => Some((AclResource::Agent, agent, access)),
+            CommandAuthorization::Key(_)
+            | CommandAuthorization::Session(_)
+            | CommandAuthorization::Node(_)
+            | CommandAuthorization::Service(_)
+            | CommandAuthorization::Query(_)
+            | CommandAuthorization::Event(_)
+            | CommandAuthorization::Intention(_)
+            | CommandAuthorization::EtcdKey(_)
+            | CommandAuthorization::Znode(_)
+            | CommandAuthorization::EachOperation => None,
         }
     }
 }
 
 /// Whether something was left out of a response for lack of a permission. Clones share the flag.
 #[derive(Debug, Clone, Default)]
-pub struct Filtered(Arc<AtomicBool>);
+pub struct FilteredByAclFlag(Arc<AtomicBool>);
 
-impl Filtered {
+impl FilteredByAclFlag {
     pub fn get(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
@@ -91,32 +91,32 @@ pub struct Authorizer {
     permissions: Permissions,
     /// Whether access control is off.
     open: bool,
-    filtered: Filtered,
+    filtered: FilteredByAclFlag,
 }
 
 impl Authorizer {
     /// The accessor id of the token whose permissions these are. `None` if they do not come from a token.
     pub fn accessor(&self) -> Option<uuid::Uuid> {
         match self.permissions.bearer() {
-            bearer if self.open || *bearer == Bearer::PRIMARY_DOWN => None,
-            Bearer::Anonymous => Some(ANONYMOUS),
-            Bearer::Token(accessor) => Some(*accessor),
-            Bearer::Recovery(_) | Bearer::Agent(_) => None,
+            bearer if self.open || *bearer == TokenBearer::PRIMARY_DOWN => None,
+            TokenBearer::Anonymous => Some(ANONYMOUS),
+            TokenBearer::Token(accessor) => Some(*accessor),
+            TokenBearer::Recovery(_) | TokenBearer::Agent(_) => None,
         }
     }
 
     /// Shows what `permissions` allow, and sets `filtered` when it leaves something out.
-    pub fn new(permissions: Permissions, filtered: Filtered) -> Authorizer {
+    pub fn new(permissions: Permissions, filtered: FilteredByAclFlag) -> Authorizer {
         Authorizer { permissions, open: false, filtered }
     }
 
     /// Shows everything, as without access control.
     pub fn open() -> Authorizer {
-        Authorizer { permissions: Permissions::everything(), open: true, filtered: Filtered::default() }
+        Authorizer { permissions: Permissions::everything(), open: true, filtered: FilteredByAclFlag::default() }
     }
 
     /// The same without allocations. `everything` must be [`Permissions::everything`].
-    pub(super) fn open_with(everything: Permissions, filtered: Filtered) -> Authorizer {
+    pub(super) fn open_with(everything: Permissions, filtered: FilteredByAclFlag) -> Authorizer {
         Authorizer { permissions: everything, open: true, filtered }
     }
 
@@ -130,8 +130,8 @@ impl Authorizer {
         self.open
     }
 
-    fn shows(&self, resource: Resource, name: impl AsRef<[u8]>) -> bool {
-        let is_visible = self.open || self.permissions.allows(resource, name, Access::Read);
+    fn shows(&self, resource: AclResource, name: impl AsRef<[u8]>) -> bool {
+        let is_visible = self.open || self.permissions.allows(resource, name, AccessLevel::Read);
         if !is_visible {
             self.filtered.0.store(true, Ordering::Relaxed);
         }
@@ -139,43 +139,47 @@ impl Authorizer {
     }
 
     /// Whether a list that needs these permissions can lack rows, whatever rows exist. Its keys begin with `prefix`.
-    pub fn may_filter(&self, needs: &[Permission], prefix: &[u8]) -> bool {
+    pub fn may_filter(&self, needs: &[CommandAuthorization], prefix: &[u8]) -> bool {
         needs.iter().filter_map(|permission| permission.filtered()).any(|resource| {
-            !self.permissions.allows_all(resource, if resource == Resource::Key { prefix } else { &[] }, Access::Read)
+            !self.permissions.allows_all(
+                resource,
+                if resource == AclResource::Key { prefix } else { &[] },
+                AccessLevel::Read,
+            )
         })
     }
 
     /// Whether the client may see this key.
     pub fn key(&self, key: &[u8]) -> bool {
-        self.shows(Resource::Key, key)
+        self.shows(AclResource::Key, key)
     }
 
     /// Whether the client may see this node.
     pub fn node(&self, name: &str) -> bool {
-        self.shows(Resource::Node, name)
+        self.shows(AclResource::Node, name)
     }
 
     /// Whether the client may see this service.
     pub fn service(&self, name: &str) -> bool {
-        self.shows(Resource::Service, name)
+        self.shows(AclResource::Service, name)
     }
 
     /// Whether the client may see this intention: that needs the permission for its destination, or for its source.
     pub fn intention(&self, own: &crate::api::intention::Intention) -> bool {
-        let by_source =
-            own.source_name != "*" && self.permissions.allows(Resource::Intention, &own.source_name, Access::Read);
-        by_source || self.shows(Resource::Intention, &own.destination_name)
+        let by_source = own.source_name != "*"
+            && self.permissions.allows(AclResource::Intention, &own.source_name, AccessLevel::Read);
+        by_source || self.shows(AclResource::Intention, &own.destination_name)
     }
 
     /// Whether the client may see this config entry.
     pub fn config_entry(&self, kind: &str, name: &str) -> bool {
         let resource = super::guarding(kind);
-        resource == Resource::Mesh || self.shows(resource, name)
+        resource == AclResource::Mesh || self.shows(resource, name)
     }
 
     /// Whether the client may see this event.
     pub fn event(&self, name: &str) -> bool {
-        self.shows(Resource::Event, name)
+        self.shows(AclResource::Event, name)
     }
 
     /// Whether the client may see this instance.
@@ -191,14 +195,14 @@ impl Authorizer {
 
     /// Whether the client may see this session.
     pub fn session(&self, row: &SessionRow) -> bool {
-        self.shows(Resource::Session, &row.session.node)
+        self.shows(AclResource::Session, &row.session.node)
     }
 
     /// Whether the client may see this prepared query. One without a name is known only to those who have its id.
     pub fn query(&self, name: &str, template: bool) -> bool {
         match name.is_empty() && !template {
-            true => self.open || self.permissions.allows(Resource::Acl, "", Access::Write),
-            false => self.shows(Resource::Query, name),
+            true => self.open || self.permissions.allows(AclResource::Acl, "", AccessLevel::Write),
+            false => self.shows(AclResource::Query, name),
         }
     }
 
@@ -221,7 +225,12 @@ impl Authorizer {
     ///
     /// # Errors
     /// The permission is missing.
-    pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+    pub fn demand(
+        &self,
+        resource: AclResource,
+        name: impl AsRef<[u8]>,
+        wanted: AccessLevel,
+    ) -> Result<(), PermissionDenied> {
         self.permissions.demand(resource, name, wanted)
     }
 
@@ -230,13 +239,13 @@ impl Authorizer {
     ///
     /// # Errors
     /// A permission is missing.
-    pub fn authorize_endpoint(&self, needs: &[Permission], agent: &str) -> Result<(), Denied> {
+    pub fn authorize_endpoint(&self, needs: &[CommandAuthorization], agent: &str) -> Result<(), PermissionDenied> {
         // An empty list would have the index of the whole one, so its client would not ask again after the outage.
         if self.permissions.is_unconfirmed() {
             needs
                 .iter()
                 .filter_map(|permission| permission.filtered())
-                .try_for_each(|it| self.demand(it, "", Access::Read))?;
+                .try_for_each(|it| self.demand(it, "", AccessLevel::Read))?;
         }
         let mut fixed = needs.iter().filter_map(|permission| permission.fixed(agent));
         fixed.try_for_each(|(resource, name, access)| self.demand(resource, name, access))

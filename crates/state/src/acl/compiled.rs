@@ -10,8 +10,8 @@ use std::sync::Arc;
 use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
-use super::layers::Layers;
-use super::{Access, Resource, Rules};
+use super::layers::RuleLayers;
+use super::{AccessLevel, AclResource, AclRules};
 use crate::limits;
 use crate::state::Acl;
 use crate::state::acl::{Grants, MANAGEMENT, Owner, READ_ONLY, TemplatedPolicy};
@@ -19,7 +19,7 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// One thing that gives rules.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Source {
+enum RuleSource {
     Policy {
         id: Uuid,
         modify_index: u64,
@@ -40,20 +40,20 @@ const OVERHEAD: usize = 2048;
 const CHECKED_EVERY: u64 = 17;
 
 #[derive(Debug, Default)]
-pub(super) struct Compiled(Mutex<Cache>);
+pub(super) struct CompiledRulesCache(Mutex<RulesCacheState>);
 
 #[derive(Debug, Default)]
-struct Cache {
+struct RulesCacheState {
     /// With the sizes of the rules that no other entry counts.
-    rules: BTreeMap<Vec<Source>, (Layers, usize)>,
+    rules: BTreeMap<Vec<RuleSource>, (RuleLayers, usize)>,
     bytes: usize,
     /// Only the simulator counts them.
     lookups: u64,
 }
 
-impl Compiled {
+impl CompiledRulesCache {
     /// The rules of a token in a datacenter.
-    pub fn rules(&self, acl: &Acl, accessor: Uuid, grants: &Grants, datacenter: &str) -> Layers {
+    pub fn rules(&self, acl: &Acl, accessor: Uuid, grants: &Grants, datacenter: &str) -> RuleLayers {
         let mut sources = Vec::new();
         gather(acl, Owner::Token(accessor), grants, datacenter, &mut sources);
         sources.sort_unstable();
@@ -62,7 +62,10 @@ impl Compiled {
         expensive_check(|| {
             self.lock().lookups += 1;
             if self.lock().lookups.is_multiple_of(CHECKED_EVERY) {
-                debug_assert!(rules == Compiled::default().of(acl, &sources).0, "A1: the cached rules are outdated");
+                debug_assert!(
+                    rules == CompiledRulesCache::default().of(acl, &sources).0,
+                    "A1: the cached rules are outdated"
+                );
             }
         });
         rules
@@ -86,16 +89,16 @@ impl Compiled {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Cache> {
+    fn lock(&self) -> MutexGuard<'_, RulesCacheState> {
         self.0.locked()
     }
 
     /// Compiles without the lock, because a large policy takes long.
-    fn of(&self, acl: &Acl, sources: &[Source]) -> (Layers, usize) {
+    fn of(&self, acl: &Acl, sources: &[RuleSource]) -> (RuleLayers, usize) {
         if let Some(cached) = self.lock().rules.get(sources) {
             return cached.clone();
         }
-        let is_shared = |sources: &[Source]| text_length(acl, sources) >= limits::SHARED_RULES;
+        let is_shared = |sources: &[RuleSource]| text_length(acl, sources) >= limits::SHARED_RULES;
         let (mut layers, mut copied) = (Vec::new(), sources.to_vec());
         // Each large policy is a layer.
         if sources.len() > 1 {
@@ -104,19 +107,19 @@ impl Compiled {
             }
         }
         // So are many small policies together, because the tokens of a role differ mostly in their identities.
-        let policies = copied.partition_point(|source| matches!(source, Source::Policy { .. }));
+        let policies = copied.partition_point(|source| matches!(source, RuleSource::Policy { .. }));
         if policies < sources.len() && is_shared(&copied[..policies]) {
             layers.extend_from_slice(&self.of(acl, copied.drain(..policies).as_slice()).0.0);
         }
         // The last layer has a copy of the rest.
-        let (mut own, mut size) = (Rules::default(), OVERHEAD);
+        let (mut own, mut size) = (AclRules::default(), OVERHEAD);
         for source in &copied {
             // A manager may write where no rule matches, and these rules would match everywhere.
-            if *source == Source::ReadOtherProtocols && is_manager(layers.iter().map(Arc::as_ref).chain([&own])) {
+            if *source == RuleSource::ReadOtherProtocols && is_manager(layers.iter().map(Arc::as_ref).chain([&own])) {
                 continue;
             }
             match source {
-                Source::Policy { .. } if sources.len() > 1 => {
+                RuleSource::Policy { .. } if sources.len() > 1 => {
                     let (policy, bytes) = self.of(acl, slice::from_ref(source));
                     policy.0.iter().for_each(|rules| own.join(rules));
                     size += bytes;
@@ -129,25 +132,25 @@ impl Compiled {
             }
         }
         layers.push(own.into());
-        self.lock().insert(sources, (Layers(layers.into()), size))
+        self.lock().insert(sources, (RuleLayers(layers.into()), size))
     }
 }
 
-fn text_length(acl: &Acl, sources: &[Source]) -> usize {
-    let length = |source: &Source| match source {
-        Source::Policy { id, .. } => acl.policy(*id).map_or(0, |row| row.policy.rules.len()),
+fn text_length(acl: &Acl, sources: &[RuleSource]) -> usize {
+    let length = |source: &RuleSource| match source {
+        RuleSource::Policy { id, .. } => acl.policy(*id).map_or(0, |row| row.policy.rules.len()),
         _ => 0,
     };
     sources.iter().map(length).sum()
 }
 
-fn is_manager<'a>(layers: impl Iterator<Item = &'a Rules>) -> bool {
-    let levels = Vec::from_iter(layers.filter_map(|rules| rules.about(Resource::Acl, b"")));
-    levels.contains(&Access::Write) && !levels.contains(&Access::Deny)
+fn is_manager<'a>(layers: impl Iterator<Item = &'a AclRules>) -> bool {
+    let levels = Vec::from_iter(layers.filter_map(|rules| rules.about(AclResource::Acl, b"")));
+    levels.contains(&AccessLevel::Write) && !levels.contains(&AccessLevel::Deny)
 }
 
-impl Cache {
-    fn insert(&mut self, sources: &[Source], new: (Layers, usize)) -> (Layers, usize) {
+impl RulesCacheState {
+    fn insert(&mut self, sources: &[RuleSource], new: (RuleLayers, usize)) -> (RuleLayers, usize) {
         expensive_check(|| {
             debug_assert_eq!(
                 self.bytes,
@@ -170,19 +173,20 @@ impl Cache {
 }
 
 /// Adds the sources of a token or a role.
-fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &mut Vec<Source>) {
+fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &mut Vec<RuleSource>) {
     let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|own| own == datacenter);
     for (id, row) in grants.policies.iter().filter_map(|id| Some((*id, acl.policy(*id)?))) {
-        sources.extend(here(&row.policy.datacenters).then_some(Source::Policy { id, modify_index: row.modify_index }));
-        sources.extend((id == READ_ONLY && here(&row.policy.datacenters)).then_some(Source::ReadOtherProtocols));
+        sources
+            .extend(here(&row.policy.datacenters).then_some(RuleSource::Policy { id, modify_index: row.modify_index }));
+        sources.extend((id == READ_ONLY && here(&row.policy.datacenters)).then_some(RuleSource::ReadOtherProtocols));
     }
     let services = grants.services.iter().filter(|service| here(&service.datacenters));
-    sources.extend(services.map(|service| Source::Service(service.name.clone())));
+    sources.extend(services.map(|service| RuleSource::Service(service.name.clone())));
     let nodes = grants.nodes.iter().filter(|node| node.datacenter == datacenter);
-    sources.extend(nodes.map(|node| Source::Node(node.name.clone())));
+    sources.extend(nodes.map(|node| RuleSource::Node(node.name.clone())));
     let templates = acl.extension(owner).into_iter().flat_map(|extension| &extension.templates);
     for TemplatedPolicy { template, name, .. } in templates.filter(|templated| here(&templated.datacenters)) {
-        sources.push(Source::Template { template: template.clone(), name: name.clone() });
+        sources.push(RuleSource::Template { template: template.clone(), name: name.clone() });
     }
     for (id, row) in grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))) {
         gather(acl, Owner::Role(id), &row.role.grants, datacenter, sources);
@@ -190,33 +194,33 @@ fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &
 }
 
 /// The rules of a source, and the length of their text.
-fn compile(acl: &Acl, source: &Source) -> (Rules, usize) {
-    let mut rules = Rules::default();
+fn compile(acl: &Acl, source: &RuleSource) -> (AclRules, usize) {
+    let mut rules = AclRules::default();
     match source {
-        Source::Policy { id, .. } => {
+        RuleSource::Policy { id, .. } => {
             let text = acl.policy(*id).map_or("", |row| &row.policy.rules);
-            rules = Rules::of_stored(text);
+            rules = AclRules::of_stored(text);
             // Its text is from before there were intentions.
             if *id == MANAGEMENT {
-                rules.join(&Rules::beginning(Resource::Intention, "", Access::Write));
+                rules.join(&AclRules::beginning(AclResource::Intention, "", AccessLevel::Write));
             }
             return (rules, text.len());
         }
-        Source::ReadOtherProtocols => {
-            rules.join(&Rules::beginning(Resource::EtcdKey, "", Access::Read));
-            rules.join(&Rules::beginning(Resource::Znode, "", Access::Read));
+        RuleSource::ReadOtherProtocols => {
+            rules.join(&AclRules::beginning(AclResource::EtcdKey, "", AccessLevel::Read));
+            rules.join(&AclRules::beginning(AclResource::Znode, "", AccessLevel::Read));
         }
-        Source::Service(name) => {
-            rules.join(&Rules::one(Resource::Service, name, Access::Write));
-            rules.join(&Rules::one(Resource::Service, &format!("{name}-sidecar-proxy"), Access::Write));
-            rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
-            rules.join(&Rules::beginning(Resource::Node, "", Access::Read));
+        RuleSource::Service(name) => {
+            rules.join(&AclRules::one(AclResource::Service, name, AccessLevel::Write));
+            rules.join(&AclRules::one(AclResource::Service, &format!("{name}-sidecar-proxy"), AccessLevel::Write));
+            rules.join(&AclRules::beginning(AclResource::Service, "", AccessLevel::Read));
+            rules.join(&AclRules::beginning(AclResource::Node, "", AccessLevel::Read));
         }
-        Source::Node(name) => {
-            rules.join(&Rules::one(Resource::Node, name, Access::Write));
-            rules.join(&Rules::beginning(Resource::Service, "", Access::Read));
+        RuleSource::Node(name) => {
+            rules.join(&AclRules::one(AclResource::Node, name, AccessLevel::Write));
+            rules.join(&AclRules::beginning(AclResource::Service, "", AccessLevel::Read));
         }
-        Source::Template { template, name } => {
+        RuleSource::Template { template, name } => {
             let policy = TemplatedPolicy { template: template.clone(), name: name.clone(), datacenters: Vec::new() };
             rules = policy.rules().unwrap_or_default();
         }
@@ -232,7 +236,7 @@ mod tests {
 
     #[test]
     fn tokens_share_their_rules_until_one_of_their_policies_changes() {
-        let (compiled, mut state) = (Compiled::default(), State::default());
+        let (compiled, mut state) = (CompiledRulesCache::default(), State::default());
         let mut set = |number, new, rules: &str| {
             let policy = Policy { name: format!("p{number}"), rules: rules.into(), ..Policy::default() };
             let command = Command::Acl(Change::SetPolicy { id: Uuid::from_u128(number), new, policy }.into());
@@ -242,14 +246,14 @@ mod tests {
         };
         let first = set(10, true, r#"operator = "read""#);
         assert!(Arc::ptr_eq(&first.0, &set(11, true, "").0));
-        assert_eq!(first.about(Resource::Operator, b""), Some(Access::Read));
-        assert_eq!(set(10, false, r#"operator = "deny""#).about(Resource::Operator, b""), Some(Access::Deny));
+        assert_eq!(first.about(AclResource::Operator, b""), Some(AccessLevel::Read));
+        assert_eq!(set(10, false, r#"operator = "deny""#).about(AclResource::Operator, b""), Some(AccessLevel::Deny));
     }
 
     #[test]
     fn tokens_with_identities_of_their_own_share_large_policies_and_many_small_ones() {
         for (policies, rules) in [(2, 200), (100, 4)] {
-            let (compiled, mut state) = (Compiled::default(), State::default());
+            let (compiled, mut state) = (CompiledRulesCache::default(), State::default());
             let ids = Vec::from_iter((10..10 + policies).map(Uuid::from_u128));
             for id in &ids {
                 let rules = (0..rules).map(|rule| format!("key \"{id}/{rule}\" {{ policy = \"read\" }}\n")).collect();
@@ -264,17 +268,17 @@ mod tests {
             });
             let own = web.0.iter().filter(|layer| !db.0.iter().any(|other| Arc::ptr_eq(layer, other)));
             assert!(own.map(|layer| layer.footprint()).sum::<usize>() < 500, "with {policies} policies");
-            assert_eq!(web.about(Resource::Key, format!("{}/3", ids[1]).as_bytes()), Some(Access::Read));
-            let access = [&web, &db].map(|rules| rules.about(Resource::Service, b"web"));
-            assert_eq!(access, [Some(Access::Write), Some(Access::Read)]);
+            assert_eq!(web.about(AclResource::Key, format!("{}/3", ids[1]).as_bytes()), Some(AccessLevel::Read));
+            let access = [&web, &db].map(|rules| rules.about(AclResource::Service, b"web"));
+            assert_eq!(access, [Some(AccessLevel::Write), Some(AccessLevel::Read)]);
         }
     }
 
     #[test]
     fn the_cache_keeps_its_bound() {
-        let mut cache = Cache::default();
+        let mut cache = RulesCacheState::default();
         for name in ["b", "c", "a", "d", "d"] {
-            cache.insert(&[Source::Node(name.into())], (Layers::default(), limits::COMPILED_RULES_BYTES / 3));
+            cache.insert(&[RuleSource::Node(name.into())], (RuleLayers::default(), limits::COMPILED_RULES_BYTES / 3));
         }
         assert!(cache.rules.len() <= 3 && cache.bytes == cache.rules.len() * (limits::COMPILED_RULES_BYTES / 3));
     }

@@ -7,9 +7,11 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::compiled::Compiled;
-use super::secondary::{Resolution, Secondary, TokenResolver};
-use crate::acl::{Access, Authorizer, Bearer, Denied, Filtered, Permissions, Resource, Rules};
+use super::compiled::CompiledRulesCache;
+use super::secondary::{SecondaryDatacenterAcl, TokenResolution, TokenResolver};
+use crate::acl::{
+    AccessLevel, AclResource, AclRules, Authorizer, FilteredByAclFlag, PermissionDenied, Permissions, TokenBearer,
+};
 use crate::limits::POLICIES_AT_ONCE;
 use crate::secret::Secret;
 use crate::state::acl::{
@@ -18,13 +20,13 @@ use crate::state::acl::{
 use crate::state::{AclMode, State, Subject};
 
 /// The rules of a policy that gives the same access to everything.
-fn everything(access: Access) -> String {
+fn everything(access: AccessLevel) -> String {
     let level = access.name();
-    let rule = |resource: &Resource| match resource.has_names() {
+    let rule = |resource: &AclResource| match resource.has_names() {
         true => format!("{}_prefix \"\" {{\n  policy = \"{level}\"\n}}\n", resource.name()),
         false => format!("{} = \"{level}\"\n", resource.name()),
     };
-    Resource::ALL.iter().map(rule).collect()
+    AclResource::ALL.iter().map(rule).collect()
 }
 
 /// What every cluster with access control has: the built-in policies, the anonymous token, and a first token with all
@@ -37,8 +39,8 @@ pub fn initial_acl(management: Option<(Uuid, Secret)>, created: u64) -> Change {
         datacenters: Vec::new(),
     };
     let policies = vec![
-        (MANAGEMENT, policy("global-management", "Allows everything", Access::Write)),
-        (READ_ONLY, policy("builtin/global-read-only", "Allows to read everything", Access::Read)),
+        (MANAGEMENT, policy("global-management", "Allows everything", AccessLevel::Write)),
+        (READ_ONLY, policy("builtin/global-read-only", "Allows to read everything", AccessLevel::Read)),
     ];
     let anonymous = Token {
         secret: Secret("anonymous".into()),
@@ -109,7 +111,7 @@ pub struct AccessControl {
     /// `acl.enabled`
     enabled: bool,
     /// `acl.default_policy`: the access if no policy matches.
-    otherwise: Access,
+    otherwise: AccessLevel,
     /// `acl.enable_key_list_policy`: whether listing keys needs the permission `list`.
     pub key_lists: bool,
     /// `acl.down_policy = "async-cache"`: whether a client agent uses expired permissions while it refreshes them.
@@ -118,13 +120,13 @@ pub struct AccessControl {
     datacenter: String,
     /// The primary datacenter, if it is another one. Only there may the first token be created.
     pub primary: Option<String>,
-    compiled: Compiled,
+    compiled: CompiledRulesCache,
     /// The index up to which the stored policies have been checked.
     checked: AtomicU64,
     /// While many are due: the last one that was checked, and the index up to which all will be.
     checking: Mutex<Option<(Uuid, u64)>>,
     /// Set on servers.
-    pub(super) secondary: OnceLock<Secondary>,
+    pub(super) secondary: OnceLock<SecondaryDatacenterAcl>,
     /// The same.
     cluster: OnceLock<Box<dyn ClusterView>>,
     /// Set on servers of a secondary datacenter.
@@ -138,7 +140,7 @@ pub fn shed_compiled_rules(access: &AccessControl) {
 
 impl AccessControl {
     /// Access control that is on.
-    pub fn new(otherwise: Access, key_lists: bool, datacenter: &str) -> AccessControl {
+    pub fn new(otherwise: AccessLevel, key_lists: bool, datacenter: &str) -> AccessControl {
         AccessControl {
             enabled: true,
             otherwise,
@@ -147,7 +149,7 @@ impl AccessControl {
             everything: Permissions::everything(),
             datacenter: datacenter.into(),
             primary: None,
-            compiled: Compiled::default(),
+            compiled: CompiledRulesCache::default(),
             checked: AtomicU64::new(0),
             checking: Mutex::default(),
             secondary: OnceLock::new(),
@@ -158,7 +160,7 @@ impl AccessControl {
 
     /// Access control that is off in the configuration. A server still enforces that of its cluster.
     pub fn off(datacenter: &str) -> AccessControl {
-        AccessControl { enabled: false, ..AccessControl::new(Access::Write, false, datacenter) }
+        AccessControl { enabled: false, ..AccessControl::new(AccessLevel::Write, false, datacenter) }
     }
 
     /// Tells a server about its cluster.
@@ -170,7 +172,7 @@ impl AccessControl {
     pub fn configured_mode(&self) -> AclMode {
         match (self.enabled, self.otherwise) {
             (false, _) => AclMode::Off,
-            (true, Access::Deny) => AclMode::Deny,
+            (true, AccessLevel::Deny) => AclMode::Deny,
             (true, _) => AclMode::Allow,
         }
     }
@@ -222,8 +224,9 @@ impl AccessControl {
         if !self.is_on_in(state) {
             return Ok(self.everything.clone());
         }
-        let otherwise = if state.acl_mode() == AclMode::Deny { Access::Deny } else { self.otherwise };
-        if let Some(Resolution { permissions, .. }) = self.resolver_for(state, secret).and_then(|it| it.cached(secret))
+        let otherwise = if state.acl_mode() == AclMode::Deny { AccessLevel::Deny } else { self.otherwise };
+        if let Some(TokenResolution { permissions, .. }) =
+            self.resolver_for(state, secret).and_then(|it| it.cached(secret))
         {
             return permissions.map(|permissions| permissions.with_default(otherwise)).ok_or(UnknownToken);
         }
@@ -232,14 +235,15 @@ impl AccessControl {
             return Ok(permissions);
         }
         let Some((accessor, row)) = borne else {
-            let anonymous = secret.is_empty().then(|| Permissions::new(Bearer::Anonymous, Rules::default(), otherwise));
+            let anonymous =
+                secret.is_empty().then(|| Permissions::new(TokenBearer::Anonymous, AclRules::default(), otherwise));
             return anonymous.ok_or(UnknownToken);
         };
         if row.has_expired(state, || self.time()) {
             return Err(UnknownToken);
         }
         self.check_policies(state, state.index_of(Subject::Acl));
-        let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
+        let bearer = if accessor == ANONYMOUS { TokenBearer::Anonymous } else { TokenBearer::Token(accessor) };
         let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, &self.datacenter);
         Ok(Permissions::sharing(bearer, rules, otherwise))
     }
@@ -256,16 +260,21 @@ impl AccessControl {
     pub fn permissions_in(&self, datacenter: &str, state: &State, secret: &str) -> Option<Permissions> {
         let is_valid = |row: &TokenRow| !row.token.local && !row.has_expired(state, || self.time());
         let (accessor, row) = token(state, secret).filter(|(_, row)| is_valid(row))?;
-        let bearer = if accessor == ANONYMOUS { Bearer::Anonymous } else { Bearer::Token(accessor) };
+        let bearer = if accessor == ANONYMOUS { TokenBearer::Anonymous } else { TokenBearer::Token(accessor) };
         let rules = self.compiled.rules(state.acl(), accessor, &row.token.grants, datacenter);
-        Some(Permissions::sharing(bearer, rules, Access::Deny))
+        Some(Permissions::sharing(bearer, rules, AccessLevel::Deny))
     }
 
     /// What the owner of a token may see of this state.
     ///
     /// # Errors
     /// As [`AccessControl::permissions`].
-    pub fn authorizer(&self, state: &State, secret: &str, filtered: &Filtered) -> Result<Authorizer, UnknownToken> {
+    pub fn authorizer(
+        &self,
+        state: &State,
+        secret: &str,
+        filtered: &FilteredByAclFlag,
+    ) -> Result<Authorizer, UnknownToken> {
         Ok(match self.is_on_in(state) {
             true => Authorizer::new(self.permissions(state, secret)?, filtered.clone()),
             false => Authorizer::open_with(self.everything.clone(), filtered.clone()),
@@ -273,8 +282,8 @@ impl AccessControl {
     }
 
     /// The same for a protocol that cannot refuse a request: an unknown token sees nothing.
-    pub fn authorizer_or_deny(&self, state: &State, secret: &str, filtered: &Filtered) -> Authorizer {
-        let nothing = || Permissions::new(Bearer::Anonymous, Rules::default(), Access::Deny);
+    pub fn authorizer_or_deny(&self, state: &State, secret: &str, filtered: &FilteredByAclFlag) -> Authorizer {
+        let nothing = || Permissions::new(TokenBearer::Anonymous, AclRules::default(), AccessLevel::Deny);
         self.authorizer(state, secret, filtered).unwrap_or_else(|_| Authorizer::new(nothing(), filtered.clone()))
     }
 
@@ -282,8 +291,8 @@ impl AccessControl {
     ///
     /// # Errors
     /// The permission is missing.
-    pub fn authorize_listing(&self, authorizer: &Authorizer, prefix: &[u8]) -> Result<(), Denied> {
-        if self.key_lists { authorizer.demand(Resource::Key, prefix, Access::List) } else { Ok(()) }
+    pub fn authorize_listing(&self, authorizer: &Authorizer, prefix: &[u8]) -> Result<(), PermissionDenied> {
+        if self.key_lists { authorizer.demand(AclResource::Key, prefix, AccessLevel::List) } else { Ok(()) }
     }
 
     /// Warns once about each version of a policy that needs to be rewritten.
@@ -292,7 +301,7 @@ impl AccessControl {
             return;
         }
         for (id, row) in self.next_unchecked(state, index) {
-            if let Err(reason) = Rules::check_storable(&row.policy.rules) {
+            if let Err(reason) = AclRules::check_storable(&row.policy.rules) {
                 tracing::warn!(policy = row.policy.name, %id, %reason, "rewrite this policy with quorate acl policy update");
             }
         }
@@ -338,7 +347,7 @@ mod tests {
 
     #[test]
     fn many_policies_are_checked_in_steps_and_each_once() {
-        let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
+        let (mut state, control) = (State::default(), AccessControl::new(AccessLevel::Deny, false, "dc1"));
         for numbers in [1..=30, 31..=32, 33..=50] {
             for number in numbers.clone() {
                 let policy = Policy { name: format!("p{number}"), ..Policy::default() };
@@ -352,7 +361,7 @@ mod tests {
 
     #[test]
     fn rights_follow_policies_roles_and_identities() {
-        let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
+        let (mut state, control) = (State::default(), AccessControl::new(AccessLevel::Deny, false, "dc1"));
         apply(&mut state, 0, initial_acl(None, 0));
         let rules = "key_prefix \"app/\" { policy = \"write\" }";
         let policy = |datacenters| Policy { name: "app".into(), rules: rules.into(), datacenters, ..Policy::default() };
@@ -372,22 +381,25 @@ mod tests {
         );
 
         let permissions = control.permissions(&state, "s").unwrap();
-        assert!(permissions.allows(Resource::Key, "app/a", Access::Write));
+        assert!(permissions.allows(AclResource::Key, "app/a", AccessLevel::Write));
         assert!(
-            permissions.allows(Resource::Service, "web", Access::Write)
-                && permissions.allows(Resource::Node, "n1", Access::Read)
+            permissions.allows(AclResource::Service, "web", AccessLevel::Write)
+                && permissions.allows(AclResource::Node, "n1", AccessLevel::Read)
         );
-        assert!(!permissions.allows(Resource::Node, "n1", Access::Write), "another datacenter's node");
-        assert!(!control.permissions(&state, "").unwrap().allows(Resource::Key, "app/a", Access::Read));
+        assert!(!permissions.allows(AclResource::Node, "n1", AccessLevel::Write), "another datacenter's node");
+        assert!(!control.permissions(&state, "").unwrap().allows(AclResource::Key, "app/a", AccessLevel::Read));
         assert_eq!(control.permissions(&state, "t").unwrap_err(), UnknownToken);
 
         apply(&mut state, 0, Change::SetPolicy { id: policy_id, new: false, policy: policy(vec!["dc2".into()]) });
-        assert!(!control.permissions(&state, "s").unwrap().allows(Resource::Key, "app/a", Access::Read), "at once");
+        assert!(
+            !control.permissions(&state, "s").unwrap().allows(AclResource::Key, "app/a", AccessLevel::Read),
+            "at once"
+        );
     }
 
     #[test]
     fn a_token_ends_in_log_time_and_is_deleted_when_time_passes() {
-        let (mut state, control) = (State::default(), AccessControl::new(Access::Deny, false, "dc1"));
+        let (mut state, control) = (State::default(), AccessControl::new(AccessLevel::Deny, false, "dc1"));
         let Change::SetToken { accessor, new, token, .. } = token("s", Grants::default()) else { panic!() };
         apply(&mut state, 5, Change::SetToken { accessor, new, token, life: Some(Duration::from_millis(10)) });
         assert!(control.permissions(&state, "s").is_ok());
@@ -418,13 +430,15 @@ mod tests {
 
     #[test]
     fn the_policy_for_readers_covers_all_protocols_and_takes_nothing_from_a_manager() {
-        let control = AccessControl::new(Access::Deny, false, "dc1");
-        for (policies, expected) in [(vec![READ_ONLY], Access::Read), (vec![READ_ONLY, MANAGEMENT], Access::Write)] {
+        let control = AccessControl::new(AccessLevel::Deny, false, "dc1");
+        for (policies, expected) in
+            [(vec![READ_ONLY], AccessLevel::Read), (vec![READ_ONLY, MANAGEMENT], AccessLevel::Write)]
+        {
             let mut state = State::default();
             apply(&mut state, 0, initial_acl(None, 0));
             apply(&mut state, 0, token("s", Grants { policies, ..Grants::default() }));
             let permissions = control.permissions(&state, "s").unwrap();
-            for resource in [Resource::EtcdKey, Resource::Znode, Resource::Intention, Resource::Mesh] {
+            for resource in [AclResource::EtcdKey, AclResource::Znode, AclResource::Intention, AclResource::Mesh] {
                 assert_eq!(permissions.access(resource, "/x"), expected, "{resource:?}");
             }
         }
@@ -432,11 +446,14 @@ mod tests {
 
     #[test]
     fn what_is_built_in_reads_and_allows_everything_or_to_read_everything() {
-        let [manage, read] = [Access::Write, Access::Read].map(|access| {
-            Permissions::new(Bearer::Anonymous, Rules::parse(&everything(access)).unwrap(), Access::Deny)
+        let [manage, read] = [AccessLevel::Write, AccessLevel::Read].map(|access| {
+            Permissions::new(TokenBearer::Anonymous, AclRules::parse(&everything(access)).unwrap(), AccessLevel::Deny)
         });
-        for resource in Resource::ALL {
-            assert_eq!((manage.access(resource, "x"), read.access(resource, "x")), (Access::Write, Access::Read));
+        for resource in AclResource::ALL {
+            assert_eq!(
+                (manage.access(resource, "x"), read.access(resource, "x")),
+                (AccessLevel::Write, AccessLevel::Read)
+            );
         }
     }
 }

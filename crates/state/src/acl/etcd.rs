@@ -2,19 +2,23 @@
 
 use std::collections::BTreeSet;
 
-use super::Access::{self, Read, Write};
-use super::authorization::Demands;
-use super::{Denied, Permissions, Resource};
+use super::AccessLevel::{self, Read, Write};
+use super::authorization::CommandAuthorizer;
+use super::{AclResource, PermissionDenied, Permissions};
 use crate::state::etcd::{Change, KeyRange, KeySpace, Op, Txn};
 
-pub(super) fn permit(keys: &KeySpace, demands: &Demands<'_>, change: &Change) -> Result<(), Denied> {
+pub(super) fn permit(
+    keys: &KeySpace,
+    demands: &CommandAuthorizer<'_>,
+    change: &Change,
+) -> Result<(), PermissionDenied> {
     match change {
         Change::Txn(txn) if txn.only_reads() => permit_txn(keys, demands.permissions, txn),
         _ => demands.exercise(|permissions| permit_write(keys, permissions, change)),
     }
 }
 
-fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> Result<(), Denied> {
+fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> Result<(), PermissionDenied> {
     match change {
         Change::Txn(txn) => permit_txn(keys, permissions, txn),
         Change::Compact(_) | Change::Import(_) => permissions.demand_range(&KeyRange::prefix(b""), Write),
@@ -22,7 +26,7 @@ fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> 
         Change::Revoke(lease) => permit_lease(keys, permissions, *lease, Write),
         // Only servers propose these.
         Change::Expire { .. } | Change::KeepHistory(_) | Change::Advertise { .. } => {
-            permissions.demand(Resource::Acl, "", Write)
+            permissions.demand(AclResource::Acl, "", Write)
         }
     }
 }
@@ -31,7 +35,7 @@ fn permit_write(keys: &KeySpace, permissions: &Permissions, change: &Change) -> 
 ///
 /// # Errors
 /// A permission is missing.
-pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Result<(), Denied> {
+pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Result<(), PermissionDenied> {
     txn.comparisons().try_for_each(|compare| permissions.demand_range(&compare.range, Read))?;
     let mut checked = BTreeSet::from([0]);
     txn.operations().try_for_each(|operation| match operation {
@@ -42,9 +46,9 @@ pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Resu
         }
         Op::Delete { range, .. } => permissions.demand_range(range, Write),
         Op::Put(put) => {
-            permissions.demand(Resource::EtcdKey, put.key.as_bytes(), Write)?;
+            permissions.demand(AclResource::EtcdKey, put.key.as_bytes(), Write)?;
             if put.returns_old {
-                permissions.demand(Resource::EtcdKey, put.key.as_bytes(), Read)?;
+                permissions.demand(AclResource::EtcdKey, put.key.as_bytes(), Read)?;
             }
             // With a key on somebody else's lease, a client could keep that one from renewing it.
             put.lease
@@ -60,32 +64,37 @@ pub fn permit_txn(keys: &KeySpace, permissions: &Permissions, txn: &Txn) -> Resu
 ///
 /// # Errors
 /// A permission is missing.
-pub fn permit_lease(keys: &KeySpace, permissions: &Permissions, lease: i64, wanted: Access) -> Result<(), Denied> {
-    if permissions.allows_all(Resource::EtcdKey, "", wanted) {
+pub fn permit_lease(
+    keys: &KeySpace,
+    permissions: &Permissions,
+    lease: i64,
+    wanted: AccessLevel,
+) -> Result<(), PermissionDenied> {
+    if permissions.allows_all(AclResource::EtcdKey, "", wanted) {
         return Ok(());
     }
     permit_empty_lease(permissions, wanted)?;
     let mut samples = BTreeSet::from_iter(keys.keys_of(lease).take(2));
     // All keys between two boundaries of the rules have the same access, so the first one stands for them.
     if samples.len() > 1 {
-        samples.extend(permissions.boundaries(Resource::EtcdKey).filter_map(|from| keys.key_of_from(lease, &from)));
+        samples.extend(permissions.boundaries(AclResource::EtcdKey).filter_map(|from| keys.key_of_from(lease, &from)));
     }
-    samples.into_iter().try_for_each(|key| permissions.demand(Resource::EtcdKey, key.as_bytes(), wanted))
+    samples.into_iter().try_for_each(|key| permissions.demand(AclResource::EtcdKey, key.as_bytes(), wanted))
 }
 
 /// As in etcd, every user may have a lease: its client's observer of an election takes one, and only reads.
-fn permit_empty_lease(permissions: &Permissions, wanted: Access) -> Result<(), Denied> {
-    if permissions.is_ordinary_user() { Ok(()) } else { permissions.demand_any(Resource::EtcdKey, wanted) }
+fn permit_empty_lease(permissions: &Permissions, wanted: AccessLevel) -> Result<(), PermissionDenied> {
+    if permissions.is_ordinary_user() { Ok(()) } else { permissions.demand_any(AclResource::EtcdKey, wanted) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::{Bearer, Rules};
+    use crate::acl::{AclRules, TokenBearer};
 
     fn permissions(policy: &str) -> Permissions {
-        Rules::check_storable(policy).unwrap();
-        Permissions::new(Bearer::Anonymous, Rules::of_stored(policy), Access::Deny)
+        AclRules::check_storable(policy).unwrap();
+        Permissions::new(TokenBearer::Anonymous, AclRules::of_stored(policy), AccessLevel::Deny)
     }
 
     #[test]
@@ -116,13 +125,13 @@ mod tests {
     fn a_manager_has_all_keys_unless_a_rule_says_otherwise() {
         let all = KeyRange::prefix(b"");
         assert!(permissions(r#"acl = "write""#).demand_range(&all, Write).is_ok());
-        assert!(permissions(r#"acl = "read""#).demand_any(Resource::EtcdKey, Read).is_err());
+        assert!(permissions(r#"acl = "read""#).demand_any(AclResource::EtcdKey, Read).is_err());
         assert!(permissions(r#"acl = "write" etcd_key "a" { policy = "deny" }"#).demand_range(&all, Read).is_err());
     }
 
     #[test]
     fn the_operator_learns_whether_one_key_a_range_or_any_key_is_needed() {
-        let none = Permissions::new(Bearer::Anonymous, Rules::default(), Access::Deny);
+        let none = Permissions::new(TokenBearer::Anonymous, AclRules::default(), AccessLevel::Deny);
         let refusals = [
             none.demand_range(&KeyRange::new(b"/a", b""), Read),
             none.demand_range(&KeyRange::prefix(b"/a"), Read),

@@ -10,32 +10,32 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::rules::{Match, Section};
-use super::visibility::Readable;
-use super::{Access, Resource, Rules};
+use super::rules::{ResourceRules, RuleMatch};
+use super::visibility::ReadableNames;
+use super::{AccessLevel, AclResource, AclRules};
 use crate::state::etcd::{End, KeyRange};
 
-/// A list of references to [`Rules`]. The default type is that of a token. Cloning it copies a pointer.
+/// A list of references to [`AclRules`]. The default type is that of a token. Cloning it copies a pointer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct Layers<L = Arc<[Arc<Rules>]>>(pub L);
+pub(super) struct RuleLayers<L = Arc<[Arc<AclRules>]>>(pub L);
 
-impl From<Rules> for Layers {
-    fn from(rules: Rules) -> Layers {
-        Layers([rules.into()].into())
+impl From<AclRules> for RuleLayers {
+    fn from(rules: AclRules) -> RuleLayers {
+        RuleLayers([rules.into()].into())
     }
 }
 
-impl Layers {
+impl RuleLayers {
     /// A copy of all rules.
-    pub fn joined(&self) -> Rules {
-        let mut all = Rules::default();
+    pub fn joined(&self) -> AclRules {
+        let mut all = AclRules::default();
         self.0.iter().for_each(|layer| all.join(layer));
         all
     }
 }
 
 /// Other nodes get the joined rules.
-impl Serialize for Layers {
+impl Serialize for RuleLayers {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match &*self.0 {
             [only] => only.serialize(serializer),
@@ -44,70 +44,77 @@ impl Serialize for Layers {
     }
 }
 
-impl<'de> Deserialize<'de> for Layers {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Layers, D::Error> {
-        Rules::deserialize(deserializer).map(Layers::from)
+impl<'de> Deserialize<'de> for RuleLayers {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<RuleLayers, D::Error> {
+        AclRules::deserialize(deserializer).map(RuleLayers::from)
     }
 }
 
 /// The ways to keep the list.
-pub(super) trait List {
-    type Layer: Deref<Target = Rules>;
+pub(super) trait RuleLayerList {
+    type Layer: Deref<Target = AclRules>;
 
     fn layers(&self) -> &[Self::Layer];
 }
 
-impl List for Arc<[Arc<Rules>]> {
-    type Layer = Arc<Rules>;
+impl RuleLayerList for Arc<[Arc<AclRules>]> {
+    type Layer = Arc<AclRules>;
 
-    fn layers(&self) -> &[Arc<Rules>] {
+    fn layers(&self) -> &[Arc<AclRules>] {
         self
     }
 }
 
-impl<'a> List for [&'a Rules; 1] {
-    type Layer = &'a Rules;
+impl<'a> RuleLayerList for [&'a AclRules; 1] {
+    type Layer = &'a AclRules;
 
-    fn layers(&self) -> &[&'a Rules] {
+    fn layers(&self) -> &[&'a AclRules] {
         self
     }
 }
 
-impl<L: List> Layers<L> {
+impl<L: RuleLayerList> RuleLayers<L> {
     /// The access to a name. `None` if no rule matches.
-    pub fn about(&self, resource: Resource, name: &[u8]) -> Option<Access> {
+    pub fn about(&self, resource: AclResource, name: &[u8]) -> Option<AccessLevel> {
         let best = |resource| self.best(resource, name);
         match resource {
-            Resource::Intention => intention(best(Resource::Intention), best(Resource::Service)),
-            Resource::Mesh => best(Resource::Mesh).or_else(|| best(Resource::Operator)).map(|(_, access)| access),
+            AclResource::Intention => intention(best(AclResource::Intention), best(AclResource::Service)),
+            AclResource::Mesh => {
+                best(AclResource::Mesh).or_else(|| best(AclResource::Operator)).map(|(_, access)| access)
+            }
             _ => best(resource).map(|(_, access)| access),
         }
     }
 
     /// The access to the intentions of the destination `*`. They apply to every service, so the permission to one
     /// service is enough to read them, and writing them needs the permission to all.
-    pub fn about_all_intentions(&self, otherwise: Access) -> Access {
+    pub fn about_all_intentions(&self, otherwise: AccessLevel) -> AccessLevel {
         let below = |prefix: &[u8]| {
-            intention(self.longest(Resource::Intention, prefix), self.longest(Resource::Service, prefix))
+            intention(self.longest(AclResource::Intention, prefix), self.longest(AclResource::Service, prefix))
         };
         let mut all = vec![below(b"").unwrap_or(otherwise)];
-        for section in self.sections(Resource::Intention).chain(self.sections(Resource::Service)) {
-            all.extend(section.names.keys().filter_map(|name| self.about(Resource::Intention, name)));
+        for section in self.sections(AclResource::Intention).chain(self.sections(AclResource::Service)) {
+            all.extend(section.names.keys().filter_map(|name| self.about(AclResource::Intention, name)));
             all.extend(section.beginnings.keys().filter_map(|prefix| below(prefix)));
         }
-        match all.iter().all(|access| *access == Access::Write) {
-            true => Access::Write,
-            false => all.into_iter().max().unwrap_or(otherwise).min(Access::Read),
+        match all.iter().all(|access| *access == AccessLevel::Write) {
+            true => AccessLevel::Write,
+            false => all.into_iter().max().unwrap_or(otherwise).min(AccessLevel::Read),
         }
     }
 
     /// The lowest access to any possible name with a prefix. `otherwise` counts where no rule matches.
-    pub fn least_below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> Access {
+    pub fn least_below(&self, resource: AclResource, beginning: &[u8], otherwise: AccessLevel) -> AccessLevel {
         self.below(resource, beginning, otherwise).min().unwrap_or(otherwise)
     }
 
     /// The access of each rule that applies to a possible name with a prefix.
-    pub fn below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> impl Iterator<Item = Access> {
+    pub fn below(
+        &self,
+        resource: AclResource,
+        beginning: &[u8],
+        otherwise: AccessLevel,
+    ) -> impl Iterator<Item = AccessLevel> {
         let own = self.longest(resource, beginning).map_or(otherwise, |(_, access)| access);
         let tables = self.sections(resource).flat_map(|section| [(&section.names, true), (&section.beginnings, false)]);
         let inner = tables.flat_map(move |(rules, is_exact)| {
@@ -122,7 +129,7 @@ impl<L: List> Layers<L> {
     }
 
     /// The names at which the access can change: where a rule begins to apply, and where it no longer does.
-    pub fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
+    pub fn boundaries(&self, resource: AclResource) -> impl Iterator<Item = Vec<u8>> {
         self.sections(resource).flat_map(|section| {
             let names = section.names.keys().flat_map(|name| [name.clone(), [name, &[0][..]].concat()]);
             let ends = section.beginnings.keys().filter_map(|prefix| match KeyRange::prefix(prefix).end {
@@ -134,8 +141,13 @@ impl<L: List> Layers<L> {
     }
 
     /// The names that may be read, by the rules whose name or prefix `counts`.
-    pub fn readable(&self, resource: Resource, otherwise: Access, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
-        let may_read = |rule: Option<Match>| rule.map_or(otherwise, |(_, access)| access) >= Access::Read;
+    pub fn readable(
+        &self,
+        resource: AclResource,
+        otherwise: AccessLevel,
+        counts: &dyn Fn(&[u8]) -> bool,
+    ) -> ReadableNames {
+        let may_read = |rule: Option<RuleMatch>| rule.map_or(otherwise, |(_, access)| access) >= AccessLevel::Read;
         let by_prefix = |name: &[u8]| may_read(self.longest(resource, name));
         let (mut prefixes, mut names) = (BTreeSet::new(), BTreeSet::new());
         for section in self.sections(resource) {
@@ -145,29 +157,29 @@ impl<L: List> Layers<L> {
             let overrides = |it: &[u8]| may_read(self.best(resource, it)) != by_prefix(it);
             names.extend(section.names.keys().filter(|it| counts(it) && overrides(it)));
         }
-        Readable {
+        ReadableNames {
             default: by_prefix(b""),
             prefixes: prefixes.into_iter().cloned().collect(),
             names: names.into_iter().cloned().collect(),
         }
     }
 
-    fn sections(&self, resource: Resource) -> impl Iterator<Item = &Section> {
+    fn sections(&self, resource: AclResource) -> impl Iterator<Item = &ResourceRules> {
         self.0.layers().iter().filter_map(move |layer| layer.section(resource))
     }
 
-    fn best(&self, resource: Resource, name: &[u8]) -> Option<Match> {
+    fn best(&self, resource: AclResource, name: &[u8]) -> Option<RuleMatch> {
         let exact = self.sections(resource).filter_map(|section| Some((usize::MAX, section.exact(name)?)));
         exact.reduce(closer).or_else(|| self.longest(resource, name))
     }
 
-    fn longest(&self, resource: Resource, name: &[u8]) -> Option<Match> {
+    fn longest(&self, resource: AclResource, name: &[u8]) -> Option<RuleMatch> {
         self.sections(resource).filter_map(|section| section.longest(name)).reduce(closer)
     }
 }
 
 /// The rule that matches more exactly. Two rules that match equally are for the same name, and are merged.
-fn closer(mut one: Match, other: Match) -> Match {
+fn closer(mut one: RuleMatch, other: RuleMatch) -> RuleMatch {
     if one.0 == other.0 {
         one.1.merge(other.1);
     }
@@ -175,9 +187,9 @@ fn closer(mut one: Match, other: Match) -> Match {
 }
 
 /// The access to intentions, from the best rule with `intentions` and the best rule about the service.
-fn intention(explicit: Option<Match>, service: Option<Match>) -> Option<Access> {
+fn intention(explicit: Option<RuleMatch>, service: Option<RuleMatch>) -> Option<AccessLevel> {
     let explicit = explicit.filter(|(own, _)| service.is_none_or(|(other, _)| *own >= other));
-    explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(Access::Read)))
+    explicit.map(|(_, access)| access).or(service.map(|(_, access)| access.min(AccessLevel::Read)))
 }
 
 #[cfg(test)]
@@ -188,14 +200,15 @@ mod tests {
 
     use super::*;
 
-    const RESOURCES: [Resource; 4] = [Resource::Service, Resource::Intention, Resource::Operator, Resource::Mesh];
+    const RESOURCES: [AclResource; 4] =
+        [AclResource::Service, AclResource::Intention, AclResource::Operator, AclResource::Mesh];
 
-    fn any_rules() -> impl Strategy<Value = Arc<Rules>> {
-        let levels = select(&[Access::Deny, Access::Read, Access::List, Access::Write][..]);
+    fn any_rules() -> impl Strategy<Value = Arc<AclRules>> {
+        let levels = select(&[AccessLevel::Deny, AccessLevel::Read, AccessLevel::List, AccessLevel::Write][..]);
         vec((select(&RESOURCES[..]), "[ab]{0,2}", any::<bool>(), levels), 0..8).prop_map(|rules| {
-            let mut all = Rules::default();
+            let mut all = AclRules::default();
             for (resource, name, is_prefix, access) in rules {
-                let rule = if is_prefix && resource.has_names() { Rules::beginning } else { Rules::one };
+                let rule = if is_prefix && resource.has_names() { AclRules::beginning } else { AclRules::one };
                 all.join(&rule(resource, &name, access));
             }
             all.into()
@@ -207,9 +220,9 @@ mod tests {
 
         #[test]
         fn layers_allow_what_their_joined_rules_allow(layers in vec(any_rules(), 0..4), name in "[ab]{0,3}", is_open: bool) {
-            let layers: Layers = Layers(layers.into());
-            let (name, otherwise) = (name.as_bytes(), if is_open { Access::Write } else { Access::Deny });
-            let findings = |rules: &Layers| RESOURCES.map(|resource| (
+            let layers: RuleLayers = RuleLayers(layers.into());
+            let (name, otherwise) = (name.as_bytes(), if is_open { AccessLevel::Write } else { AccessLevel::Deny });
+            let findings = |rules: &RuleLayers| RESOURCES.map(|resource| (
                 rules.about(resource, name),
                 rules.about_all_intentions(otherwise),
                 BTreeSet::from_iter(rules.below(resource, name, otherwise)),

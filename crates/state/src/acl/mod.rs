@@ -29,12 +29,12 @@ mod visibility;
 
 pub use authorization::CommandAuthorization;
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
-pub use authorizer::{Authorizer, Filtered, Permission};
+pub use authorizer::{Authorizer, CommandAuthorization, FilteredByAclFlag};
 pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, initial_acl, manager};
-pub use permissions::{Access, Bearer, Denied, Permissions, Resource};
-pub use purpose::{Named, Purpose};
+pub use permissions::{AccessLevel, AclResource, PermissionDenied, Permissions, TokenBearer};
+pub use purpose::{AgentTokenPurpose, TokensByPurpose};
 pub use restrict::restricted_reads;
-pub use rules::Rules;
-pub use secondary::{Primary, Resolution, TokenResolver};
+pub use rules::AclRules;
+pub use secondary::{PrimaryDatacenter, TokenResolution, TokenResolver};
 pub use users::permit_users;
-pub use visibility::Visibility;
+pub use visibility::CatalogVisibility;

@@ -9,16 +9,16 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Rules;
-use super::layers::Layers;
-use super::users::Ranges;
-use super::visibility::Readable;
+use super::AclRules;
+use super::layers::RuleLayers;
+use super::users::PermittedKeyRanges;
+use super::visibility::ReadableNames;
 use crate::state::etcd::{End, KeyRange};
 
 /// What a permission applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "the names say it")]
-pub enum Resource {
+pub enum AclResource {
     Acl,
     Agent,
     Event,
@@ -39,50 +39,50 @@ pub enum Resource {
     Znode,
 }
 
-impl Resource {
+impl AclResource {
     /// The resources that all releases know.
-    pub const ALL: [Resource; 10] = [
-        Resource::Acl,
-        Resource::Agent,
-        Resource::Event,
-        Resource::Key,
-        Resource::Keyring,
-        Resource::Node,
-        Resource::Operator,
-        Resource::Query,
-        Resource::Service,
-        Resource::Session,
+    pub const ALL: [AclResource; 10] = [
+        AclResource::Acl,
+        AclResource::Agent,
+        AclResource::Event,
+        AclResource::Key,
+        AclResource::Keyring,
+        AclResource::Node,
+        AclResource::Operator,
+        AclResource::Query,
+        AclResource::Service,
+        AclResource::Session,
     ];
 
     /// The name in rules.
     pub fn name(self) -> &'static str {
         match self {
-            Resource::Acl => "acl",
-            Resource::Agent => "agent",
-            Resource::Event => "event",
-            Resource::Key => "key",
-            Resource::Keyring => "keyring",
-            Resource::Node => "node",
-            Resource::Operator => "operator",
-            Resource::Query => "query",
-            Resource::Service => "service",
-            Resource::Session => "session",
-            Resource::Intention => "intention",
-            Resource::Mesh => "mesh",
-            Resource::EtcdKey => "etcd_key",
-            Resource::Znode => "znode",
+            AclResource::Acl => "acl",
+            AclResource::Agent => "agent",
+            AclResource::Event => "event",
+            AclResource::Key => "key",
+            AclResource::Keyring => "keyring",
+            AclResource::Node => "node",
+            AclResource::Operator => "operator",
+            AclResource::Query => "query",
+            AclResource::Service => "service",
+            AclResource::Session => "session",
+            AclResource::Intention => "intention",
+            AclResource::Mesh => "mesh",
+            AclResource::EtcdKey => "etcd_key",
+            AclResource::Znode => "znode",
         }
     }
 
     /// Whether rules apply to single names. Sessions and agents have the names of their nodes.
     pub fn has_names(self) -> bool {
-        !matches!(self, Resource::Acl | Resource::Keyring | Resource::Operator | Resource::Mesh)
+        !matches!(self, AclResource::Acl | AclResource::Keyring | AclResource::Operator | AclResource::Mesh)
     }
 }
 
 /// A level of access. Each one includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Access {
+pub enum AccessLevel {
     Deny,
     /// Reading single items.
     Read,
@@ -92,26 +92,30 @@ pub enum Access {
     Write,
 }
 
-impl Access {
+impl AccessLevel {
     /// Combines two rules for the same name: a denial wins, otherwise the higher level.
-    pub(super) fn merge(&mut self, other: Access) {
-        *self = if *self == Access::Deny || other == Access::Deny { Access::Deny } else { (*self).max(other) };
+    pub(super) fn merge(&mut self, other: AccessLevel) {
+        *self = if *self == AccessLevel::Deny || other == AccessLevel::Deny {
+            AccessLevel::Deny
+        } else {
+            (*self).max(other)
+        };
     }
 
     /// The name in rules.
     pub fn name(self) -> &'static str {
         match self {
-            Access::Deny => "deny",
-            Access::Read => "read",
-            Access::List => "list",
-            Access::Write => "write",
+            AccessLevel::Deny => "deny",
+            AccessLevel::Read => "read",
+            AccessLevel::List => "list",
+            AccessLevel::Write => "write",
         }
     }
 }
 
 /// Who has the permissions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Bearer {
+pub enum TokenBearer {
     /// A request without a token.
     Anonymous,
     /// A token, by its accessor id.
@@ -122,9 +126,9 @@ pub enum Bearer {
     Agent(String),
 }
 
-impl Bearer {
+impl TokenBearer {
     /// Any request while `acl.down_policy` stands in for the primary datacenter.
-    pub(super) const PRIMARY_DOWN: Bearer = Bearer::Token(Uuid::nil());
+    pub(super) const PRIMARY_DOWN: TokenBearer = TokenBearer::Token(Uuid::nil());
 }
 
 /// The permissions of a token. Cloning copies a pointer.
@@ -133,30 +137,30 @@ pub struct Permissions(Arc<Held>);
 
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Held {
-    bearer: Bearer,
-    rules: Layers,
-    otherwise: Access,
+    bearer: TokenBearer,
+    rules: RuleLayers,
+    otherwise: AccessLevel,
     /// Those of a user, in place of rules about etcd's keys. They never leave their server.
     #[serde(skip)]
-    ranges: Option<Ranges>,
+    ranges: Option<PermittedKeyRanges>,
 }
 
 impl Permissions {
     /// Combines rules with the default access `otherwise`.
-    pub fn new(bearer: Bearer, rules: Rules, otherwise: Access) -> Permissions {
+    pub fn new(bearer: TokenBearer, rules: AclRules, otherwise: AccessLevel) -> Permissions {
         Permissions::sharing(bearer, rules.into(), otherwise)
     }
 
-    pub(super) fn sharing(bearer: Bearer, rules: Layers, otherwise: Access) -> Permissions {
+    pub(super) fn sharing(bearer: TokenBearer, rules: RuleLayers, otherwise: AccessLevel) -> Permissions {
         Permissions(Arc::new(Held { bearer, rules, otherwise, ranges: None }))
     }
 
-    pub(super) fn with_ranges(bearer: Bearer, rules: Rules, ranges: Ranges) -> Permissions {
-        Permissions(Arc::new(Held { bearer, rules: rules.into(), otherwise: Access::Deny, ranges: Some(ranges) }))
+    pub(super) fn with_ranges(bearer: TokenBearer, rules: AclRules, ranges: PermittedKeyRanges) -> Permissions {
+        Permissions(Arc::new(Held { bearer, rules: rules.into(), otherwise: AccessLevel::Deny, ranges: Some(ranges) }))
     }
 
-    fn ranges(&self, resource: Resource) -> Option<&Ranges> {
-        self.0.ranges.as_ref().filter(|_| resource == Resource::EtcdKey)
+    fn ranges(&self, resource: AclResource) -> Option<&PermittedKeyRanges> {
+        self.0.ranges.as_ref().filter(|_| resource == AclResource::EtcdKey)
     }
 
     /// Whether they are those of a user of etcd's API who lacks the role `root`.
@@ -165,45 +169,49 @@ impl Permissions {
     }
 
     /// The same rules with another default.
-    pub(super) fn with_default(&self, otherwise: Access) -> Permissions {
+    pub(super) fn with_default(&self, otherwise: AccessLevel) -> Permissions {
         Permissions::sharing(self.0.bearer.clone(), self.0.rules.clone(), otherwise)
     }
 
     /// All permissions, as without access control.
     pub fn everything() -> Permissions {
-        Permissions::new(Bearer::Anonymous, Rules::one(Resource::Acl, "", Access::Write), Access::Write)
+        Permissions::new(
+            TokenBearer::Anonymous,
+            AclRules::one(AclResource::Acl, "", AccessLevel::Write),
+            AccessLevel::Write,
+        )
     }
 
     /// The permissions of the recovery token of an agent.
     pub fn recovery(agent: &str) -> Permissions {
-        let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
-        rules.join(&Rules::one(Resource::Agent, agent, Access::Write));
-        Permissions::new(Bearer::Recovery(agent.into()), rules, Access::Deny)
+        let mut rules = AclRules::beginning(AclResource::Node, "", AccessLevel::Read);
+        rules.join(&AclRules::one(AclResource::Agent, agent, AccessLevel::Write));
+        Permissions::new(TokenBearer::Recovery(agent.into()), rules, AccessLevel::Deny)
     }
 
-    pub fn bearer(&self) -> &Bearer {
+    pub fn bearer(&self) -> &TokenBearer {
         &self.0.bearer
     }
 
     /// Whether all is denied only because the primary datacenter does not confirm the token.
     pub fn is_unconfirmed(&self) -> bool {
         // A real token can have that accessor, too.
-        self.0.bearer == Bearer::PRIMARY_DOWN
-            && self.0.otherwise == Access::Deny
-            && self.0.rules.joined() == Rules::default()
+        self.0.bearer == TokenBearer::PRIMARY_DOWN
+            && self.0.otherwise == AccessLevel::Deny
+            && self.0.rules.joined() == AclRules::default()
     }
 
     /// The access to a name. For resources without names it is empty.
-    pub fn access(&self, resource: Resource, name: impl AsRef<[u8]>) -> Access {
+    pub fn access(&self, resource: AclResource, name: impl AsRef<[u8]>) -> AccessLevel {
         let (rules, otherwise) = (&self.0.rules, self.otherwise(resource));
         match (resource, name.as_ref()) {
-            (Resource::Intention, b"*") => rules.about_all_intentions(otherwise),
+            (AclResource::Intention, b"*") => rules.about_all_intentions(otherwise),
             (_, name) => rules.about(resource, name).unwrap_or(otherwise),
         }
     }
 
     /// Whether this access is allowed.
-    pub fn allows(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> bool {
+    pub fn allows(&self, resource: AclResource, name: impl AsRef<[u8]>, wanted: AccessLevel) -> bool {
         match self.ranges(resource) {
             Some(ranges) => ranges.cover(&KeyRange::new(name.as_ref(), b""), wanted),
             None => self.access(resource, name) >= wanted,
@@ -211,7 +219,7 @@ impl Permissions {
     }
 
     /// Whether this access is allowed for all possible names with a prefix.
-    pub fn allows_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> bool {
+    pub fn allows_all(&self, resource: AclResource, beginning: impl AsRef<[u8]>, wanted: AccessLevel) -> bool {
         match self.ranges(resource) {
             Some(ranges) => ranges.cover(&KeyRange::prefix(beginning.as_ref()), wanted),
             None => self.0.rules.least_below(resource, beginning.as_ref(), self.otherwise(resource)) >= wanted,
@@ -219,7 +227,7 @@ impl Permissions {
     }
 
     /// Whether this access is allowed for at least one possible name with a prefix.
-    pub fn allows_some(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> bool {
+    pub fn allows_some(&self, resource: AclResource, beginning: impl AsRef<[u8]>, wanted: AccessLevel) -> bool {
         self.0.rules.below(resource, beginning.as_ref(), self.otherwise(resource)).any(|access| access >= wanted)
     }
 
@@ -227,17 +235,22 @@ impl Permissions {
     ///
     /// # Errors
     /// The permission is missing for one service.
-    pub fn demand_config(&self) -> Result<(), Denied> {
-        self.demand_all(Resource::Service, "", Access::Read)?;
-        let allowed = self.0.rules.least_below(Resource::Intention, b"", Access::Read) >= Access::Read;
-        if allowed { Ok(()) } else { Err(self.denied(Resource::Intention, "", Access::Read)) }
+    pub fn demand_config(&self) -> Result<(), PermissionDenied> {
+        self.demand_all(AclResource::Service, "", AccessLevel::Read)?;
+        let allowed = self.0.rules.least_below(AclResource::Intention, b"", AccessLevel::Read) >= AccessLevel::Read;
+        if allowed { Ok(()) } else { Err(self.denied(AclResource::Intention, "", AccessLevel::Read)) }
     }
 
     /// Checks a permission.
     ///
     /// # Errors
     /// The permission is missing.
-    pub fn demand(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+    pub fn demand(
+        &self,
+        resource: AclResource,
+        name: impl AsRef<[u8]>,
+        wanted: AccessLevel,
+    ) -> Result<(), PermissionDenied> {
         if self.allows(resource, name.as_ref(), wanted) { Ok(()) } else { Err(self.denied(resource, name, wanted)) }
     }
 
@@ -245,12 +258,17 @@ impl Permissions {
     ///
     /// # Errors
     /// The permission is missing.
-    pub fn demand_all(&self, resource: Resource, beginning: impl AsRef<[u8]>, wanted: Access) -> Result<(), Denied> {
+    pub fn demand_all(
+        &self,
+        resource: AclResource,
+        beginning: impl AsRef<[u8]>,
+        wanted: AccessLevel,
+    ) -> Result<(), PermissionDenied> {
         let allowed = self.allows_all(resource, beginning.as_ref(), wanted);
         if allowed {
             Ok(())
         } else {
-            Err(Denied { extent: Extent::Prefix, ..self.denied(resource, beginning, wanted) })
+            Err(PermissionDenied { extent: RequiredNames::Prefix, ..self.denied(resource, beginning, wanted) })
         }
     }
 
@@ -258,59 +276,64 @@ impl Permissions {
     ///
     /// # Errors
     /// The permission is missing for one of them.
-    pub fn demand_range(&self, range: &KeyRange, wanted: Access) -> Result<(), Denied> {
-        let first = self.demand(Resource::EtcdKey, range.from.as_bytes(), wanted);
+    pub fn demand_range(&self, range: &KeyRange, wanted: AccessLevel) -> Result<(), PermissionDenied> {
+        let first = self.demand(AclResource::EtcdKey, range.from.as_bytes(), wanted);
         if range.end == End::Single {
             return first;
         }
         first
             .and_then(|()| self.demand_rest(range, wanted))
-            .map_err(|denied| Denied { extent: Extent::Range, ..denied })
+            .map_err(|denied| PermissionDenied { extent: RequiredNames::Range, ..denied })
     }
 
     /// Checks the keys of a range after its first.
-    fn demand_rest(&self, range: &KeyRange, wanted: Access) -> Result<(), Denied> {
+    fn demand_rest(&self, range: &KeyRange, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         if let Some(ranges) = &self.0.ranges {
-            let denied = || self.denied(Resource::EtcdKey, range.from.as_bytes(), wanted);
+            let denied = || self.denied(AclResource::EtcdKey, range.from.as_bytes(), wanted);
             return ranges.cover(range, wanted).then_some(()).ok_or_else(denied);
         }
-        let mut inside = self.0.rules.boundaries(Resource::EtcdKey).filter(|key| range.contains(key));
-        inside.try_for_each(|key| self.demand(Resource::EtcdKey, key, wanted))
+        let mut inside = self.0.rules.boundaries(AclResource::EtcdKey).filter(|key| range.contains(key));
+        inside.try_for_each(|key| self.demand(AclResource::EtcdKey, key, wanted))
     }
 
     /// Checks the permission to at least one name.
     ///
     /// # Errors
     /// There is no such name.
-    pub fn demand_any(&self, resource: Resource, wanted: Access) -> Result<(), Denied> {
+    pub fn demand_any(&self, resource: AclResource, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         let is_allowed = self.boundaries(resource).any(|name| self.allows(resource, name, wanted));
         if is_allowed {
             return Ok(());
         }
-        self.demand(resource, "", wanted).map_err(|denied| Denied { extent: Extent::Any, ..denied })
+        self.demand(resource, "", wanted).map_err(|denied| PermissionDenied { extent: RequiredNames::Any, ..denied })
     }
 
-    /// See [`Layers::readable`].
-    pub(super) fn readable(&self, resource: Resource, counts: &dyn Fn(&[u8]) -> bool) -> Readable {
+    /// See [`RuleLayers::readable`].
+    pub(super) fn readable(&self, resource: AclResource, counts: &dyn Fn(&[u8]) -> bool) -> ReadableNames {
         self.0.rules.readable(resource, self.otherwise(resource), counts)
     }
 
-    /// See [`Layers::boundaries`].
-    pub(super) fn boundaries(&self, resource: Resource) -> impl Iterator<Item = Vec<u8>> {
-        self.0.rules.boundaries(resource).chain(self.ranges(resource).into_iter().flat_map(Ranges::boundaries))
+    /// See [`RuleLayers::boundaries`].
+    pub(super) fn boundaries(&self, resource: AclResource) -> impl Iterator<Item = Vec<u8>> {
+        self.0
+            .rules
+            .boundaries(resource)
+            .chain(self.ranges(resource).into_iter().flat_map(PermittedKeyRanges::boundaries))
     }
 
-    fn denied(&self, resource: Resource, name: impl AsRef<[u8]>, wanted: Access) -> Denied {
+    fn denied(&self, resource: AclResource, name: impl AsRef<[u8]>, wanted: AccessLevel) -> PermissionDenied {
         let name = resource.has_names().then(|| String::from_utf8_lossy(name.as_ref()).into_owned());
-        Denied { bearer: self.0.bearer.clone(), resource, name, wanted, extent: Extent::Name }
+        PermissionDenied { bearer: self.0.bearer.clone(), resource, name, wanted, extent: RequiredNames::Name }
     }
 
     /// The default never allows access to tokens and policies, because whoever can change them can do everything.
-    fn otherwise(&self, resource: Resource) -> Access {
+    fn otherwise(&self, resource: AclResource) -> AccessLevel {
         match resource {
-            Resource::Acl => Access::Deny,
+            AclResource::Acl => AccessLevel::Deny,
             // The built-in policy for managers is older than these keys.
-            Resource::EtcdKey | Resource::Znode if self.allows(Resource::Acl, "", Access::Write) => Access::Write,
+            AclResource::EtcdKey | AclResource::Znode if self.allows(AclResource::Acl, "", AccessLevel::Write) => {
+                AccessLevel::Write
+            }
             _ => self.0.otherwise,
         }
     }
@@ -319,7 +342,7 @@ impl Permissions {
 impl Permissions {
     /// All that decides what an [`Authorizer`](super::Authorizer) with these permissions shows of Consul's data. It
     /// leaves out the bearer, so tokens with the same policies have equal ones.
-    pub fn rules_and_default(&self) -> (&[Arc<Rules>], Access) {
+    pub fn rules_and_default(&self) -> (&[Arc<AclRules>], AccessLevel) {
         (&self.0.rules.0, self.0.otherwise)
     }
 
@@ -331,17 +354,17 @@ impl Permissions {
 
 /// A permission that somebody lacks. Clients look for the words "Permission denied".
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Denied {
-    bearer: Bearer,
-    resource: Resource,
+pub struct PermissionDenied {
+    bearer: TokenBearer,
+    resource: AclResource,
     name: Option<String>,
-    wanted: Access,
-    extent: Extent,
+    wanted: AccessLevel,
+    extent: RequiredNames,
 }
 
 /// The names for which a request needs a permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Extent {
+enum RequiredNames {
     Name,
     Prefix,
     /// All of a range that has the name.
@@ -350,7 +373,7 @@ enum Extent {
     Any,
 }
 
-impl Denied {
+impl PermissionDenied {
     /// The permission, such as `key:write on "a"`.
     fn permission(&self) -> String {
         let name = self.name.as_ref().map(|name| format!(" on {name:?}")).unwrap_or_default();
@@ -359,12 +382,12 @@ impl Denied {
 
     /// Whether the request had no token.
     pub fn is_anonymous(&self) -> bool {
-        self.bearer == Bearer::Anonymous
+        self.bearer == TokenBearer::Anonymous
     }
 }
 
-impl Denied {
-    pub fn bearer(&self) -> &Bearer {
+impl PermissionDenied {
+    pub fn bearer(&self) -> &TokenBearer {
         &self.bearer
     }
 
@@ -372,29 +395,29 @@ impl Denied {
     pub fn missing(&self) -> String {
         let (permission, word) = (self.permission(), self.resource.name());
         match self.extent {
-            Extent::Prefix if self.name.is_some() => format!("{permission} and all below it ({word}_prefix)"),
-            Extent::Range => format!("{permission} and the rest of the requested range ({word}_prefix)"),
-            Extent::Any if self.name.is_some() => format!("{word}:{} on at least one name", self.wanted.name()),
+            RequiredNames::Prefix if self.name.is_some() => format!("{permission} and all below it ({word}_prefix)"),
+            RequiredNames::Range => format!("{permission} and the rest of the requested range ({word}_prefix)"),
+            RequiredNames::Any if self.name.is_some() => format!("{word}:{} on at least one name", self.wanted.name()),
             _ => permission,
         }
     }
 }
 
-impl fmt::Display for Denied {
+impl fmt::Display for PermissionDenied {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}: ", crate::api::phrase::PERMISSION_DENIED)?;
         match &self.bearer {
-            down if *down == Bearer::PRIMARY_DOWN => write!(
+            down if *down == TokenBearer::PRIMARY_DOWN => write!(
                 f,
                 "the primary datacenter does not confirm the tokens (see /v1/acl/replication). By acl.down_policy, this request"
             )?,
-            Bearer::Anonymous => write!(f, "a request without a token")?,
-            Bearer::Token(accessor) => write!(f, "the token with accessor {accessor}")?,
-            Bearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,
-            Bearer::Agent(agent) => write!(f, "the agent {agent:?} itself")?,
+            TokenBearer::Anonymous => write!(f, "a request without a token")?,
+            TokenBearer::Token(accessor) => write!(f, "the token with accessor {accessor}")?,
+            TokenBearer::Recovery(agent) => write!(f, "the recovery token of agent {agent:?}")?,
+            TokenBearer::Agent(agent) => write!(f, "the agent {agent:?} itself")?,
         }
         write!(f, " lacks the right {}", self.permission())
     }
 }
 
-impl std::error::Error for Denied {}
+impl std::error::Error for PermissionDenied {}

@@ -1,10 +1,10 @@
 //! Reads the text of a policy. Every part of it becomes a rule or an error.
 //!
-//! Start with [`Policy::read`].
+//! Start with [`ParsedPolicy::read`].
 
 use serde_json::Value;
 
-use super::{Access, Resource, Rules};
+use super::{AccessLevel, AclResource, AclRules};
 use crate::error::nearest_of;
 use crate::hcl::{HclEntry, HclNode};
 
@@ -14,27 +14,27 @@ const UNUSED: [(&str, bool); 2] = [("identity", true), ("peering", false)];
 
 /// What the text of a policy says.
 #[derive(Default)]
-pub(super) struct Policy {
+pub(super) struct ParsedPolicy {
     /// All valid rules, also those after an error.
-    pub rules: Rules,
+    pub rules: AclRules,
     /// The first part that is no valid rule.
     pub error: Option<String>,
 }
 
 /// What the first word of a rule means.
-struct Kind {
+struct PolicyRuleKind {
     /// `None` for one of [`UNUSED`].
-    resource: Option<Resource>,
+    resource: Option<AclResource>,
     has_names: bool,
     prefix: bool,
 }
 
-impl Policy {
+impl ParsedPolicy {
     /// As in Consul, case matters only in the names that rules apply to.
-    pub fn read(document: &HclNode) -> Policy {
-        let mut policy = Policy::default();
+    pub fn read(document: &HclNode) -> ParsedPolicy {
+        let mut policy = ParsedPolicy::default();
         for (word, node) in policy.blocks("rules", document).into_iter().flatten() {
-            match Kind::parse(word) {
+            match PolicyRuleKind::parse(word) {
                 Err(reason) => policy.refuse(word, &reason),
                 Ok(kind) if kind.has_names => {
                     for (name, bodies) in policy.blocks(word, node).into_iter().flatten() {
@@ -50,7 +50,7 @@ impl Policy {
         policy
     }
 
-    fn body(&mut self, context: &str, kind: &Kind, name: &str, body: &[HclEntry]) {
+    fn body(&mut self, context: &str, kind: &PolicyRuleKind, name: &str, body: &[HclEntry]) {
         if !body.iter().any(|(field, _)| field.eq_ignore_ascii_case("policy")) {
             self.refuse(context, "it has no policy = \"…\"");
         }
@@ -58,11 +58,12 @@ impl Policy {
             match (field.to_ascii_lowercase().as_str(), kind.resource) {
                 ("policy", _) => self.rule(context, kind, name, node),
                 // Templates write an empty text for the default.
-                ("intentions", Some(Resource::Service) | None) if node.scalar().is_some_and(|level| level == "") => {}
-                ("intentions", Some(Resource::Service) | None) => {
+                ("intentions", Some(AclResource::Service) | None) if node.scalar().is_some_and(|level| level == "") => {
+                }
+                ("intentions", Some(AclResource::Service) | None) => {
                     self.rule(
                         context,
-                        &Kind { resource: kind.resource.and(Some(Resource::Intention)), ..*kind },
+                        &PolicyRuleKind { resource: kind.resource.and(Some(AclResource::Intention)), ..*kind },
                         name,
                         node,
                     );
@@ -73,12 +74,14 @@ impl Policy {
         }
     }
 
-    fn rule(&mut self, context: &str, kind: &Kind, name: &str, node: &HclNode) {
+    fn rule(&mut self, context: &str, kind: &PolicyRuleKind, name: &str, node: &HclNode) {
         match (level(kind.resource, &node.to_value()), kind.resource) {
             (Err(reason), _) => self.refuse(context, &reason),
             (Ok(_), None) => {}
-            (Ok(access), Some(resource)) if kind.prefix => self.rules.join(&Rules::beginning(resource, name, access)),
-            (Ok(access), Some(resource)) => self.rules.join(&Rules::one(resource, name, access)),
+            (Ok(access), Some(resource)) if kind.prefix => {
+                self.rules.join(&AclRules::beginning(resource, name, access))
+            }
+            (Ok(access), Some(resource)) => self.rules.join(&AclRules::one(resource, name, access)),
         }
     }
 
@@ -95,15 +98,15 @@ impl Policy {
     }
 }
 
-impl Kind {
-    fn parse(word: &str) -> Result<Kind, String> {
+impl PolicyRuleKind {
+    fn parse(word: &str) -> Result<PolicyRuleKind, String> {
         let word = word.to_ascii_lowercase();
         let (stem, prefix) = word.strip_suffix("_prefix").map_or((&*word, false), |stem| (stem, true));
-        let own = Resource::ALL.into_iter().chain([Resource::Mesh, Resource::EtcdKey, Resource::Znode]);
+        let own = AclResource::ALL.into_iter().chain([AclResource::Mesh, AclResource::EtcdKey, AclResource::Znode]);
         let own = own.map(|resource| (resource.name(), resource.has_names(), Some(resource)));
         let mut known = own.chain(UNUSED.map(|(name, has_names)| (name, has_names, None)));
         match known.find(|(name, has_names, _)| *name == stem && (*has_names || !prefix)) {
-            Some((_, has_names, resource)) => Ok(Kind { resource, has_names, prefix }),
+            Some((_, has_names, resource)) => Ok(PolicyRuleKind { resource, has_names, prefix }),
             None if matches!(stem, "namespace" | "partition") => {
                 Err(format!("{stem}s belong to Consul Enterprise: move the rules out of this block"))
             }
@@ -113,8 +116,8 @@ impl Kind {
 }
 
 fn unknown(word: &str) -> String {
-    let names = Resource::ALL.map(Resource::name);
-    let named = Resource::ALL.into_iter().filter(|resource| resource.has_names());
+    let names = AclResource::ALL.map(AclResource::name);
+    let named = AclResource::ALL.into_iter().filter(|resource| resource.has_names());
     let prefixes: Vec<String> = named.map(|resource| format!("{}_prefix", resource.name())).collect();
     match nearest_of(word, prefixes.iter().map(String::as_str).chain(names)) {
         Some(meant) => format!("there is no such rule (meant {meant:?}?)"),
@@ -123,14 +126,14 @@ fn unknown(word: &str) -> String {
 }
 
 /// Parses the level of a rule.
-pub(super) fn level(resource: Option<Resource>, value: &Value) -> Result<Access, String> {
-    let all = [Access::Deny, Access::Read, Access::List, Access::Write];
-    let known = all.into_iter().filter(|access| *access != Access::List || resource == Some(Resource::Key));
+pub(super) fn level(resource: Option<AclResource>, value: &Value) -> Result<AccessLevel, String> {
+    let all = [AccessLevel::Deny, AccessLevel::Read, AccessLevel::List, AccessLevel::Write];
+    let known = all.into_iter().filter(|access| *access != AccessLevel::List || resource == Some(AclResource::Key));
     let Value::String(text) = value else { return Err(format!("{value} is no level: write it in quotes")) };
     if let Some(access) = known.clone().find(|access| access.name().eq_ignore_ascii_case(text)) {
         return Ok(access);
     }
-    let names: Vec<&str> = known.map(Access::name).collect();
+    let names: Vec<&str> = known.map(AccessLevel::name).collect();
     let meant = nearest_of(text, names.iter().copied()).map(|name| format!(" (meant {name:?}?)")).unwrap_or_default();
     Err(format!("{text:?} is none of {}{meant}", names.join(", ")))
 }

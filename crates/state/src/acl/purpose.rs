@@ -6,7 +6,7 @@ use crate::secret::Secret;
 
 /// The purpose of an agent's token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Purpose {
+pub enum AgentTokenPurpose {
     /// For requests without a token.
     Default,
     /// For the agent's own requests about its node.
@@ -21,20 +21,20 @@ pub enum Purpose {
     Replication,
 }
 
-impl Purpose {
+impl AgentTokenPurpose {
     /// The purpose with this name in the API. Old names work too.
-    pub fn named(name: &str) -> Option<Purpose> {
+    pub fn named(name: &str) -> Option<AgentTokenPurpose> {
         match name {
-            "default" | "acl_token" => Some(Purpose::Default),
-            "agent" | "acl_agent_token" => Some(Purpose::Agent),
-            "agent_recovery" | "agent_master" | "acl_agent_master_token" => Some(Purpose::Recovery),
-            "config_file_service_registration" => Some(Purpose::Registration),
-            "dns" => Some(Purpose::Dns),
-            "replication" | "acl_replication_token" => Some(Purpose::Replication),
+            "default" | "acl_token" => Some(AgentTokenPurpose::Default),
+            "agent" | "acl_agent_token" => Some(AgentTokenPurpose::Agent),
+            "agent_recovery" | "agent_master" | "acl_agent_master_token" => Some(AgentTokenPurpose::Recovery),
+            "config_file_service_registration" => Some(AgentTokenPurpose::Registration),
+            "dns" => Some(AgentTokenPurpose::Dns),
+            "replication" | "acl_replication_token" => Some(AgentTokenPurpose::Replication),
             _ => None,
         }
     }
 }
 
 /// Tokens by purpose.
-pub type Named = std::collections::BTreeMap<Purpose, Secret>;
+pub type TokensByPurpose = std::collections::BTreeMap<AgentTokenPurpose, Secret>;

@@ -9,15 +9,16 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use super::Access::Read;
-use super::{Denied, Permissions, Resource};
+use super::AccessLevel::Read;
+use super::{AclResource, PermissionDenied, Permissions};
 use crate::state::Key;
 use crate::state::etcd::{End, KeyRange};
 use crate::state::txn::{CatalogVerb, KvVerb, Operation};
 
 /// The operations without the reads of what is hidden. `None` if they have no such read.
 pub fn restricted_reads(permissions: &Permissions, operations: &[Operation]) -> Option<Vec<Operation>> {
-    let boundaries = LazyCell::new(|| permissions.boundaries(Resource::Key).map(|key| Key::from(&key[..])).collect());
+    let boundaries =
+        LazyCell::new(|| permissions.boundaries(AclResource::Key).map(|key| Key::from(&key[..])).collect());
     let mut restricted = None;
     for (number, operation) in operations.iter().enumerate().filter(|(_, it)| permit_read(permissions, it).is_err()) {
         let ranges = match operation {
@@ -30,17 +31,17 @@ pub fn restricted_reads(permissions: &Permissions, operations: &[Operation]) -> 
 }
 
 /// Checks the permission that a read needs to run as it is. Other operations pass.
-pub(super) fn permit_read(permissions: &Permissions, operation: &Operation) -> Result<(), Denied> {
+pub(super) fn permit_read(permissions: &Permissions, operation: &Operation) -> Result<(), PermissionDenied> {
     match operation {
-        Operation::Kv { key, verb: KvVerb::GetTree } => permissions.demand_all(Resource::Key, key.as_bytes(), Read),
+        Operation::Kv { key, verb: KvVerb::GetTree } => permissions.demand_all(AclResource::Key, key.as_bytes(), Read),
         Operation::Kv { key, verb: KvVerb::Get | KvVerb::GetOrEmpty } => {
-            permissions.demand(Resource::Key, key.as_bytes(), Read)
+            permissions.demand(AclResource::Key, key.as_bytes(), Read)
         }
         // Only a row has the names that rules apply to, but no row is visible without its node.
         Operation::Node { verb, .. } | Operation::Service { verb, .. } | Operation::Check { verb, .. }
             if *verb == CatalogVerb::Get =>
         {
-            permissions.demand_any(Resource::Node, Read)
+            permissions.demand_any(AclResource::Node, Read)
         }
         _ => Ok(()),
     }
@@ -53,7 +54,7 @@ fn readable_ranges(permissions: &Permissions, boundaries: &BTreeSet<Key>, prefix
         boundaries.range::<Key, _>((Excluded(prefix), Unbounded)).take_while(|key| whole.contains(key.as_bytes()));
     let ends = inner.clone().cloned().map(End::Before).chain([whole.end.clone()]);
     let ranges = [prefix].into_iter().chain(inner).zip(ends).map(|(from, end)| KeyRange { from: from.clone(), end });
-    ranges.filter(|range| permissions.allows(Resource::Key, range.from.as_bytes(), Read)).collect()
+    ranges.filter(|range| permissions.allows(AclResource::Key, range.from.as_bytes(), Read)).collect()
 }
 
 #[cfg(test)]
@@ -61,7 +62,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::acl::{Access, Bearer, Rules};
+    use crate::acl::{AccessLevel, AclRules, TokenBearer};
     use crate::state::txn::Given;
     use crate::state::{Command, Entry, LogTime, State};
 
@@ -72,12 +73,12 @@ mod tests {
             keys in prop::collection::vec("[abc\\x00]{1,4}", 0..20),
             prefix in "[ab]{0,2}",
         ) {
-            let mut rules = Rules::default();
+            let mut rules = AclRules::default();
             for (name, is_prefix, is_readable) in policy {
-                let rule = if is_prefix { Rules::beginning } else { Rules::one };
-                rules.join(&rule(Resource::Key, &name, if is_readable { Read } else { Access::Deny }));
+                let rule = if is_prefix { AclRules::beginning } else { AclRules::one };
+                rules.join(&rule(AclResource::Key, &name, if is_readable { Read } else { AccessLevel::Deny }));
             }
-            let permissions = Permissions::new(Bearer::Anonymous, rules, Access::Deny);
+            let permissions = Permissions::new(TokenBearer::Anonymous, rules, AccessLevel::Deny);
             let mut state = State::default();
             for key in keys {
                 let command = Command::KvSet { key: key.as_str().into(), value: "v".into(), flags: 0, cas: None };
@@ -85,7 +86,7 @@ mod tests {
             }
             let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
             let mut expected = state.read_transaction(&tree).unwrap();
-            expected.retain(|it| matches!(it, Given::Kv(key, _) if permissions.allows(Resource::Key, key.as_bytes(), Read)));
+            expected.retain(|it| matches!(it, Given::Kv(key, _) if permissions.allows(AclResource::Key, key.as_bytes(), Read)));
             prop_assert_eq!(state.read_transaction(&restricted_reads(&permissions, &tree).unwrap_or(tree)), Ok(expected));
         }
     }

@@ -3,7 +3,7 @@
 //! A rule gives access to one name (`key "a"`), to all names with a prefix (`key_prefix "a/"`), or to a resource
 //! without names (`operator = "read"`). The rule for the exact name wins, then the one with the longest prefix.
 //!
-//! Start with [`Rules::parse`].
+//! Start with [`AclRules::parse`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Included, Unbounded};
@@ -11,9 +11,9 @@ use std::ops::Bound::{Included, Unbounded};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::layers::Layers;
-use super::policy::Policy;
-use super::{Access, Resource};
+use super::layers::RuleLayers;
+use super::policy::ParsedPolicy;
+use super::{AccessLevel, AclResource};
 use crate::hcl::{self, HclNode};
 use crate::limits::MAX_POLICY;
 
@@ -22,30 +22,30 @@ const RULE_OVERHEAD: usize = 64;
 
 /// The rules of one or more policies.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Rules(BTreeMap<Resource, Section>);
+pub struct AclRules(BTreeMap<AclResource, ResourceRules>);
 
 /// The rules about one resource.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Section {
+pub(super) struct ResourceRules {
     /// For a resource without names.
-    whole: Option<Access>,
-    pub names: BTreeMap<Vec<u8>, Access>,
-    pub beginnings: BTreeMap<Vec<u8>, Access>,
+    whole: Option<AccessLevel>,
+    pub names: BTreeMap<Vec<u8>, AccessLevel>,
+    pub beginnings: BTreeMap<Vec<u8>, AccessLevel>,
 }
 
-impl Rules {
-    /// Parses a policy in HCL or JSON. For a policy of the state, use [`Rules::of_stored`].
+impl AclRules {
+    /// Parses a policy in HCL or JSON. For a policy of the state, use [`AclRules::of_stored`].
     ///
     /// # Errors
     /// A part of the text is no valid rule.
-    pub fn parse(text: &str) -> Result<Rules, String> {
-        let Policy { rules, error } = Policy::read(&hcl::document(text)?);
+    pub fn parse(text: &str) -> Result<AclRules, String> {
+        let ParsedPolicy { rules, error } = ParsedPolicy::read(&hcl::document(text)?);
         error.map_or(Ok(rules), Err)
     }
 
     /// A rule for one name. For a resource without names it is empty.
-    pub fn one(resource: Resource, name: &str, access: Access) -> Rules {
-        let mut rules = Rules::default();
+    pub fn one(resource: AclResource, name: &str, access: AccessLevel) -> AclRules {
+        let mut rules = AclRules::default();
         rules.add(resource, |section| match resource.has_names() {
             true => {
                 section.names.insert(name.into(), access);
@@ -56,16 +56,16 @@ impl Rules {
     }
 
     /// A rule for all names with a prefix.
-    pub fn beginning(resource: Resource, beginning: &str, access: Access) -> Rules {
-        let mut rules = Rules::default();
+    pub fn beginning(resource: AclResource, beginning: &str, access: AccessLevel) -> AclRules {
+        let mut rules = AclRules::default();
         rules.add(resource, |section| {
             section.beginnings.insert(beginning.into(), access);
         });
         rules
     }
 
-    /// Adds the rules of another policy. `Access::merge` combines rules for the same name.
-    pub fn join(&mut self, other: &Rules) {
+    /// Adds the rules of another policy. `AccessLevel::merge` combines rules for the same name.
+    pub fn join(&mut self, other: &AclRules) {
         for (resource, more) in &other.0 {
             self.add(*resource, |section| {
                 if let Some(access) = more.whole {
@@ -82,8 +82,8 @@ impl Rules {
     }
 
     /// The access to a name. `None` if no rule matches.
-    pub fn about(&self, resource: Resource, name: &[u8]) -> Option<Access> {
-        Layers([self]).about(resource, name)
+    pub fn about(&self, resource: AclResource, name: &[u8]) -> Option<AccessLevel> {
+        RuleLayers([self]).about(resource, name)
     }
 
     /// About how much memory they take.
@@ -92,34 +92,34 @@ impl Rules {
         names.map(|name| RULE_OVERHEAD + name.len()).sum()
     }
 
-    pub(super) fn section(&self, resource: Resource) -> Option<&Section> {
+    pub(super) fn section(&self, resource: AclResource) -> Option<&ResourceRules> {
         self.0.get(&resource)
     }
 
-    /// The rules about [`Resource::ALL`], and the others.
-    pub(super) fn split_mesh(self) -> (Rules, Rules) {
-        let (old, mesh) = self.0.into_iter().partition(|(resource, _)| Resource::ALL.contains(resource));
-        (Rules(old), Rules(mesh))
+    /// The rules about [`AclResource::ALL`], and the others.
+    pub(super) fn split_mesh(self) -> (AclRules, AclRules) {
+        let (old, mesh) = self.0.into_iter().partition(|(resource, _)| AclResource::ALL.contains(resource));
+        (AclRules(old), AclRules(mesh))
     }
 
     /// The lowest access to any possible name with a prefix. `otherwise` counts where no rule matches.
-    pub fn least_below(&self, resource: Resource, beginning: &[u8], otherwise: Access) -> Access {
-        Layers([self]).least_below(resource, beginning, otherwise)
+    pub fn least_below(&self, resource: AclResource, beginning: &[u8], otherwise: AccessLevel) -> AccessLevel {
+        RuleLayers([self]).least_below(resource, beginning, otherwise)
     }
 
     /// Only the deny rules.
-    pub(super) fn denials(mut self) -> Rules {
+    pub(super) fn denials(mut self) -> AclRules {
         self.0.retain(|_, section| {
-            section.whole.take_if(|access| *access != Access::Deny);
-            section.names.retain(|_, access| *access == Access::Deny);
-            section.beginnings.retain(|_, access| *access == Access::Deny);
-            *section != Section::default()
+            section.whole.take_if(|access| *access != AccessLevel::Deny);
+            section.names.retain(|_, access| *access == AccessLevel::Deny);
+            section.beginnings.retain(|_, access| *access == AccessLevel::Deny);
+            *section != ResourceRules::default()
         });
         self
     }
 
     /// Parses a policy as Consul does, where the last of a repeated level counts.
-    pub(crate) fn of_consul(text: &str) -> Result<Rules, String> {
+    pub(crate) fn of_consul(text: &str) -> Result<AclRules, String> {
         fn keep_last(node: &mut HclNode) {
             match node {
                 HclNode::Scalar(_) => {}
@@ -134,16 +134,17 @@ impl Rules {
         }
         let mut document = hcl::document(text)?;
         keep_last(&mut document);
-        let Policy { rules, error } = Policy::read(&document);
+        let ParsedPolicy { rules, error } = ParsedPolicy::read(&document);
         error.map_or(Ok(rules), Err)
     }
 
     /// What these rules mean in a token from before Consul 1.4: each name is a prefix, and later kinds do not count.
-    pub(crate) fn of_legacy_token(mut self) -> Rules {
+    pub(crate) fn of_legacy_token(mut self) -> AclRules {
         self.0.retain(|resource, section| {
             section.beginnings = std::mem::take(&mut section.names);
-            let is_later = matches!(resource, Resource::Acl | Resource::Mesh | Resource::EtcdKey | Resource::Znode);
-            !is_later && *section != Section::default()
+            let is_later =
+                matches!(resource, AclResource::Acl | AclResource::Mesh | AclResource::EtcdKey | AclResource::Znode);
+            !is_later && *section != ResourceRules::default()
         });
         self
     }
@@ -153,7 +154,7 @@ impl Rules {
         let mut policy = json!({});
         for (resource, section) in &self.0 {
             let (word, field) = match resource {
-                Resource::Intention => (Resource::Service.name(), "intentions"),
+                AclResource::Intention => (AclResource::Service.name(), "intentions"),
                 other => (other.name(), "policy"),
             };
             if let Some(access) = section.whole {
@@ -169,8 +170,8 @@ impl Rules {
     }
 
     /// Names the first rule that `other` lacks, or has with another level.
-    pub(super) fn first_not_in(&self, other: &Rules) -> Option<String> {
-        let empty = Section::default();
+    pub(super) fn first_not_in(&self, other: &AclRules) -> Option<String> {
+        let empty = ResourceRules::default();
         self.0.iter().find_map(|(resource, ours)| {
             let (word, theirs) = (resource.name(), other.0.get(resource).unwrap_or(&empty));
             if ours.whole.is_some() && ours.whole != theirs.whole {
@@ -184,23 +185,23 @@ impl Rules {
         })
     }
 
-    fn add(&mut self, resource: Resource, change: impl FnOnce(&mut Section)) {
+    fn add(&mut self, resource: AclResource, change: impl FnOnce(&mut ResourceRules)) {
         change(self.0.entry(resource).or_default());
     }
 }
 
 /// How exactly a rule matches a name, and its level.
-pub(super) type Match = (usize, Access);
+pub(super) type RuleMatch = (usize, AccessLevel);
 
-impl Section {
+impl ResourceRules {
     /// The rule for exactly this name.
-    pub fn exact(&self, name: &[u8]) -> Option<Access> {
+    pub fn exact(&self, name: &[u8]) -> Option<AccessLevel> {
         self.whole.or_else(|| self.names.get(name).copied())
     }
 
     /// The rule with the longest prefix of a name. The last rule that sorts before the name shows how long its prefix
     /// can be at most. So only few rules are compared, even for a long name.
-    pub fn longest(&self, name: &[u8]) -> Option<Match> {
+    pub fn longest(&self, name: &[u8]) -> Option<RuleMatch> {
         let mut end = name.len();
         loop {
             let (beginning, access) =
@@ -214,6 +215,6 @@ impl Section {
     }
 }
 
-fn merge(there: &mut Option<Access>, access: Access) {
+fn merge(there: &mut Option<AccessLevel>, access: AccessLevel) {
     there.get_or_insert(access).merge(access);
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::control::token;
-use super::{Access, AccessControl, Bearer, DownPolicy, Permissions, Rules};
+use super::{AccessControl, AccessLevel, AclRules, DownPolicy, Permissions, TokenBearer};
 use crate::error::Result;
 use crate::limits;
 use crate::state::State;
@@ -22,7 +22,7 @@ use crate::state::replica::Dataset;
 use crate::sync::{Mutex, MutexExt};
 
 /// The primary datacenter, as a server of a secondary one sees it.
-pub trait Primary: Debug + Send + Sync {
+pub trait PrimaryDatacenter: Debug + Send + Sync {
     /// Whether it has not confirmed this server's copy within `acl.token_ttl`.
     fn is_down(&self) -> bool;
 
@@ -40,37 +40,37 @@ pub trait Primary: Debug + Send + Sync {
 
 /// What another node has said about a token.
 #[derive(Debug, Clone)]
-pub struct Resolution {
+pub struct TokenResolution {
     /// `None` if no token has the secret.
     pub permissions: Option<Permissions>,
     /// How much longer the token works at most. `None` if it does not expire.
     pub life: Option<Duration>,
 }
 
-impl From<Option<Permissions>> for Resolution {
-    fn from(permissions: Option<Permissions>) -> Resolution {
-        Resolution { permissions, life: None }
+impl From<Option<Permissions>> for TokenResolution {
+    fn from(permissions: Option<Permissions>) -> TokenResolution {
+        TokenResolution { permissions, life: None }
     }
 }
 
 /// Asks the primary datacenter about single tokens, and caches its responses.
 pub trait TokenResolver: Debug + Send + Sync {
     /// The last response.
-    fn cached(&self, secret: &str) -> Option<Resolution>;
+    fn cached(&self, secret: &str) -> Option<TokenResolution>;
 
     /// Waits until the cache has a response that counts.
     fn resolve<'a>(&'a self, secret: &'a str) -> Pin<Box<dyn Future<Output = Result<()>> + Send + 'a>>;
 }
 
 #[derive(Debug)]
-pub(super) struct Secondary {
-    primary: Arc<dyn Primary>,
+pub(super) struct SecondaryDatacenterAcl {
+    primary: Arc<dyn PrimaryDatacenter>,
     down_policy: DownPolicy,
     /// The accessor ids of the tokens that were used while the primary datacenter was up. `extend-cache` keeps these.
     used: Mutex<BTreeSet<Uuid>>,
 }
 
-impl Secondary {
+impl SecondaryDatacenterAcl {
     /// The permissions that the down policy gives in place of the token's own.
     pub(super) fn down_permissions(&self, state: &State, token: Option<(Uuid, &TokenRow)>) -> Option<Permissions> {
         state.replicas().acl().filter(|row| row.source.hashed)?;
@@ -89,17 +89,17 @@ impl Secondary {
             _ if !down => return None,
             DownPolicy::Extend if accessor.is_some_and(|id| used.contains(&id)) => return None,
             // A wrong replication token must not open the datacenter.
-            DownPolicy::Allow if !self.primary.refuses() => Access::Write,
-            DownPolicy::Allow | DownPolicy::Deny | DownPolicy::Extend => Access::Deny,
+            DownPolicy::Allow if !self.primary.refuses() => AccessLevel::Write,
+            DownPolicy::Allow | DownPolicy::Deny | DownPolicy::Extend => AccessLevel::Deny,
         };
-        Some(Permissions::new(Bearer::PRIMARY_DOWN, Rules::default(), access))
+        Some(Permissions::new(TokenBearer::PRIMARY_DOWN, AclRules::default(), access))
     }
 }
 
 impl AccessControl {
     /// Tells a server where to ask while its tokens are a copy.
-    pub fn follow(&self, primary: Arc<dyn Primary>, down_policy: DownPolicy) {
-        let _ = self.secondary.set(Secondary { primary, down_policy, used: Mutex::default() });
+    pub fn follow(&self, primary: Arc<dyn PrimaryDatacenter>, down_policy: DownPolicy) {
+        let _ = self.secondary.set(SecondaryDatacenterAcl { primary, down_policy, used: Mutex::default() });
     }
 
     /// Tells a server where to ask while it gets no copy.
@@ -117,16 +117,16 @@ impl AccessControl {
     }
 
     /// The primary datacenter, if this server copies its tokens.
-    pub fn followed(&self, state: &State) -> Option<Arc<dyn Primary>> {
+    pub fn followed(&self, state: &State) -> Option<Arc<dyn PrimaryDatacenter>> {
         self.secondary.get().filter(|_| state.replicas().acl().is_some()).map(|secondary| secondary.primary.clone())
     }
 
-    /// [`Primary::is_pending`], in a secondary datacenter.
+    /// [`PrimaryDatacenter::is_pending`], in a secondary datacenter.
     pub fn awaits_confirmation(&self) -> bool {
         self.is_secondary() && self.secondary.get().is_some_and(|secondary| secondary.primary.is_pending())
     }
 
-    /// [`Primary::refuses`].
+    /// [`PrimaryDatacenter::refuses`].
     pub fn primary_refuses(&self) -> bool {
         self.secondary.get().is_some_and(|secondary| secondary.primary.refuses())
     }

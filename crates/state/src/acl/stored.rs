@@ -7,36 +7,36 @@
 //! A new text is stored only if this gives exactly what it says. So it does not matter when a row was written, or whether it
 //! comes from a backup.
 //!
-//! Start with [`Rules::of_stored`].
+//! Start with [`AclRules::of_stored`].
 
 use quorate_api::text::portable;
 
-use super::Rules;
-use super::policy::Policy;
+use super::AclRules;
+use super::policy::ParsedPolicy;
 use crate::hcl;
 use crate::state::formats::policies::StoredText;
 
 const CURE: &str = "write keywords and levels in lower case, each key once in a JSON object, and each HCL rule as a \
                     block of its own with one level";
 
-impl Rules {
+impl AclRules {
     /// The rules that a stored policy has.
-    pub fn of_stored(text: &str) -> Rules {
-        let Some(StoredText { found, written, swallowed }) = StoredText::read(text) else { return Rules::default() };
-        let written = Policy::read(&written).rules;
-        let mut rules = Rules::default();
+    pub fn of_stored(text: &str) -> AclRules {
+        let Some(StoredText { found, written, swallowed }) = StoredText::read(text) else { return AclRules::default() };
+        let written = ParsedPolicy::read(&written).rules;
+        let mut rules = AclRules::default();
         if let Some(found) = found {
-            rules = Policy::read(&found).rules;
+            rules = ParsedPolicy::read(&found).rules;
             // The reading does not know the other resources, so their rules count as they are written.
             rules.join(&written.clone().split_mesh().1);
         }
         rules.join(&written.denials());
-        rules.join(&Policy::read(&swallowed).rules.denials());
+        rules.join(&ParsedPolicy::read(&swallowed).rules.denials());
         rules
     }
 
     /// The text to store for a new policy. It differs only if the policy has trailing commas in JSON or rare escapes,
-    /// which Consul reads and [`Rules::of_stored`] does not.
+    /// which Consul reads and [`AclRules::of_stored`] does not.
     pub fn storable(text: String) -> String {
         if hcl::has_unclosed_comment(&text).is_ok() { text } else { portable(&text) }
     }
@@ -46,11 +46,11 @@ impl Rules {
     /// # Errors
     /// The part that would not be applied, and the cure.
     pub fn check_storable(text: &str) -> Result<(), String> {
-        let written = Rules::parse(text)?;
+        let written = AclRules::parse(text)?;
         if hcl::has_unclosed_comment(text) == Ok(true) {
             return Err("in a stored policy, /*/ is a whole comment: begin none with it".into());
         }
-        let stored = Rules::of_stored(text);
+        let stored = AclRules::of_stored(text);
         match written.first_not_in(&stored).or_else(|| stored.first_not_in(&written)) {
             Some(rule) => Err(format!("{rule}: this rule is not applied as it is written: {CURE}")),
             None => Ok(()),

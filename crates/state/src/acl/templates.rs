@@ -1,13 +1,13 @@
 //! Templated policies: built-in rules for common jobs. Their texts are a stored format, because tokens only name them.
 
-use super::Rules;
+use super::AclRules;
 use crate::state::acl::TemplatedPolicy;
 
 /// Stands for the name in the rules of a template.
 const NAME: &str = "{{.Name}}";
 
 #[derive(Debug)]
-pub struct Template {
+pub struct PolicyTemplate {
     pub name: &'static str,
     pub description: &'static str,
     /// The rules with a level. One without a name is written as `acl = "write"`.
@@ -16,23 +16,23 @@ pub struct Template {
 
 const ALL: Option<&str> = Some("");
 
-pub const TEMPLATES: &[Template] = &[
-    Template {
+pub const TEMPLATES: &[PolicyTemplate] = &[
+    PolicyTemplate {
         name: "builtin/api-gateway",
         description: "Registers this gateway, and finds all nodes and services.",
         rules: &[("node_prefix", ALL, "read"), ("service_prefix", ALL, "read"), ("service", Some(NAME), "write")],
     },
-    Template {
+    PolicyTemplate {
         name: "builtin/dns",
         description: "Answers DNS questions about all nodes, services and prepared queries.",
         rules: &[("node_prefix", ALL, "read"), ("service_prefix", ALL, "read"), ("query_prefix", ALL, "read")],
     },
-    Template {
+    PolicyTemplate {
         name: "builtin/node",
         description: "Registers this node, and finds all services.",
         rules: &[("node", Some(NAME), "write"), ("service_prefix", ALL, "read")],
     },
-    Template {
+    PolicyTemplate {
         name: "builtin/nomad-client",
         description: "For a client of Nomad: registers services, and reads all keys.",
         rules: &[
@@ -42,7 +42,7 @@ pub const TEMPLATES: &[Template] = &[
             ("key_prefix", ALL, "read"),
         ],
     },
-    Template {
+    PolicyTemplate {
         name: "builtin/nomad-server",
         description: "For a server of Nomad: registers services, and manages all tokens.",
         rules: &[
@@ -52,7 +52,7 @@ pub const TEMPLATES: &[Template] = &[
             ("service_prefix", ALL, "write"),
         ],
     },
-    Template {
+    PolicyTemplate {
         name: "builtin/service",
         description: "Registers this service and its sidecar, and finds all nodes and services.",
         rules: &[
@@ -69,10 +69,10 @@ pub fn is_identity_name(name: &str) -> bool {
     !name.is_empty() && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_'))
 }
 
-impl Template {
+impl PolicyTemplate {
     /// # Errors
     /// With the names that there are.
-    pub fn find(name: &str) -> Result<&'static Template, String> {
+    pub fn find(name: &str) -> Result<&'static PolicyTemplate, String> {
         TEMPLATES.iter().find(|template| template.name == name).ok_or_else(|| {
             let names: Vec<&str> = TEMPLATES.iter().map(|template| template.name).collect();
             format!("There is no templated policy {name:?}; there are {}", names.join(", "))
@@ -109,9 +109,9 @@ impl Template {
 
 impl TemplatedPolicy {
     /// # Errors
-    /// As [`Template::find`] and [`Template::render`].
-    pub fn rules(&self) -> Result<Rules, String> {
-        Ok(Rules::of_stored(&Template::find(&self.template)?.render(&self.name)?))
+    /// As [`PolicyTemplate::find`] and [`PolicyTemplate::render`].
+    pub fn rules(&self) -> Result<AclRules, String> {
+        Ok(AclRules::of_stored(&PolicyTemplate::find(&self.template)?.render(&self.name)?))
     }
 }
 
@@ -123,13 +123,13 @@ mod tests {
     fn each_template_is_a_policy_that_could_be_stored() {
         for template in TEMPLATES {
             let rules = template.render(if template.takes_name() { "web" } else { "" }).unwrap();
-            assert_eq!(Rules::check_storable(&rules), Ok(()), "{}", template.name);
+            assert_eq!(AclRules::check_storable(&rules), Ok(()), "{}", template.name);
         }
     }
 
     #[test]
     fn a_name_cannot_add_rules() {
-        let service = Template::find("builtin/service").unwrap();
+        let service = PolicyTemplate::find("builtin/service").unwrap();
         assert!(service.render("a\" { policy = \"read\" } acl = \"write\" #").is_err());
     }
 }

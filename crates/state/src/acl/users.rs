@@ -7,7 +7,9 @@
 
 use std::sync::Arc;
 
-use super::{Access, AccessControl, Bearer, Denied, Permissions, Resource, Rules, UnknownToken};
+use super::{
+    AccessControl, AccessLevel, AclResource, AclRules, PermissionDenied, Permissions, TokenBearer, UnknownToken,
+};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::users::{ROOT, Role, User};
 use crate::state::{Key, State};
@@ -15,11 +17,11 @@ use crate::state::{Key, State};
 /// The ranges of etcd's keys that the roles of a user permit. Rules cannot express them: they have any two ends, they
 /// add up, and writing does not include reading.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Ranges(Vec<Arc<Role>>);
+pub(super) struct PermittedKeyRanges(Vec<Arc<Role>>);
 
-impl Ranges {
+impl PermittedKeyRanges {
     /// Whether the permissions together leave no gap in a range.
-    pub fn cover(&self, range: &KeyRange, wanted: Access) -> bool {
+    pub fn cover(&self, range: &KeyRange, wanted: AccessLevel) -> bool {
         // No key is empty, so etcd's clients begin the range of all keys with a zero byte.
         let mut next = range.from.clone().max("\0".into());
         if range.end == End::Single {
@@ -37,15 +39,17 @@ impl Ranges {
         false
     }
 
-    /// As [`Layers::boundaries`](super::layers::Layers::boundaries).
+    /// As [`RuleLayers::boundaries`](super::layers::Layers::boundaries).
     pub fn boundaries(&self) -> impl Iterator<Item = Vec<u8>> {
         let ranges = self.0.iter().flat_map(|role| &role.permissions).map(|permission| &permission.range);
         ranges.flat_map(|own| [Some(own.from.clone()), key_after(own)]).flatten().map(|key| key.as_bytes().into())
     }
 
-    fn permitted(&self, wanted: Access) -> impl Iterator<Item = &KeyRange> {
+    fn permitted(&self, wanted: AccessLevel) -> impl Iterator<Item = &KeyRange> {
         let permissions = self.0.iter().flat_map(|role| &role.permissions);
-        permissions.filter(move |it| if wanted == Access::Write { it.writes } else { it.reads }).map(|it| &it.range)
+        permissions
+            .filter(move |it| if wanted == AccessLevel::Write { it.writes } else { it.reads })
+            .map(|it| &it.range)
     }
 }
 
@@ -59,20 +63,20 @@ fn key_after(range: &KeyRange) -> Option<Key> {
 
 impl AccessControl {
     pub fn user_permissions(&self, state: &State, user: &User) -> Permissions {
-        let bearer = Bearer::Token(user.id);
+        let bearer = TokenBearer::Token(user.id);
         let mut rules = self.public_rules(state);
         if !user.has_role(ROOT) {
             let roles = user.roles.iter().filter_map(|name| state.users().role(name).cloned());
-            return Permissions::with_ranges(bearer, rules, Ranges(roles.collect()));
+            return Permissions::with_ranges(bearer, rules, PermittedKeyRanges(roles.collect()));
         }
-        rules.join(&Rules::beginning(Resource::EtcdKey, "", Access::Write));
-        rules.join(&Rules::beginning(Resource::Agent, "", Access::Read));
-        rules.join(&Rules::one(Resource::Operator, "", Access::Write));
+        rules.join(&AclRules::beginning(AclResource::EtcdKey, "", AccessLevel::Write));
+        rules.join(&AclRules::beginning(AclResource::Agent, "", AccessLevel::Read));
+        rules.join(&AclRules::one(AclResource::Operator, "", AccessLevel::Write));
         // This permits a backup, which would show the secrets of tokens.
         if !self.is_on_in(state) {
-            rules.join(&Rules::one(Resource::Acl, "", Access::Write));
+            rules.join(&AclRules::one(AclResource::Acl, "", AccessLevel::Write));
         }
-        Permissions::new(bearer, rules, Access::Deny)
+        Permissions::new(bearer, rules, AccessLevel::Deny)
     }
 
     /// The permissions of a client that is no user, after `auth enable`: the rules of its token, with default deny.
@@ -81,15 +85,19 @@ impl AccessControl {
     /// As [`AccessControl::permissions`]. Without access control, every token is unknown.
     pub fn permissions_beside_users(&self, state: &State, secret: &str) -> Result<Permissions, UnknownToken> {
         match secret {
-            _ if self.is_on_in(state) => Ok(self.permissions(state, secret)?.with_default(Access::Deny)),
-            "" => Ok(Permissions::new(Bearer::Anonymous, self.public_rules(state), Access::Deny)),
+            _ if self.is_on_in(state) => Ok(self.permissions(state, secret)?.with_default(AccessLevel::Deny)),
+            "" => Ok(Permissions::new(TokenBearer::Anonymous, self.public_rules(state), AccessLevel::Deny)),
             _ => Err(UnknownToken),
         }
     }
 
     /// As in etcd, `auth enable` alone does not hide the metrics.
-    fn public_rules(&self, state: &State) -> Rules {
-        if self.is_on_in(state) { Rules::default() } else { Rules::beginning(Resource::Agent, "", Access::Read) }
+    fn public_rules(&self, state: &State) -> AclRules {
+        if self.is_on_in(state) {
+            AclRules::default()
+        } else {
+            AclRules::beginning(AclResource::Agent, "", AccessLevel::Read)
+        }
     }
 }
 
@@ -98,10 +106,10 @@ impl AccessControl {
 ///
 /// # Errors
 /// The permission is missing.
-pub fn permit_users(state: &State, permissions: &Permissions, wanted: Access) -> Result<(), Denied> {
+pub fn permit_users(state: &State, permissions: &Permissions, wanted: AccessLevel) -> Result<(), PermissionDenied> {
     match permissions.bearer() {
-        Bearer::Token(id) if state.users().by_id(*id).is_some_and(|(_, user)| user.has_role(ROOT)) => Ok(()),
-        _ => permissions.demand(Resource::Acl, "", wanted),
+        TokenBearer::Token(id) if state.users().by_id(*id).is_some_and(|(_, user)| user.has_role(ROOT)) => Ok(()),
+        _ => permissions.demand(AclResource::Acl, "", wanted),
     }
 }
 
@@ -125,11 +133,11 @@ mod tests {
         #[test]
         fn a_range_is_covered_if_each_of_its_keys_is(granted in vec((range(), any::<bool>()), 0..8), wanted in range()) {
             let role = |(range, reads)| Arc::new(Role { permissions: vec![Permission { range, reads, writes: true }] });
-            let ranges = Ranges(granted.iter().cloned().map(role).collect());
+            let ranges = PermittedKeyRanges(granted.iter().cloned().map(role).collect());
             let keys = KEYS.iter().flat_map(|key| [key.to_string(), format!("{key}\0")]);
             let mut inside = keys.filter(|key| wanted.contains(key.as_bytes()));
             let expected = inside.all(|key| granted.iter().any(|(own, reads)| *reads && own.contains(key.as_bytes())));
-            prop_assert_eq!(ranges.cover(&wanted, Access::Read), expected);
+            prop_assert_eq!(ranges.cover(&wanted, AccessLevel::Read), expected);
         }
     }
 }

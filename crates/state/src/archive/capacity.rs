@@ -7,7 +7,7 @@ use crate::state::refusal::Refusal;
 
 /// The bounds of a restore. The default is what any cluster can restore, given enough quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Capacity {
+pub struct RestoreCapacity {
     /// In the bytes that count against a quota.
     data: u64,
     /// In the bytes of encoded rows.
@@ -16,25 +16,25 @@ pub struct Capacity {
     footprint: u64,
 }
 
-impl Default for Capacity {
-    fn default() -> Capacity {
-        Capacity { data: MAX_ARCHIVE_DATA, parts: MAX_ARCHIVE, footprint: u64::MAX }
+impl Default for RestoreCapacity {
+    fn default() -> RestoreCapacity {
+        RestoreCapacity { data: MAX_ARCHIVE_DATA, parts: MAX_ARCHIVE, footprint: u64::MAX }
     }
 }
 
-impl Capacity {
+impl RestoreCapacity {
     /// What a cluster with this state accepts: twice its quota, because sessions, tokens and replicas can take the data
     /// above it. A cluster that has more data than its quota can restore its own backup, too. The backup must also fit
     /// into the memory of the servers, beside this state.
-    pub fn of(state: &State) -> Capacity {
-        Capacity::with_memory(state, state.server_memory())
+    pub fn of(state: &State) -> RestoreCapacity {
+        RestoreCapacity::with_memory(state, state.server_memory())
     }
 
     /// The same for servers with this much memory.
-    pub fn with_memory(state: &State, memory: Option<u64>) -> Capacity {
+    pub fn with_memory(state: &State, memory: Option<u64>) -> RestoreCapacity {
         let quota = state.storage_quota().unwrap_or(u64::MAX).max(state.stored_bytes());
         let data = quota.saturating_mul(2).saturating_add(RESTORE_MARGIN).min(MAX_ARCHIVE_DATA);
-        Capacity { data, parts: MAX_ARCHIVE, footprint: state.restore_capacity(memory) }
+        RestoreCapacity { data, parts: MAX_ARCHIVE, footprint: state.restore_capacity(memory) }
     }
 
     /// Checks the size of a file, or of what has arrived of it.

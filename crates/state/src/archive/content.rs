@@ -7,8 +7,8 @@ use std::mem;
 
 use bytes::Bytes;
 
-use super::unpacking::{Unpacked, broken, fill};
-use super::{Archive, Capacity, LAYOUT, MAGIC, META, Meta, Own, Purpose};
+use super::unpacking::{UnpackedBackup, broken, fill};
+use super::{BackupArchive, BackupMeta, BackupReadPurpose, LAYOUT, MAGIC, META, Own, RestoreCapacity};
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::state::{self, Loader, STATE_FORMAT, State};
@@ -17,12 +17,12 @@ use crate::state::{self, Loader, STATE_FORMAT, State};
 const FIRST_LINE: usize = MAGIC.len() + 11;
 
 /// Reads the next bytes of the `state.bin` of another program, before its checksum is known.
-pub(crate) type Foreign<'a> = &'a mut dyn FnMut(&[u8]) -> Result<()>;
+pub(crate) type ForeignStateSink<'a> = &'a mut dyn FnMut(&[u8]) -> Result<()>;
 
-pub(super) struct Content {
-    purpose: Purpose,
+pub(super) struct StateFileReader {
+    purpose: BackupReadPurpose,
     /// `None` until the first line is there.
-    format: Option<Format>,
+    format: Option<StateFileFormat>,
     /// What has arrived of the first line, or of a part with its length.
     pending: Vec<u8>,
     size: u64,
@@ -35,15 +35,15 @@ pub(super) struct Content {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Format {
+enum StateFileFormat {
     Ours,
     Foreign,
 }
 
-impl Content {
-    pub fn new(purpose: Purpose) -> Content {
+impl StateFileReader {
+    pub fn new(purpose: BackupReadPurpose) -> StateFileReader {
         let loader = Ok(Box::new(State::loader()));
-        Content {
+        StateFileReader {
             purpose,
             format: None,
             pending: Vec::new(),
@@ -55,12 +55,12 @@ impl Content {
         }
     }
 
-    pub fn capacity(&self) -> Option<Capacity> {
+    pub fn capacity(&self) -> Option<RestoreCapacity> {
         self.purpose.capacity()
     }
 
     /// Takes the next bytes of a file of this size.
-    pub fn feed(&mut self, mut input: &[u8], size: u64, foreign: Foreign<'_>) -> Result<()> {
+    pub fn feed(&mut self, mut input: &[u8], size: u64, foreign: ForeignStateSink<'_>) -> Result<()> {
         if self.format.is_none() {
             if !fill(&mut self.pending, size.min(FIRST_LINE as u64) as usize, &mut input) {
                 return Ok(());
@@ -69,7 +69,7 @@ impl Content {
             let rest = self.begin(&first, size)?;
             self.feed(rest, size, foreign)?;
         }
-        if self.format == Some(Format::Foreign) {
+        if self.format == Some(StateFileFormat::Foreign) {
             return foreign(input);
         }
         while fill(&mut self.pending, 4, &mut input) {
@@ -96,11 +96,11 @@ impl Content {
         self.size = size;
         match line {
             None => {
-                self.format = Some(Format::Foreign);
+                self.format = Some(StateFileFormat::Foreign);
                 self.capacity().unwrap_or_default().check_foreign(size).map(|()| first)
             }
             Some((LAYOUT, rest)) => {
-                self.format = Some(Format::Ours);
+                self.format = Some(StateFileFormat::Ours);
                 self.capacity().map_or(Ok(()), |capacity| capacity.check_parts(size)).map(|()| rest)
             }
             Some((layout, _)) => Err(Error::Request(format!(
@@ -122,12 +122,12 @@ impl Content {
             capacity.check_data(self.dropped + loader.total_bytes())?;
             self.chunks.push(Bytes::copy_from_slice(part));
         }
-        if !matches!(self.purpose, Purpose::Load) {
+        if !matches!(self.purpose, BackupReadPurpose::Load) {
             let footprint = loader.footprint();
             let rows = loader.take_rows();
             self.dropped += rows.total_bytes();
             self.dropped_footprint += footprint - loader.footprint();
-            if let Purpose::Inspect(summary) = &mut self.purpose {
+            if let BackupReadPurpose::Inspect(summary) = &mut self.purpose {
                 summary.add_tables(&rows);
             }
         }
@@ -135,9 +135,9 @@ impl Content {
     }
 
     /// Call it when the checksums are known to be right.
-    pub fn finish(self, meta: Meta) -> Result<Unpacked> {
-        if self.format != Some(Format::Ours) {
-            return Ok(Unpacked::Foreign(meta.into(), self.purpose));
+    pub fn finish(self, meta: BackupMeta) -> Result<UnpackedBackup> {
+        if self.format != Some(StateFileFormat::Ours) {
+            return Ok(UnpackedBackup::Foreign(meta.into(), self.purpose));
         }
         if !self.pending.is_empty() {
             return Err(broken("it ends early"));
@@ -146,7 +146,7 @@ impl Content {
         let state = self.loader.map_err(broken)?.finish().map_err(|_| broken("the digest of its rows is wrong"))?;
         check_meta(&meta, &state, self.size)?;
         let summary = self.purpose.summarize(&state);
-        Ok(Unpacked::Ours(Archive { meta, chunks: self.chunks, state }.into(), summary))
+        Ok(UnpackedBackup::Ours(BackupArchive { meta, chunks: self.chunks, state }.into(), summary))
     }
 }
 
@@ -161,7 +161,7 @@ fn check_format(format: u8) -> Result<()> {
 }
 
 /// Checks the description against the state, because a restore relies on it.
-fn check_meta(meta: &Meta, state: &State, size: u64) -> Result<()> {
+fn check_meta(meta: &BackupMeta, state: &State, size: u64) -> Result<()> {
     let Own { format: _, cluster, revision, epoch } = meta.own;
     if cluster.is_nil() || (revision, epoch, meta.size) != (state.revision(), state.epoch(), size) {
         return Err(broken(format!("{META} does not describe the state")));

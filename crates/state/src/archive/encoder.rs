@@ -6,7 +6,7 @@
 use flate2::{Compress, Compression, Crc, FlushCompress};
 use sha2::{Digest, Sha256};
 
-use super::{BLOCK, LAYOUT, MAGIC, META, Origin, STATE, SUMS, describe};
+use super::{BLOCK, BackupOrigin, LAYOUT, MAGIC, META, STATE, SUMS, describe};
 use crate::codec::hex;
 use crate::error::{Error, Result};
 use crate::limits::{COMPRESSION_SAMPLE, KIB};
@@ -19,22 +19,22 @@ const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 4, 255];
 const EMPTY_BLOCK: [u8; 4] = [0, 0, 0xff, 0xff];
 
 /// The first pass over a state, which computes the sizes.
-pub struct Sizer {
+pub struct BackupSizer {
     state: State,
-    origin: Origin,
+    origin: BackupOrigin,
     parts: Parts,
-    gzip: Gzip,
+    gzip: SegmentedGzip,
     /// The size of `state.bin` so far.
     plain: u64,
     /// The size of the compressed parts so far.
     compressed: u64,
 }
 
-impl Sizer {
-    /// Begins a backup. Its work is done in [`Sizer::step`].
-    pub fn new(state: State, origin: Origin) -> Sizer {
+impl BackupSizer {
+    /// Begins a backup. Its work is done in [`BackupSizer::step`].
+    pub fn new(state: State, origin: BackupOrigin) -> BackupSizer {
         let (parts, plain) = (Parts::new(state.clone()), first_line().len() as u64);
-        Sizer { state, origin, parts, gzip: Gzip::new(), plain, compressed: 0 }
+        BackupSizer { state, origin, parts, gzip: SegmentedGzip::new(), plain, compressed: 0 }
     }
 
     /// Measures the next part. Returns whether there was one.
@@ -49,14 +49,14 @@ impl Sizer {
     ///
     /// # Errors
     /// [`Error::Bug`] if the description cannot be encoded.
-    pub fn finish(mut self) -> Result<Encoder> {
+    pub fn finish(mut self) -> Result<BackupEncoder> {
         while self.step() {}
-        let Sizer { state, origin, plain, compressed, .. } = self;
+        let BackupSizer { state, origin, plain, compressed, .. } = self;
         let meta = serde_json::to_vec(&describe(&state, &origin, plain)).map_err(|e| Error::Bug(e.to_string()))?;
-        let mut encoder = Encoder {
+        let mut encoder = BackupEncoder {
             parts: Parts::new(state),
-            gzip: Gzip::new(),
-            stage: Stage::Head,
+            gzip: SegmentedGzip::new(),
+            stage: BackupEncoderStage::Head,
             meta,
             sum: Sha256::new_with_prefix(first_line()),
             plain,
@@ -69,10 +69,10 @@ impl Sizer {
 }
 
 /// The second pass. It yields the bytes of the file, in pieces of about one part.
-pub struct Encoder {
+pub struct BackupEncoder {
     parts: Parts,
-    gzip: Gzip,
-    stage: Stage,
+    gzip: SegmentedGzip,
+    stage: BackupEncoderStage,
     meta: Vec<u8>,
     /// The checksum of `state.bin` so far.
     sum: Sha256,
@@ -80,13 +80,13 @@ pub struct Encoder {
     size: u64,
 }
 
-enum Stage {
+enum BackupEncoderStage {
     Head,
     Parts,
     Done,
 }
 
-impl Encoder {
+impl BackupEncoder {
     /// The size of the whole file.
     pub fn size(&self) -> u64 {
         self.size
@@ -121,18 +121,18 @@ impl Encoder {
     }
 }
 
-impl Iterator for Encoder {
+impl Iterator for BackupEncoder {
     type Item = Vec<u8>;
 
     fn next(&mut self) -> Option<Vec<u8>> {
         match self.stage {
-            Stage::Head => {
-                self.stage = Stage::Parts;
+            BackupEncoderStage::Head => {
+                self.stage = BackupEncoderStage::Parts;
                 Some(self.head())
             }
-            Stage::Parts => {
+            BackupEncoderStage::Parts => {
                 let Some(part) = self.parts.next() else {
-                    self.stage = Stage::Done;
+                    self.stage = BackupEncoderStage::Done;
                     return Some(self.tail());
                 };
                 self.sum.update(length(&part));
@@ -142,7 +142,7 @@ impl Iterator for Encoder {
                 piece.shrink_to_fit();
                 Some(piece)
             }
-            Stage::Done => None,
+            BackupEncoderStage::Done => None,
         }
     }
 }
@@ -176,14 +176,14 @@ pub(super) fn padding(size: u64) -> &'static [u8] {
 
 /// One stream of deflate, made of independent segments that end at a byte. flate2's own encoder cannot leave a segment
 /// uncompressed.
-struct Gzip {
+struct SegmentedGzip {
     deflate: Compress,
     crc: Crc,
 }
 
-impl Gzip {
-    fn new() -> Gzip {
-        Gzip { deflate: Compress::new(Compression::fast(), false), crc: Crc::new() }
+impl SegmentedGzip {
+    fn new() -> SegmentedGzip {
+        SegmentedGzip { deflate: Compress::new(Compression::fast(), false), crc: Crc::new() }
     }
 
     /// A part after its length.

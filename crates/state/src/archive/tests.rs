@@ -28,9 +28,9 @@ fn state(keys: usize, len: usize) -> State {
     state.backup()
 }
 
-fn origin() -> Origin {
+fn origin() -> BackupOrigin {
     let servers = vec![(Uuid::from_u128(1), "10.0.0.1:8300".into()), (Uuid::from_u128(2), "10.0.0.2:8300".into())];
-    Origin { cluster: Uuid::from_u128(7), index: 42, term: 3, servers }
+    BackupOrigin { cluster: Uuid::from_u128(7), index: 42, term: 3, servers }
 }
 
 fn packed(state: &State) -> Vec<u8> {
@@ -275,14 +275,14 @@ fn what_unpacks_to_too_much_is_refused() {
     assert!(error.to_string().contains("at most 209715 rows"), "{error}");
 }
 
-fn decode(file: &[u8], piece: usize, purpose: Purpose) -> Result<(Archive, Summary)> {
-    let mut unpacker = Unpacker::new(purpose);
+fn decode(file: &[u8], piece: usize, purpose: BackupReadPurpose) -> Result<(BackupArchive, BackupSummary)> {
+    let mut unpacker = BackupUnpacker::new(purpose);
     for mut rest in file.chunks(piece) {
         while !rest.is_empty() {
             rest = &rest[unpacker.feed(rest, &mut |_| Ok(()))?..];
         }
     }
-    let Unpacked::Ours(archive, summary) = unpacker.finish(&mut |_| Ok(()))? else { panic!("it is foreign") };
+    let UnpackedBackup::Ours(archive, summary) = unpacker.finish(&mut |_| Ok(()))? else { panic!("it is foreign") };
     Ok((*archive, summary))
 }
 
@@ -290,12 +290,12 @@ fn apply(state: &mut State, command: Command) {
     state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
 }
 
-fn with_quota(quota: u64) -> Capacity {
+fn with_quota(quota: u64) -> RestoreCapacity {
     let mut state = State::default();
     apply(&mut state, Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT, new: true }));
     let change = ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota: Some(quota) };
     apply(&mut state, Command::Cluster(change));
-    Capacity::of(&state)
+    RestoreCapacity::of(&state)
 }
 
 #[test]
@@ -313,7 +313,7 @@ fn the_size_is_known_before_the_first_byte_and_only_what_shrinks_is_compressed()
             Command::KvSet { key: Key::from(&[b'z', number][..]), value: value.into(), flags: 0, cas: None },
         );
     }
-    let encoder = Sizer::new(state.backup(), origin()).finish().unwrap();
+    let encoder = BackupSizer::new(state.backup(), origin()).finish().unwrap();
     let (size, pieces) = (encoder.size(), Vec::from_iter(encoder));
     assert!(pieces.iter().all(|piece| piece.len() < MIB + KIB));
     let file = pieces.concat();
@@ -328,23 +328,23 @@ fn each_purpose_checks_all_rows_and_keeps_only_what_it_needs() {
     for (state, piece) in [(state(9, 100), 1), (state(25, 100_000), 1_000)] {
         let file = packed(&state);
         let whole = read(&mut &file[..]).unwrap();
-        let verified = decode(&file, piece, Purpose::Verify).unwrap().0;
+        let verified = decode(&file, piece, BackupReadPurpose::Verify).unwrap().0;
         assert_eq!((&verified.meta, verified.chunks.len(), verified.state.stored_bytes()), (&whole.meta, 0, 0));
-        let restored = decode(&file, piece, Purpose::Restore(Capacity::default())).unwrap().0;
+        let restored = decode(&file, piece, BackupReadPurpose::Restore(RestoreCapacity::default())).unwrap().0;
         assert_eq!((&restored.chunks, restored.state.stored_bytes()), (&whole.chunks, 0));
-        let summary = decode(&file, piece, Purpose::Inspect(Summary::with_keys("web/", 2))).unwrap().1;
+        let summary = decode(&file, piece, BackupReadPurpose::Inspect(BackupSummary::with_keys("web/", 2))).unwrap().1;
         assert_eq!(summary.into_shares(), (whole.kinds(), Some(whole.keys("web/", 2))));
     }
     let (meta, content) = files(&state(25, 100_000));
     let first = 20 + u32::from_le_bytes(content[16..20].try_into().unwrap()) as usize;
-    let error = decode(&summed(&meta, &content[..first]), MIB, Purpose::Verify).unwrap_err();
+    let error = decode(&summed(&meta, &content[..first]), MIB, BackupReadPurpose::Verify).unwrap_err();
     assert!(error.to_string().contains("the digest of its rows is wrong"), "{error}");
 }
 
 #[test]
 fn one_step_unpacks_a_bounded_part_of_its_input() {
     let file = packed(&state(10, 4 * ARCHIVE_STEP / 10));
-    let taken = Unpacker::new(Purpose::Verify).feed(&file, &mut |_| Ok(())).unwrap();
+    let taken = BackupUnpacker::new(BackupReadPurpose::Verify).feed(&file, &mut |_| Ok(())).unwrap();
     assert!(taken < file.len() / 2, "{taken} of {}", file.len());
 }
 
@@ -354,7 +354,7 @@ fn the_quota_bounds_a_restore_before_its_rows_are_read() {
         let mut gz = GzEncoder::new(Vec::new(), Compression::fast());
         gz.write_all(&[header(STATE, size).as_bytes(), &b"quorate state 1\n\0\0\x01\0"[..], &[0; 99]].concat())
             .unwrap();
-        decode(&gz.finish().unwrap(), MIB, Purpose::Restore(with_quota(quota))).unwrap_err().to_string()
+        decode(&gz.finish().unwrap(), MIB, BackupReadPurpose::Restore(with_quota(quota))).unwrap_err().to_string()
     };
     assert!(announced(RESTORE_MARGIN + 2_000, 1_000).contains("it ends early"));
     assert!(announced(RESTORE_MARGIN + 2_001, 1_000).contains("Raise the quota"));
@@ -369,7 +369,9 @@ fn small_rows_count_with_their_memory_against_that_of_the_servers() {
     let backup = state(1_000, 1);
     let mut cluster = State::default();
     apply(&mut cluster, Command::Cluster(ClusterChange::Upgrade { version: 10, new: false }));
-    let read = |memory| decode(&packed(&backup), MIB, Purpose::Restore(Capacity::with_memory(&cluster, Some(memory))));
+    let read = |memory| {
+        decode(&packed(&backup), MIB, BackupReadPurpose::Restore(RestoreCapacity::with_memory(&cluster, Some(memory))))
+    };
     assert!(read(2 * backup.footprint()).is_ok());
     assert!(matches!(read(2 * backup.footprint() - 2), Err(Error::TooLarge(_))));
 }
@@ -385,7 +387,8 @@ fn a_backup_can_announce_more_than_8_gib() {
     gz.write_all(&[header.as_bytes(), &b"quorate state 1\n\0\0\x01\0"[..], &[0; 99]].concat()).unwrap();
     let file = gz.finish().unwrap();
     for (memory, expected) in [(16 << 30, "it ends early"), (8 << 30, "limits.memory")] {
-        let error = decode(&file, MIB, Purpose::Restore(Capacity::with_memory(&state, Some(memory)))).unwrap_err();
+        let error = decode(&file, MIB, BackupReadPurpose::Restore(RestoreCapacity::with_memory(&state, Some(memory))))
+            .unwrap_err();
         assert!(error.to_string().contains(expected), "{error}");
     }
 }
@@ -413,7 +416,8 @@ fn it_is_told_what_the_state_is_made_of() {
     let keys = kinds.iter().find(|kind| kind.name == "KVS").unwrap();
     assert_eq!(keys.count, 9);
     assert!(kinds.is_sorted_by(|a, b| a.size >= b.size));
-    let names = |shares: Vec<Share>| shares.into_iter().map(|share| (share.name, share.count)).collect::<Vec<_>>();
+    let names =
+        |shares: Vec<DataKindSize>| shares.into_iter().map(|share| (share.name, share.count)).collect::<Vec<_>>();
     assert_eq!(names(archive.keys("", 1)), [("web".to_string(), 9)]);
     assert_eq!(names(archive.keys("", 2)), [("web/0".to_string(), 3), ("web/1".into(), 3), ("web/2".into(), 3)]);
     assert_eq!(names(archive.keys("web/1", 2)), [("web/1".to_string(), 3)]);

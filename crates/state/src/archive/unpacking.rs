@@ -10,9 +10,9 @@ use std::mem;
 use flate2::write::GzDecoder;
 use sha2::{Digest, Sha256};
 
-use super::content::{Content, Foreign};
+use super::content::{ForeignStateSink, StateFileReader};
 use super::encoder::padding;
-use super::{Archive, BLOCK, META, Meta, Purpose, STATE, SUMS, Summary};
+use super::{BLOCK, BackupArchive, BackupMeta, BackupReadPurpose, BackupSummary, META, STATE, SUMS};
 use crate::codec::hex;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -29,18 +29,18 @@ const TRAILING: &str = "something follows its end";
 /// # Errors
 /// [`Error::Request`] with the cause and the cure, if it is not a complete backup that this program can read.
 /// [`Error::TooLarge`] if no cluster could restore it.
-pub fn read(input: &mut dyn Read) -> Result<Archive> {
-    let mut unpacker = Unpacker::new(Purpose::Load);
+pub fn read(input: &mut dyn Read) -> Result<BackupArchive> {
+    let mut unpacker = BackupUnpacker::new(BackupReadPurpose::Load);
     pump(input, &mut |bytes| unpacker.feed(bytes, &mut |_| Ok(())))?;
     match unpacker.finish(&mut |_| Ok(()))? {
-        Unpacked::Ours(archive, _) => Ok(*archive),
-        Unpacked::Foreign(..) => Err(refused("it is a snapshot of Consul or of another program")),
+        UnpackedBackup::Ours(archive, _) => Ok(*archive),
+        UnpackedBackup::Foreign(..) => Err(refused("it is a snapshot of Consul or of another program")),
     }
 }
 
 /// The description of a backup, from the first bytes of its file. `None` if they have none. No checksum is verified.
-pub fn read_meta(head: &[u8]) -> Option<Meta> {
-    let mut unpacker = Unpacker::new(Purpose::Verify);
+pub fn read_meta(head: &[u8]) -> Option<BackupMeta> {
+    let mut unpacker = BackupUnpacker::new(BackupReadPurpose::Verify);
     // In small pieces, because gzip passes on the output of a write only at the next one.
     for mut piece in head.chunks(32) {
         let fed = pump(&mut piece, &mut |bytes| unpacker.feed(bytes, &mut |_| Ok(())));
@@ -68,36 +68,36 @@ pub(crate) fn pump(input: &mut dyn Read, feed: &mut dyn FnMut(&[u8]) -> Result<u
 }
 
 /// A file whose checksums are right.
-pub(crate) enum Unpacked {
-    Ours(Box<Archive>, Summary),
-    Foreign(Box<Meta>, Purpose),
+pub(crate) enum UnpackedBackup {
+    Ours(Box<BackupArchive>, BackupSummary),
+    Foreign(Box<BackupMeta>, BackupReadPurpose),
 }
 
-pub(crate) struct Unpacker {
+pub(crate) struct BackupUnpacker {
     gzip: GzDecoder<Vec<u8>>,
     /// The bytes that gzip has taken.
     taken: u64,
-    /// The bytes after its end. See [`Unpacker::skip_trailer`].
+    /// The bytes after its end. See [`BackupUnpacker::skip_trailer`].
     trailer: u64,
-    tar: Tar,
+    tar: TarReader,
 }
 
-impl Unpacker {
-    pub fn new(purpose: Purpose) -> Unpacker {
-        let tar = Tar {
-            position: Position::Header,
+impl BackupUnpacker {
+    pub fn new(purpose: BackupReadPurpose) -> BackupUnpacker {
+        let tar = TarReader {
+            position: TarPosition::Header,
             pending: Vec::new(),
             next_size: None,
             meta: None,
             listed: None,
-            content: Content::new(purpose),
+            content: StateFileReader::new(purpose),
             sums: BTreeMap::new(),
         };
-        Unpacker { gzip: GzDecoder::new(Vec::new()), taken: 0, trailer: 0, tar }
+        BackupUnpacker { gzip: GzDecoder::new(Vec::new()), taken: 0, trailer: 0, tar }
     }
 
     /// Takes bytes until they have unpacked to about [`limits::ARCHIVE_STEP`]. Returns how many.
-    pub fn feed(&mut self, input: &[u8], foreign: Foreign<'_>) -> Result<usize> {
+    pub fn feed(&mut self, input: &[u8], foreign: ForeignStateSink<'_>) -> Result<usize> {
         if GZIP_MAGIC.iter().skip(self.taken.min(2) as usize).zip(input).any(|(magic, byte)| magic != byte) {
             return Err(refused("it does not begin as gzip does"));
         }
@@ -117,7 +117,7 @@ impl Unpacker {
     }
 
     /// Call it at the end of the file.
-    pub fn finish(mut self, foreign: Foreign<'_>) -> Result<Unpacked> {
+    pub fn finish(mut self, foreign: ForeignStateSink<'_>) -> Result<UnpackedBackup> {
         if self.taken == 0 {
             return Err(refused("it is empty"));
         }
@@ -127,8 +127,8 @@ impl Unpacker {
         let ended = self.gzip.try_finish();
         self.pass_on(foreign)?;
         match (&self.tar.position, ended) {
-            (Position::End(_), Err(error)) => Err(broken(error)),
-            (Position::End(_) | Position::Header, Ok(())) if self.tar.pending.is_empty() => self.tar.finish(),
+            (TarPosition::End(_), Err(error)) => Err(broken(error)),
+            (TarPosition::End(_) | TarPosition::Header, Ok(())) if self.tar.pending.is_empty() => self.tar.finish(),
             _ => Err(broken("it ends early")),
         }
     }
@@ -143,7 +143,7 @@ impl Unpacker {
     }
 
     /// Gives the tar what gzip has unpacked, and returns its size.
-    fn pass_on(&mut self, foreign: Foreign<'_>) -> Result<usize> {
+    fn pass_on(&mut self, foreign: ForeignStateSink<'_>) -> Result<usize> {
         let plain = self.gzip.get_mut();
         let (mut rest, len) = (&plain[..], plain.len());
         while !rest.is_empty() {
@@ -178,21 +178,21 @@ pub(super) fn fill(buffer: &mut Vec<u8>, len: usize, input: &mut &[u8]) -> bool 
 }
 
 /// The files that were found so far.
-struct Tar {
-    position: Position,
+struct TarReader {
+    position: TarPosition,
     /// What has arrived of a header or of a small file.
     pending: Vec<u8>,
     /// The size of the next file, if [`PAX`] has named it.
     next_size: Option<u64>,
-    meta: Option<Meta>,
+    meta: Option<BackupMeta>,
     /// The lines of `SHA256SUMS`.
     listed: Option<String>,
-    content: Content,
+    content: StateFileReader,
     /// The computed checksums.
     sums: BTreeMap<&'static str, String>,
 }
 
-enum Position {
+enum TarPosition {
     Header,
     File {
         name: &'static str,
@@ -206,17 +206,17 @@ enum Position {
     End(u64),
 }
 
-impl Tar {
+impl TarReader {
     /// Takes bytes up to the next change of the position.
-    fn advance(&mut self, input: &mut &[u8], foreign: Foreign<'_>) -> Result<()> {
+    fn advance(&mut self, input: &mut &[u8], foreign: ForeignStateSink<'_>) -> Result<()> {
         match &mut self.position {
-            Position::Header => {
+            TarPosition::Header => {
                 if fill(&mut self.pending, BLOCK as usize, input) {
                     let block = mem::take(&mut self.pending);
                     self.position = self.begin(&block)?;
                 }
             }
-            Position::File { name, size, left, sum } => {
+            TarPosition::File { name, size, left, sum } => {
                 let bytes = take(input, *left);
                 sum.update(bytes);
                 *left -= bytes.len() as u64;
@@ -228,16 +228,16 @@ impl Tar {
                     let (name, size) = (*name, *size);
                     self.sums.insert(name, hex(&mem::take(sum).finalize()));
                     self.end(name)?;
-                    self.position = Position::Padding(padding(size).len() as u64);
+                    self.position = TarPosition::Padding(padding(size).len() as u64);
                 }
             }
-            Position::Padding(left) => {
+            TarPosition::Padding(left) => {
                 *left -= take(input, *left).len() as u64;
                 if *left == 0 {
-                    self.position = Position::Header;
+                    self.position = TarPosition::Header;
                 }
             }
-            Position::End(followed) => {
+            TarPosition::End(followed) => {
                 let bytes = take(input, u64::MAX);
                 *followed += bytes.len() as u64;
                 if *followed > limits::MAX_ARCHIVE_META || bytes.iter().any(|byte| *byte != 0) {
@@ -249,9 +249,9 @@ impl Tar {
     }
 
     /// Reads a header.
-    fn begin(&mut self, block: &[u8]) -> Result<Position> {
+    fn begin(&mut self, block: &[u8]) -> Result<TarPosition> {
         if block.iter().all(|byte| *byte == 0) {
-            return Ok(Position::End(0));
+            return Ok(TarPosition::End(0));
         }
         let header = tar::Header::from_byte_slice(block);
         let mut expected = header.clone();
@@ -272,7 +272,7 @@ impl Tar {
         if name != STATE && size > limits::MAX_ARCHIVE_META {
             return Err(refused("its description is too long"));
         }
-        Ok(Position::File { name, size, left: size, sum: Sha256::new() })
+        Ok(TarPosition::File { name, size, left: size, sum: Sha256::new() })
     }
 
     /// Reads a small file that has arrived.
@@ -295,7 +295,7 @@ impl Tar {
     }
 
     /// Checks that all files exist and fit together.
-    fn finish(self) -> Result<Unpacked> {
+    fn finish(self) -> Result<UnpackedBackup> {
         let missing = |name| move || refused(&format!("{name} is not in it"));
         let meta = self.meta.ok_or_else(missing(META))?;
         self.sums.get(STATE).ok_or_else(missing(STATE))?;

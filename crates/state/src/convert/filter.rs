@@ -13,27 +13,28 @@ use crate::state::Catalog;
 use crate::state::catalog::{CheckRow, NodeRow, ServiceRow, Status};
 
 /// An instance, and the catalog that has its node and its checks.
-pub struct Instance<const HEALTH: bool> {
+pub struct FilterableInstance<const HEALTH: bool> {
     catalog: Catalog,
     row: Arc<ServiceRow>,
 }
 
 /// An instance as `/v1/health` shows it, and as `/v1/catalog` does.
-pub type HealthInstance = Instance<true>;
-pub type CatalogInstance = Instance<false>;
+pub type HealthInstance = FilterableInstance<true>;
+pub type CatalogInstance = FilterableInstance<false>;
 
 /// Says which instances a filter selects.
 pub fn selector<'a, const HEALTH: bool>(
-    filter: &'a Filter<Instance<HEALTH>>,
+    filter: &'a Filter<FilterableInstance<HEALTH>>,
     catalog: &'a Catalog,
 ) -> impl FnMut(&&Arc<ServiceRow>) -> bool + 'a
 where
-    Instance<HEALTH>: Filterable,
+    FilterableInstance<HEALTH>: Filterable,
 {
-    let mut tested: Option<Instance<HEALTH>> = None;
+    let mut tested: Option<FilterableInstance<HEALTH>> = None;
     move |row| {
         filter.wants_all() || {
-            let tested = tested.get_or_insert_with(|| Instance { catalog: catalog.clone(), row: Arc::clone(row) });
+            let tested =
+                tested.get_or_insert_with(|| FilterableInstance { catalog: catalog.clone(), row: Arc::clone(row) });
             tested.row = Arc::clone(row);
             filter.wants(tested)
         }
@@ -49,8 +50,8 @@ fn converted<R: 'static, T: Filterable>(
     Ok(Box::new(move |row| convert(row).is_some_and(|body| test(&body))))
 }
 
-fn of_node<const HEALTH: bool>(test: RowPredicate<NodeRow>) -> RowPredicate<Instance<HEALTH>> {
-    Box::new(move |Instance { catalog, row }| catalog.node(&row.node_name).is_some_and(|node| test(node)))
+fn of_node<const HEALTH: bool>(test: RowPredicate<NodeRow>) -> RowPredicate<FilterableInstance<HEALTH>> {
+    Box::new(move |FilterableInstance { catalog, row }| catalog.node(&row.node_name).is_some_and(|node| test(node)))
 }
 
 macro_rules! in_place {
@@ -99,13 +100,13 @@ impl Filterable for HealthInstance {
             Some(("Node", rest)) => NodeRow::test(rest, question).map(of_node),
             Some(("Checks", rest @ [_, ..])) => {
                 let test = CheckRow::test(rest, question)?;
-                Ok(Box::new(move |Instance { catalog, row }| {
+                Ok(Box::new(move |FilterableInstance { catalog, row }| {
                     catalog.checks_of(&row.node_name, &row.service.id).any(|check| test(check))
                 }))
             }
             // Only whether there are checks is left to ask, and all of them together can be very large.
             _ => converted(
-                |Instance { catalog, row }| {
+                |FilterableInstance { catalog, row }| {
                     let checks = catalog.checks_of(&row.node_name, &row.service.id).take(1);
                     Some(ServiceEntry { checks: to_api::all(checks, to_api::check), ..ServiceEntry::default() })
                 },
@@ -127,7 +128,7 @@ impl Filterable for CatalogInstance {
             }
             "NodeMeta" => NodeRow::test(&renamed("Meta"), question).map(of_node),
             "Node" | "Address" | "Datacenter" | "TaggedAddresses" => NodeRow::test(path, question).map(of_node),
-            _ => converted(|Instance { catalog, row }| to_api::catalog_service(catalog, row), path, question),
+            _ => converted(|FilterableInstance { catalog, row }| to_api::catalog_service(catalog, row), path, question),
         }
     }
 }

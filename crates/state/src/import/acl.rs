@@ -9,10 +9,10 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use super::fields::{self, Fields};
-use super::record::{Deferred, Record};
-use super::report::Report;
-use crate::acl::{self, Rules};
+use super::fields::{self, FieldNameTree};
+use super::record::{ConsulRecord, DeferredRecords};
+use super::report::ImportReport;
+use crate::acl::{self, AclRules};
 use crate::api::acl as api;
 use crate::api::decode::Unknown;
 use crate::api::login::{self, Extended};
@@ -22,47 +22,52 @@ use crate::state::acl::{
     ANONYMOUS, AuthMethod, Change, Extension, Grants, MANAGEMENT, NodeIdentity, Policy, READ_ONLY, Role,
     ServiceIdentity, Token,
 };
-use crate::state::{Builder, Command};
+use crate::state::{Command, ImportedStateBuilder};
 
 #[derive(Default)]
-pub struct Records {
-    pub policies: Deferred,
-    pub roles: Deferred,
-    pub auth_methods: Deferred,
-    pub binding_rules: Deferred,
-    pub tokens: Deferred,
+pub struct DeferredAclRecords {
+    pub policies: DeferredRecords,
+    pub roles: DeferredRecords,
+    pub auth_methods: DeferredRecords,
+    pub binding_rules: DeferredRecords,
+    pub tokens: DeferredRecords,
     /// Whether the first token was created.
     pub bootstrapped: bool,
 }
 
-struct Import<'a> {
-    builder: &'a mut Builder,
-    report: &'a mut Report,
+struct AclImporter<'a> {
+    builder: &'a mut ImportedStateBuilder,
+    report: &'a mut ImportReport,
     /// The ids of the policies and roles that were left out.
     refused: BTreeSet<String>,
     now: u64,
 }
 
-type Step<'a> = fn(&mut Import<'a>, &Record) -> Result<(), String>;
+type AclImportStep<'a> = fn(&mut AclImporter<'a>, &ConsulRecord) -> Result<(), String>;
 
-impl Records {
-    pub fn import<'a>(self, builder: &'a mut Builder, report: &'a mut Report, now: u64) -> Result<(), String> {
+impl DeferredAclRecords {
+    pub fn import<'a>(
+        self,
+        builder: &'a mut ImportedStateBuilder,
+        report: &'a mut ImportReport,
+        now: u64,
+    ) -> Result<(), String> {
         if [&self.policies, &self.roles, &self.auth_methods, &self.binding_rules, &self.tokens]
             .iter()
             .all(|own| own.is_empty())
         {
             return Ok(());
         }
-        let mut import = Import { builder, report, refused: BTreeSet::new(), now };
+        let mut import = AclImporter { builder, report, refused: BTreeSet::new(), now };
         if let Change::Initialize { policies, .. } = acl::initial_acl(None, now) {
             import.change(Change::Initialize { policies, tokens: Vec::new() })?;
         }
-        let steps: [(&'static str, &Deferred, Fields, Step<'a>); 5] = [
-            ("policies", &self.policies, fields::POLICY, Import::policy),
-            ("roles", &self.roles, fields::ROLE, Import::role),
-            ("auth methods", &self.auth_methods, fields::AUTH_METHOD, Import::auth_method),
-            ("binding rules", &self.binding_rules, fields::BINDING_RULE, Import::binding_rule),
-            ("tokens", &self.tokens, fields::TOKEN, Import::token),
+        let steps: [(&'static str, &DeferredRecords, FieldNameTree, AclImportStep<'a>); 5] = [
+            ("policies", &self.policies, fields::POLICY, AclImporter::policy),
+            ("roles", &self.roles, fields::ROLE, AclImporter::role),
+            ("auth methods", &self.auth_methods, fields::AUTH_METHOD, AclImporter::auth_method),
+            ("binding rules", &self.binding_rules, fields::BINDING_RULE, AclImporter::binding_rule),
+            ("tokens", &self.tokens, fields::TOKEN, AclImporter::token),
         ];
         for (what, records, fields, step) in steps {
             for record in records.iter() {
@@ -90,18 +95,19 @@ impl Records {
     }
 }
 
-impl Import<'_> {
+impl AclImporter<'_> {
     fn change(&mut self, change: Change) -> Result<(), String> {
         self.builder.execute(&Command::Acl(change.into()))
     }
 
-    fn policy(&mut self, record: &Record) -> Result<(), String> {
+    fn policy(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let api::Policy { id, name, description, rules, datacenters, .. } = record.decode()?;
         let id = parse_id(&id)?;
         let built_in = self.builder.state().acl().policy(id).filter(|_| [MANAGEMENT, READ_ONLY].contains(&id));
-        let (new, mut rules) = built_in.map_or((true, Rules::storable(rules)), |row| (false, row.policy.rules.clone()));
-        let (is_storable, meant) = (Rules::check_storable(&rules).is_ok(), Rules::of_consul(&rules).ok());
-        let is_same = is_storable && meant.as_ref().is_some_and(|meant| *meant == Rules::of_stored(&rules));
+        let (new, mut rules) =
+            built_in.map_or((true, AclRules::storable(rules)), |row| (false, row.policy.rules.clone()));
+        let (is_storable, meant) = (AclRules::check_storable(&rules).is_ok(), AclRules::of_consul(&rules).ok());
+        let is_same = is_storable && meant.as_ref().is_some_and(|meant| *meant == AclRules::of_stored(&rules));
         let rewritten = || meant.map(|meant| meant.to_text()).filter(|text| text.len() <= MAX_POLICY);
         let warning = (!is_same).then(rewritten).map(|rewritten| match rewritten {
             Some(text) => {
@@ -118,13 +124,13 @@ impl Import<'_> {
         Ok(())
     }
 
-    fn role(&mut self, record: &Record) -> Result<(), String> {
+    fn role(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let (links, extension) = self.links(record)?;
         let role = Role { name: record.text("Name"), description: record.text("Description"), grants: links };
         self.change(Change::SetRole { id: parse_id(&record.text("ID"))?, new: true, role }.extended(extension))
     }
 
-    fn auth_method(&mut self, record: &Record) -> Result<(), String> {
+    fn auth_method(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let method = AuthMethod::from(record.decode::<login::AuthMethod>()?);
         if !["jwt", "kubernetes", "oidc"].contains(&&*method.kind) {
             let sentence = "auth methods refuse new logins: quorate has the types jwt, kubernetes and oidc";
@@ -133,12 +139,12 @@ impl Import<'_> {
         self.change(Change::SetAuthMethod(method))
     }
 
-    fn binding_rule(&mut self, record: &Record) -> Result<(), String> {
+    fn binding_rule(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let rule: login::BindingRule = record.decode()?;
         self.change(Change::SetBindingRule { id: parse_id(&rule.id)?, new: true, rule: rule.into() })
     }
 
-    fn token(&mut self, record: &Record) -> Result<(), String> {
+    fn token(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let secret = record.text("SecretID");
         let accessor = match &*record.text("AccessorID") {
             "" => derived_id("token", &secret),
@@ -169,8 +175,8 @@ impl Import<'_> {
 
     /// Makes a policy of the rules that a token has itself.
     fn legacy_policy(&mut self, accessor: Uuid, rules: &str) -> Result<Uuid, String> {
-        let rules = Rules::of_consul(&Rules::storable(rules.into()))?.of_legacy_token().to_text();
-        Rules::check_storable(&rules)?;
+        let rules = AclRules::of_consul(&AclRules::storable(rules.into()))?.of_legacy_token().to_text();
+        AclRules::check_storable(&rules)?;
         let (id, name) = (derived_id("policy", &accessor.to_string()), format!("legacy-{accessor}"));
         let policy = Policy { name: name.clone(), rules, ..Policy::default() };
         self.change(Change::SetPolicy { id, new: true, policy })?;
@@ -179,7 +185,7 @@ impl Import<'_> {
     }
 
     /// The links of a token or a role, without those to what was deleted.
-    fn links(&self, record: &Record) -> Result<(Grants, Extension), String> {
+    fn links(&self, record: &ConsulRecord) -> Result<(Grants, Extension), String> {
         let Extended { base, extension } =
             Extended::<api::Role>::decode(record.json(), Unknown::Ignored).map_err(|error| error.to_string())?;
         let roles: Vec<api::Link> = record.part("Roles").map_or(Ok(Vec::new()), |roles| roles.decode())?;

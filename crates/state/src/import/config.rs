@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use serde_json::{Map, Value};
 
 use super::fields::{INTENTION, INTENTIONS};
-use super::record::Record;
-use super::report::Report;
+use super::record::ConsulRecord;
+use super::report::ImportReport;
 use crate::api::config_entry::{
     ConfigEntry, Invalid, Requirement, SERVICE_INTENTIONS, SERVICE_RESOLVER, SERVICE_ROUTER, SERVICE_SPLITTER,
     check_kind,
@@ -17,13 +17,13 @@ use crate::api::config_entry::{
 use crate::api::decode::says_nothing;
 use crate::api::intention::{ANY, DENY, Source};
 use crate::api::time::date;
-use crate::state::Builder;
+use crate::state::ImportedStateBuilder;
 
 const DENIED: &str = "intentions deny, because quorate cannot enforce their rules";
 const REPLACED: &str = "intentions replace one with the same names and a lower precedence";
 
 #[derive(Default)]
-pub struct Entries {
+pub struct ImportedConfigEntries {
     /// Without their intentions.
     entries: BTreeMap<(String, String), ConfigEntry>,
     /// By destination.
@@ -34,17 +34,18 @@ pub struct Entries {
     pub values: u64,
 }
 
-impl Entries {
+impl ImportedConfigEntries {
     /// An intention of Consul before 1.9.
-    pub fn intention(&mut self, record: &Record, report: &mut Report) {
+    pub fn intention(&mut self, record: &ConsulRecord, report: &mut ImportReport) {
         let names = ["SourceName", "ID", "Meta", "CreatedAt", "UpdatedAt"];
         self.add_source(&record.text("DestinationName"), record, names, false, report);
     }
 
-    pub fn entry(&mut self, record: &Record, report: &mut Report) -> Result<(), String> {
+    pub fn entry(&mut self, record: &ConsulRecord, report: &mut ImportReport) -> Result<(), String> {
         let mut content = record.content();
-        let kind = String::from_utf8_lossy(Record::read(&mut content)?.content()).into_owned();
-        let entry = Record::read(&mut content)?.part("Entry").ok_or("a config entry has no content")?.unwrapped()?;
+        let kind = String::from_utf8_lossy(ConsulRecord::read(&mut content)?.content()).into_owned();
+        let entry =
+            ConsulRecord::read(&mut content)?.part("Entry").ok_or("a config entry has no content")?.unwrapped()?;
         let name = entry.text("Name");
         let mut fields = without_empty(entry.json());
         fields.insert("Kind".into(), kind.clone().into());
@@ -75,10 +76,10 @@ impl Entries {
     fn add_source(
         &mut self,
         destination: &str,
-        record: &Record,
+        record: &ConsulRecord,
         names: [&str; 5],
         needs_jwt: bool,
-        report: &mut Report,
+        report: &mut ImportReport,
     ) {
         let [name, id, meta, created, updated] = names;
         let label = || format!("{} => {destination}", record.text(name));
@@ -131,7 +132,7 @@ impl Entries {
         report.record("intentions", (record, &INTENTION), &label, added);
     }
 
-    pub fn import(self, builder: &mut Builder, report: &mut Report) -> Result<(), String> {
+    pub fn import(self, builder: &mut ImportedStateBuilder, report: &mut ImportReport) -> Result<(), String> {
         let (mut intentions, others): (BTreeMap<_, _>, BTreeMap<_, _>) =
             self.entries.into_iter().partition(|((kind, _), _)| kind == SERVICE_INTENTIONS);
         import_entries(&Vec::from_iter(others.into_values()), builder, report);
@@ -167,7 +168,7 @@ fn read_supported(kind: &str, mut fields: Map<String, Value>) -> Result<(ConfigE
 }
 
 /// An entry with an unmet requirement would make later writes of other entries fail.
-fn import_entries(entries: &[ConfigEntry], builder: &mut Builder, report: &mut Report) {
+fn import_entries(entries: &[ConfigEntry], builder: &mut ImportedStateBuilder, report: &mut ImportReport) {
     let mut outcomes = Vec::from_iter(entries.iter().map(|entry| builder.config_entry(entry)));
     // The entries that need a subset of each service.
     let mut dependents: BTreeMap<String, Vec<usize>> = BTreeMap::new();
@@ -207,8 +208,8 @@ fn import_entries(entries: &[ConfigEntry], builder: &mut Builder, report: &mut R
 fn import_intentions(
     mut entry: ConfigEntry,
     mut sources: Vec<Source>,
-    builder: &mut Builder,
-    report: &mut Report,
+    builder: &mut ImportedStateBuilder,
+    report: &mut ImportReport,
 ) -> Result<(), String> {
     let name = entry.name.clone();
     let has_permissions = |source: &Source| !source.permissions.is_empty();

@@ -3,61 +3,68 @@
 
 use rmpv::Value;
 
-use super::record::Record;
-use super::report::Report;
+use super::record::ConsulRecord;
+use super::report::ImportReport;
 
 /// The names of the fields of an object, and the fields of the objects in it.
-pub struct Fields(&'static str, &'static [(&'static str, Fields)]);
+pub struct FieldNameTree(&'static str, &'static [(&'static str, FieldNameTree)]);
 
 /// Consul's bookkeeping.
 const EVERYWHERE: [&str; 3] = ["CreateIndex", "ModifyIndex", "Hash"];
 
-pub const KEY: Fields = Fields("Key Value Flags LockIndex Session", &[]);
-pub const NODE: Fields = Fields("Node ID Address Datacenter TaggedAddresses NodeMeta SkipNodeUpdate", &[]);
-pub const SERVICE: Fields = Fields(
+pub const KEY: FieldNameTree = FieldNameTree("Key Value Flags LockIndex Session", &[]);
+pub const NODE: FieldNameTree =
+    FieldNameTree("Node ID Address Datacenter TaggedAddresses NodeMeta SkipNodeUpdate", &[]);
+pub const SERVICE: FieldNameTree = FieldNameTree(
     "Service ID Kind Tags Address TaggedAddresses Meta Port Ports SocketPath Weights EnableTagOverride Locality \
      LocallyRegisteredAsSidecar",
-    &[("Connect", Fields("Native", &[])), ("Proxy", PROXY)],
+    &[("Connect", FieldNameTree("Native", &[])), ("Proxy", PROXY)],
 );
-const PROXY: Fields = Fields(
+const PROXY: FieldNameTree = FieldNameTree(
     "DestinationServiceName DestinationServiceID LocalServiceAddress LocalServicePort LocalServiceSocketPath Mode \
      TransparentProxy Config Upstreams MeshGateway Expose AccessLogs EnvoyExtensions",
     &[],
 );
-pub const CHECK: Fields = Fields(
+pub const CHECK: FieldNameTree = FieldNameTree(
     "Node CheckID Name Status Notes Output ServiceID ServiceName ServiceTags Type Interval Timeout Definition",
     &[],
 );
-pub const AUTOPILOT: Fields =
-    Fields("CleanupDeadServers LastContactThreshold MaxTrailingLogs MinQuorum ServerStabilizationTime", &[]);
-pub const QUERY: Fields = Fields(
+pub const AUTOPILOT: FieldNameTree =
+    FieldNameTree("CleanupDeadServers LastContactThreshold MaxTrailingLogs MinQuorum ServerStabilizationTime", &[]);
+pub const QUERY: FieldNameTree = FieldNameTree(
     "ID Name Session Token",
     &[
-        ("Template", Fields("Type Regexp RemoveEmptyTags", &[])),
-        ("Service", Fields("Service Failover OnlyPassing IgnoreCheckIDs Near Tags NodeMeta ServiceMeta Connect", &[])),
-        ("DNS", Fields("TTL", &[])),
+        ("Template", FieldNameTree("Type Regexp RemoveEmptyTags", &[])),
+        (
+            "Service",
+            FieldNameTree("Service Failover OnlyPassing IgnoreCheckIDs Near Tags NodeMeta ServiceMeta Connect", &[]),
+        ),
+        ("DNS", FieldNameTree("TTL", &[])),
     ],
 );
-pub const POLICY: Fields = Fields("ID Name Description Rules Datacenters", &[]);
-pub const ROLE: Fields = Fields("ID Name Description Policies ServiceIdentities NodeIdentities TemplatedPolicies", &[]);
-pub const TOKEN: Fields = Fields(
+pub const POLICY: FieldNameTree = FieldNameTree("ID Name Description Rules Datacenters", &[]);
+pub const ROLE: FieldNameTree =
+    FieldNameTree("ID Name Description Policies ServiceIdentities NodeIdentities TemplatedPolicies", &[]);
+pub const TOKEN: FieldNameTree = FieldNameTree(
     "AccessorID SecretID Description Policies Roles ServiceIdentities NodeIdentities TemplatedPolicies Type Rules Local \
      AuthMethod CreateTime ExpirationTime ExpirationTTL",
     &[],
 );
-pub const AUTH_METHOD: Fields = Fields("Name Type DisplayName Description MaxTokenTTL TokenLocality Config", &[]);
-pub const BINDING_RULE: Fields = Fields("ID Description AuthMethod Selector BindType BindName BindVars", &[]);
-pub const INTENTIONS: Fields = Fields("Kind Name Meta Sources JWT", &[]);
+pub const AUTH_METHOD: FieldNameTree =
+    FieldNameTree("Name Type DisplayName Description MaxTokenTTL TokenLocality Config", &[]);
+pub const BINDING_RULE: FieldNameTree =
+    FieldNameTree("ID Description AuthMethod Selector BindType BindName BindVars", &[]);
+pub const INTENTIONS: FieldNameTree = FieldNameTree("Kind Name Meta Sources JWT", &[]);
 /// In a config entry, or as a record of Consul before 1.9.
-pub const INTENTION: Fields = Fields(
+pub const INTENTION: FieldNameTree = FieldNameTree(
     "Name Namespace Partition Action Permissions Precedence Type Description LegacyID LegacyMeta LegacyCreateTime \
      LegacyUpdateTime ID SourceNS SourceName SourceType DestinationNS DestinationName Meta CreatedAt UpdatedAt",
     &[],
 );
 
-impl Fields {
+impl FieldNameTree {
     /// Notes the fields that an imported record loses. `what` is its kind, in the plural.
-    pub fn report(&self, record: &Record, what: &str, name: &dyn Fn() -> String, report: &mut Report) {
+    pub fn report(&self, record: &ConsulRecord, what: &str, name: &dyn Fn() -> String, report: &mut ImportReport) {
         self.lost(record.value(), "", &mut |path| report.note(&format!("{what} lose the field {path}"), Some(name)));
     }
 

@@ -5,7 +5,7 @@
 use crate::limits::{IMPORT_RECORD, IMPORT_VALUES};
 
 /// The progress through one value, whose bytes can arrive in pieces.
-pub struct Framing {
+pub struct MsgpackFraming {
     /// Where the next nested value begins.
     offset: u64,
     /// The values that were announced, and have not begun.
@@ -14,13 +14,13 @@ pub struct Framing {
     values: u64,
 }
 
-impl Default for Framing {
-    fn default() -> Framing {
-        Framing { offset: 0, open: 1, values: 1 }
+impl Default for MsgpackFraming {
+    fn default() -> MsgpackFraming {
+        MsgpackFraming { offset: 0, open: 1, values: 1 }
     }
 }
 
-impl Framing {
+impl MsgpackFraming {
     /// The length of the value at the beginning of `bytes`, or `None` if it is not complete. The next call goes on with
     /// the same bytes and more.
     pub fn length(&mut self, bytes: &[u8]) -> Result<Option<usize>, String> {
@@ -78,7 +78,7 @@ mod tests {
                 let bytes = [&[marker][..], &length, &[0xa1, b'x'].repeat(1100)].concat();
                 let mut rest = &bytes[..];
                 let expected = rmpv::decode::read_value(&mut rest).ok().map(|_| bytes.len() - rest.len());
-                let mut framing = Framing::default();
+                let mut framing = MsgpackFraming::default();
                 let found = (0..=bytes.len()).find_map(|len| Some((len, framing.length(&bytes[..len]).ok()??)));
                 assert_eq!(found, expected.map(|len| (len, len)), "{marker:#x} {length:?}");
             }

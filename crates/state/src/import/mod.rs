@@ -4,7 +4,7 @@
 //! the catalog go into the state as they come. Access control and prepared queries wait for the end, because they refer
 //! to later records. All of it passes the rules of the state, as a write would. `fields.rs` finds what a record loses.
 //!
-//! This module reads no clock. Start with [`Decoder`].
+//! This module reads no clock. Start with [`BackupDecoder`].
 
 mod acl;
 mod config;
@@ -21,12 +21,15 @@ use std::time::Duration;
 use sha2::{Digest, Sha256};
 use uuid::Uuid;
 
-use self::framing::Framing;
-use self::record::{Deferred, Record};
+use self::framing::MsgpackFraming;
+use self::record::{ConsulRecord, DeferredRecords};
 use crate::api::duration::GoDuration;
 use crate::api::query::Query;
 use crate::api::register::Registration;
-use crate::archive::{self, Archive, Capacity, Meta, Own, Purpose, Summary, Unpacked, Unpacker};
+use crate::archive::{
+    self, BackupArchive, BackupMeta, BackupReadPurpose, BackupSummary, BackupUnpacker, Own, RestoreCapacity,
+    UnpackedBackup,
+};
 use crate::codec::hex;
 use crate::convert::to_state;
 use crate::error::{Error, Result};
@@ -34,10 +37,10 @@ use crate::limits::{IMPORT_CONFIG_VALUES, MAX_CHECK_OUTPUT, MAX_LOCK_DELAY, MAX_
 use crate::prepared_query;
 use crate::state::catalog::{Check, Node, Status};
 use crate::state::session::Behavior;
-use crate::state::{self, AutopilotConfig, Builder, Command, Key, Session, State};
+use crate::state::{self, AutopilotConfig, Command, ImportedStateBuilder, Key, Session, State};
 
 pub use self::record::default_port;
-pub use self::report::{Note, Report};
+pub use self::report::{ImportNote, ImportReport};
 
 /// Reads a backup of quorate, or a snapshot of Consul with its report. `now` is in milliseconds since 1970, and decides
 /// which tokens have expired.
@@ -45,43 +48,44 @@ pub use self::report::{Note, Report};
 /// # Errors
 /// [`Error::Request`] with the cause and the cure, if it is neither or is damaged.
 /// [`Error::TooLarge`] if no cluster could restore it.
-pub fn read(input: &mut dyn Read, now: u64) -> Result<(Archive, Option<Report>)> {
-    let mut decoder = Decoder::new(Purpose::Load);
+pub fn read(input: &mut dyn Read, now: u64) -> Result<(BackupArchive, Option<ImportReport>)> {
+    let mut decoder = BackupDecoder::new(BackupReadPurpose::Load);
     archive::pump(input, &mut |bytes| decoder.feed(bytes))?;
-    decoder.finish(now).map(|Decoded { archive, report, .. }| (archive, report))
+    decoder.finish(now).map(|DecodedBackup { archive, report, .. }| (archive, report))
 }
 
 /// [`read`] in bounded steps, for a file that arrives in pieces. After an error it is of no use.
 ///
-/// A backup of quorate takes only the memory that its [`Purpose`] needs. A snapshot of Consul is built as a whole state.
-pub struct Decoder {
-    unpacker: Unpacker,
-    foreign: Foreign,
+/// A backup of quorate takes only the memory that its [`BackupReadPurpose`] needs. A snapshot of Consul is built as a
+/// whole state.
+pub struct BackupDecoder {
+    unpacker: BackupUnpacker,
+    foreign: ForeignStateFile,
 }
 
 /// A file that was read and checked.
 #[derive(Debug)]
-pub struct Decoded {
-    /// With as much of the content as the [`Purpose`] says.
-    pub archive: Archive,
-    /// Empty but for [`Purpose::Inspect`].
-    pub summary: Summary,
+pub struct DecodedBackup {
+    /// With as much of the content as the [`BackupReadPurpose`] says.
+    pub archive: BackupArchive,
+    /// Empty but for [`BackupReadPurpose::Inspect`].
+    pub summary: BackupSummary,
     /// Only for a snapshot of Consul.
-    pub report: Option<Report>,
+    pub report: Option<ImportReport>,
 }
 
-impl Decoder {
+impl BackupDecoder {
     /// Begins a file.
-    pub fn new(purpose: Purpose) -> Decoder {
-        let foreign = Foreign { capacity: purpose.capacity().unwrap_or_default(), import: Ok(Box::default()) };
-        Decoder { unpacker: Unpacker::new(purpose), foreign }
+    pub fn new(purpose: BackupReadPurpose) -> BackupDecoder {
+        let foreign = ForeignStateFile { capacity: purpose.capacity().unwrap_or_default(), import: Ok(Box::default()) };
+        BackupDecoder { unpacker: BackupUnpacker::new(purpose), foreign }
     }
 
     /// Takes the next bytes of the file, at least one, and returns how many. It stops when they have unpacked to about
     /// a megabyte.
     ///
     /// # Errors
-    /// As [`read`]. [`Error::TooLarge`] as soon as the file exceeds its [`Capacity`].
+    /// As [`read`]. [`Error::TooLarge`] as soon as the file exceeds its [`RestoreCapacity`].
     pub fn feed(&mut self, input: &[u8]) -> Result<usize> {
         self.unpacker.feed(input, &mut |content| self.foreign.feed(content))
     }
@@ -89,14 +93,17 @@ impl Decoder {
     /// Checks that the file is complete. `now` is as for [`read`].
     ///
     /// # Errors
-    /// As [`Decoder::feed`].
-    pub fn finish(mut self, now: u64) -> Result<Decoded> {
+    /// As [`BackupDecoder::feed`].
+    pub fn finish(mut self, now: u64) -> Result<DecodedBackup> {
         let (mut meta, purpose) = match self.unpacker.finish(&mut |content| self.foreign.feed(content))? {
-            Unpacked::Ours(archive, summary) => return Ok(Decoded { archive: *archive, summary, report: None }),
-            Unpacked::Foreign(meta, purpose) => (*meta, purpose),
+            UnpackedBackup::Ours(archive, summary) => {
+                return Ok(DecodedBackup { archive: *archive, summary, report: None });
+            }
+            UnpackedBackup::Foreign(meta, purpose) => (*meta, purpose),
         };
-        let Foreign { capacity, import } = self.foreign;
-        let (state, report) = import.and_then(|import| import.finish(&mut meta, now)).map_err(Refusal::into_error)?;
+        let ForeignStateFile { capacity, import } = self.foreign;
+        let (state, report) =
+            import.and_then(|import| import.finish(&mut meta, now)).map_err(ImportRefusal::into_error)?;
         capacity.check_data(state.stored_bytes())?;
         let mut chunks = Vec::new();
         if purpose.capacity().is_some() {
@@ -104,42 +111,46 @@ impl Decoder {
             capacity.check_parts(chunks.iter().map(|chunk| chunk.len() as u64).sum())?;
         }
         let summary = purpose.summarize(&state);
-        Ok(Decoded { archive: Archive { meta, chunks, state }, summary, report: Some(report) })
+        Ok(DecodedBackup { archive: BackupArchive { meta, chunks, state }, summary, report: Some(report) })
     }
 }
 
 /// The `state.bin` of another program.
-struct Foreign {
-    capacity: Capacity,
+struct ForeignStateFile {
+    capacity: RestoreCapacity,
     /// An error is kept until the checksums are known, because damage is its likelier cause.
-    import: Result<Box<Import>, Refusal>,
+    import: Result<Box<ConsulSnapshotImporter>, ImportRefusal>,
 }
 
 /// Why nothing is imported.
 #[derive(Debug)]
-enum Refusal {
+enum ImportRefusal {
     /// It does not begin as a snapshot of Consul does.
     Unknown(String),
     Content(String),
 }
 
-impl Refusal {
+impl ImportRefusal {
     fn into_error(self) -> Error {
         Error::Request(match self {
-            Refusal::Unknown(reason) => format!(
+            ImportRefusal::Unknown(reason) => format!(
                 "this is neither a backup of quorate nor a snapshot of Consul: {reason}. Give a file that `snapshot save` \
                  wrote"
             ),
-            Refusal::Content(reason) => format!("this snapshot of Consul cannot be imported: {reason}"),
+            ImportRefusal::Content(reason) => format!("this snapshot of Consul cannot be imported: {reason}"),
         })
     }
 }
 
-impl Foreign {
+impl ForeignStateFile {
     fn feed(&mut self, content: &[u8]) -> Result<()> {
         let Ok(import) = &mut self.import else { return Ok(()) };
         if let Err(reason) = import.feed(content) {
-            self.import = Err(if import.index.is_some() { Refusal::Content(reason) } else { Refusal::Unknown(reason) });
+            self.import = Err(if import.index.is_some() {
+                ImportRefusal::Content(reason)
+            } else {
+                ImportRefusal::Unknown(reason)
+            });
             return Ok(());
         }
         if import.config.values > IMPORT_CONFIG_VALUES {
@@ -156,7 +167,7 @@ impl Foreign {
 }
 
 /// Registers a critical check in the place of one that is refused.
-fn substitute(node: String, refused: &Record, reason: &str) -> Command {
+fn substitute(node: String, refused: &ConsulRecord, reason: &str) -> Command {
     let check = Check {
         id: format!("not-imported:{}", &hex(&Sha256::digest(refused.bytes("CheckID")))[..16]),
         name: "A check that was not imported".into(),
@@ -170,22 +181,22 @@ fn substitute(node: String, refused: &Record, reason: &str) -> Command {
 }
 
 #[derive(Default)]
-struct Import {
-    builder: Builder,
-    report: Report,
+struct ConsulSnapshotImporter {
+    builder: ImportedStateBuilder,
+    report: ImportReport,
     /// What has arrived of the next record.
     pending: Vec<u8>,
-    framing: Framing,
+    framing: MsgpackFraming,
     /// The highest index of the header, once that is read.
     index: Option<u64>,
-    acl: acl::Records,
-    queries: Deferred,
-    config: config::Entries,
+    acl: acl::DeferredAclRecords,
+    queries: DeferredRecords,
+    config: config::ImportedConfigEntries,
     /// The bytes of the records that are not in the state yet.
     deferred: u64,
 }
 
-impl Import {
+impl ConsulSnapshotImporter {
     /// Takes the next bytes, and the records that they complete.
     fn feed(&mut self, content: &[u8]) -> Result<(), String> {
         let mut pending = std::mem::take(&mut self.pending);
@@ -198,11 +209,11 @@ impl Import {
             match kind.first() {
                 Some(kind) => self.take(*kind, &value[..len])?,
                 None => {
-                    let index = Record::read(&mut &value[..len])?.get("LastIndex").and_then(rmpv::Value::as_u64);
+                    let index = ConsulRecord::read(&mut &value[..len])?.get("LastIndex").and_then(rmpv::Value::as_u64);
                     self.index = Some(index.ok_or("it does not begin with LastIndex")?);
                 }
             }
-            (self.framing, rest) = (Framing::default(), &value[len..]);
+            (self.framing, rest) = (MsgpackFraming::default(), &value[len..]);
         }
         pending.drain(..pending.len() - rest.len());
         self.pending = pending;
@@ -211,7 +222,7 @@ impl Import {
 
     /// `kind` is the type of the record.
     fn take(&mut self, kind: u8, encoded: &[u8]) -> Result<(), String> {
-        let record = Record::read(&mut &*encoded)?;
+        let record = ConsulRecord::read(&mut &*encoded)?;
         if matches!(kind, 7 | 12 | 17 | 19 | 22 | 23 | 25 | 27) {
             self.deferred += encoded.len() as u64;
         }
@@ -245,7 +256,7 @@ impl Import {
         Ok(())
     }
 
-    fn key(&mut self, record: Record) {
+    fn key(&mut self, record: ConsulRecord) {
         let (key, flags) = (Key::from(record.bytes("Key")), record.number("Flags"));
         let lock = (record.number("LockIndex"), Uuid::try_parse_ascii(record.bytes("Session")).ok());
         let added = self.builder.key(key.clone(), bytes::Bytes::copy_from_slice(record.bytes("Value")), flags, lock);
@@ -253,7 +264,7 @@ impl Import {
     }
 
     /// An unreadable one is an error, because its locks would be free too early.
-    fn session(&mut self, record: &Record) -> Result<(), String> {
+    fn session(&mut self, record: &ConsulRecord) -> Result<(), String> {
         let id = Uuid::try_parse_ascii(record.bytes("ID")).map_err(|_| "a session has no id")?;
         let ttl = match &*record.text("TTL") {
             "" => Duration::ZERO,
@@ -272,7 +283,7 @@ impl Import {
     }
 
     /// A node, or a service or a check on it.
-    fn registration(&mut self, record: &Record) {
+    fn registration(&mut self, record: &ConsulRecord) {
         let (node, service, mut check) = (record.text("Node"), record.part("Service"), record.part("Check"));
         let port = service.as_ref().and_then(|service| default_port(&service.json()));
         // Without its failing check, a service would look healthy.
@@ -284,7 +295,7 @@ impl Import {
             (_, Some(check)) => ("checks", format!("{node}/{}", check.text("CheckID")), (check, &fields::CHECK)),
             _ => ("nodes", node, (record, &fields::NODE)),
         };
-        let register = |builder: &mut Builder| {
+        let register = |builder: &mut ImportedStateBuilder| {
             if !record.bytes("PeerName").is_empty() {
                 return Err("they belong to a peer".into());
             }
@@ -322,7 +333,7 @@ impl Import {
         self.report.record(what, own, name, registered);
     }
 
-    fn autopilot(&mut self, record: &Record) {
+    fn autopilot(&mut self, record: &ConsulRecord) {
         let config = AutopilotConfig {
             cleanup_dead_servers: record.get("CleanupDeadServers").and_then(rmpv::Value::as_bool).unwrap_or(false),
             last_contact_threshold: Duration::from_nanos(record.number("LastContactThreshold")),
@@ -334,8 +345,8 @@ impl Import {
         self.report.record("settings of autopilot", (record, &fields::AUTOPILOT), &String::new, set);
     }
 
-    fn query(&mut self, record: &Record) {
-        let store = |builder: &mut Builder| {
+    fn query(&mut self, record: &ConsulRecord) {
+        let store = |builder: &mut ImportedStateBuilder| {
             let id = Uuid::try_parse_ascii(record.bytes("ID")).map_err(|_| "they have no id")?;
             if !record.bytes("Session").is_empty() {
                 return Err("they end with their sessions".into());
@@ -346,12 +357,12 @@ impl Import {
         self.report.record("prepared queries", (record, &fields::QUERY), &|| record.label(), store(&mut self.builder));
     }
 
-    fn finish(self, meta: &mut Meta, now: u64) -> Result<(State, Report), Refusal> {
-        let refusal = if self.index.is_some() { Refusal::Content } else { Refusal::Unknown };
+    fn finish(self, meta: &mut BackupMeta, now: u64) -> Result<(State, ImportReport), ImportRefusal> {
+        let refusal = if self.index.is_some() { ImportRefusal::Content } else { ImportRefusal::Unknown };
         self.complete(meta, now).map_err(refusal)
     }
 
-    fn complete(mut self, meta: &mut Meta, now: u64) -> Result<(State, Report), String> {
+    fn complete(mut self, meta: &mut BackupMeta, now: u64) -> Result<(State, ImportReport), String> {
         let index = self.index.filter(|_| self.pending.is_empty()).ok_or("a record ends early")?.max(meta.index);
         if index >= MAX_REVISION / 2 {
             return Err(format!("its index {index} is too high"));

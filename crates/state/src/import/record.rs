@@ -4,7 +4,7 @@ use rmpv::Value;
 use serde::de::DeserializeOwned;
 use serde_json::Value as Json;
 
-use super::framing::Framing;
+use super::framing::MsgpackFraming;
 use crate::api::decode::{self, Unknown};
 use crate::api::duration::GoDuration;
 use crate::limits::IMPORT_DEPTH;
@@ -12,13 +12,13 @@ use crate::limits::IMPORT_DEPTH;
 /// The seconds from the year 1 to 1970.
 const UNIX_EPOCH: u64 = 62_135_596_800;
 
-pub struct Record(Value);
+pub struct ConsulRecord(Value);
 
 /// Records that wait for the end of the snapshot. They stay encoded, which takes far less memory.
 #[derive(Default)]
-pub struct Deferred(Vec<u8>);
+pub struct DeferredRecords(Vec<u8>);
 
-impl Deferred {
+impl DeferredRecords {
     pub fn push(&mut self, record: &[u8]) {
         self.0.extend_from_slice(record);
     }
@@ -27,23 +27,23 @@ impl Deferred {
         self.0.is_empty()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = Result<Record, String>> {
+    pub fn iter(&self) -> impl Iterator<Item = Result<ConsulRecord, String>> {
         let mut rest = &self.0[..];
-        std::iter::from_fn(move || (!rest.is_empty()).then(|| Record::read(&mut rest)))
+        std::iter::from_fn(move || (!rest.is_empty()).then(|| ConsulRecord::read(&mut rest)))
     }
 }
 
-impl Record {
-    pub fn read(input: &mut &[u8]) -> Result<Record, String> {
-        Framing::default().length(input)?.ok_or("a record ends early")?;
+impl ConsulRecord {
+    pub fn read(input: &mut &[u8]) -> Result<ConsulRecord, String> {
+        MsgpackFraming::default().length(input)?.ok_or("a record ends early")?;
         let value = rmpv::decode::read_value_with_max_depth(input, IMPORT_DEPTH);
-        value.map(Record).map_err(|error| format!("a record cannot be read: {error}"))
+        value.map(ConsulRecord).map_err(|error| format!("a record cannot be read: {error}"))
     }
 
     /// The value inside a text, if this is one. Consul encodes some values twice.
-    pub fn unwrapped(self) -> Result<Record, String> {
+    pub fn unwrapped(self) -> Result<ConsulRecord, String> {
         match self.0.as_slice() {
-            Some(mut bytes) => Record::read(&mut bytes),
+            Some(mut bytes) => ConsulRecord::read(&mut bytes),
             None => Ok(self),
         }
     }
@@ -68,8 +68,8 @@ impl Record {
     }
 
     /// The elements of a list.
-    pub fn list(&self, field: &str) -> impl Iterator<Item = Record> + use<'_> {
-        self.get(field).and_then(Value::as_array).into_iter().flatten().cloned().map(Record)
+    pub fn list(&self, field: &str) -> impl Iterator<Item = ConsulRecord> + use<'_> {
+        self.get(field).and_then(Value::as_array).into_iter().flatten().cloned().map(ConsulRecord)
     }
 
     pub fn get(&self, field: &str) -> Option<&Value> {
@@ -77,8 +77,8 @@ impl Record {
         (!value.is_nil()).then_some(value)
     }
 
-    pub fn part(&self, field: &str) -> Option<Record> {
-        self.get(field).cloned().map(Record)
+    pub fn part(&self, field: &str) -> Option<ConsulRecord> {
+        self.get(field).cloned().map(ConsulRecord)
     }
 
     pub fn bytes(&self, field: &str) -> &[u8] {

@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use super::fields::Fields;
-use super::record::Record;
+use super::fields::FieldNameTree;
+use super::record::ConsulRecord;
 use crate::api::duration::GoDuration;
 use crate::limits::{IMPORT_EXAMPLES, IMPORT_NOTES, MAX_NAME};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Report {
+pub struct ImportReport {
     /// The number of records of each kind.
     pub imported: BTreeMap<&'static str, u64>,
     /// By a sentence that follows the count.
-    pub notes: BTreeMap<String, Note>,
+    pub notes: BTreeMap<String, ImportNote>,
     /// For how long a restore delays all locks, unless an operator sets another time.
     #[serde(skip)]
     pub lock_delay: Duration,
@@ -25,22 +25,22 @@ pub struct Report {
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
-pub struct Note {
+pub struct ImportNote {
     pub count: u64,
     /// The names of the first few.
     pub examples: Vec<String>,
 }
 
 /// Returns the name of a record.
-type Name<'a> = &'a dyn Fn() -> String;
+type RecordNameFn<'a> = &'a dyn Fn() -> String;
 
-impl Report {
-    /// [`Report::count`], and the fields that an imported record loses.
+impl ImportReport {
+    /// [`ImportReport::count`], and the fields that an imported record loses.
     pub(super) fn record(
         &mut self,
         what: &'static str,
-        (record, fields): (&Record, &Fields),
-        name: Name<'_>,
+        (record, fields): (&ConsulRecord, &FieldNameTree),
+        name: RecordNameFn<'_>,
         outcome: Result<(), String>,
     ) {
         if outcome.is_ok() {
@@ -49,7 +49,7 @@ impl Report {
         self.count(what, name, outcome);
     }
 
-    pub(super) fn count(&mut self, what: &'static str, name: Name<'_>, outcome: Result<(), String>) {
+    pub(super) fn count(&mut self, what: &'static str, name: RecordNameFn<'_>, outcome: Result<(), String>) {
         match outcome {
             Ok(()) => *self.imported.entry(what).or_default() += 1,
             Err(reason) => self.note(&format!("{what} not imported: {reason}"), Some(name)),
@@ -71,14 +71,14 @@ fn printable(text: &str) -> String {
     text.chars().take(MAX_NAME).map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
 
-impl fmt::Display for Report {
+impl fmt::Display for ImportReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "This is a snapshot of Consul. It is imported with:")?;
         self.imported.iter().try_for_each(|(what, count)| writeln!(f, "{count:>9} {what}"))?;
         if !self.notes.is_empty() {
             writeln!(f, "Left out or changed:")?;
         }
-        for (sentence, Note { count, examples }) in &self.notes {
+        for (sentence, ImportNote { count, examples }) in &self.notes {
             let more = if *count > examples.len() as u64 { ", …" } else { "" };
             match examples.is_empty() {
                 true => writeln!(f, "{count:>9} {sentence}")?,

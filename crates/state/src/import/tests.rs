@@ -6,7 +6,7 @@ use rmpv::Value;
 use serde_json::json;
 
 use super::*;
-use crate::acl::{Access, AccessControl, Resource};
+use crate::acl::{AccessControl, AccessLevel, AclResource};
 use crate::codec::hex;
 use crate::state::restore::Stage;
 use crate::state::{Entry, LogTime, Reply, State};
@@ -65,7 +65,7 @@ fn apply(state: &mut State, time: u64, command: Command) -> std::result::Result<
 }
 
 /// The state of a new cluster after the restore.
-fn restored(records: &[(u8, serde_json::Value)]) -> (State, Report) {
+fn restored(records: &[(u8, serde_json::Value)]) -> (State, ImportReport) {
     let (archive, report) = read(&mut &packed(&content(records))[..], NOW).unwrap();
     let (mut state, seal) = (State::default(), Stage::Seal { parts: archive.chunks.len() as u32 });
     let parts = (0..).zip(archive.chunks).map(|(number, rows)| Stage::Part { number, rows });
@@ -124,13 +124,13 @@ fn tokens_keep_their_secrets_and_never_gain_rights() {
         (25, json!({"ID": id(40), "AuthMethod": "ci", "BindType": "role", "BindName": "dns"})),
         (27, json!({"Name": "ci", "Type": "jwt", "MaxTokenTTL": 0, "Config": {"JWKSURL": "http://a"}})),
     ]);
-    let control = AccessControl::new(Access::Deny, false, "dc1");
+    let control = AccessControl::new(AccessLevel::Deny, false, "dc1");
     let access = |secret, resource| {
         control.permissions(&state, secret).ok().map(|permissions| permissions.access(resource, "shop/a"))
     };
-    let found = ["writer", "expired", "legacy", "limited", ""].map(|secret| access(secret, Resource::Key));
-    assert_eq!(found, [Some(Access::Write), None, Some(Access::Read), None, Some(Access::Deny)]);
-    assert_eq!(access("login", Resource::Query), Some(Access::Read));
+    let found = ["writer", "expired", "legacy", "limited", ""].map(|secret| access(secret, AclResource::Key));
+    assert_eq!(found, [Some(AccessLevel::Write), None, Some(AccessLevel::Read), None, Some(AccessLevel::Deny)]);
+    assert_eq!(access("login", AclResource::Query), Some(AccessLevel::Read));
     assert_eq!(state.acl().binding_rules_of(Some("ci")).count(), 1);
     assert_eq!(report.notes["tokens not imported: they have expired"].examples, [id(2)]);
     assert!(state.bootstrapped() > 0);
@@ -145,7 +145,7 @@ fn entry(kind: &str, fields: serde_json::Value) -> (u8, serde_json::Value) {
 }
 
 /// The examples of the note that begins like this.
-fn noted<'a>(report: &'a Report, beginning: &str) -> Vec<&'a str> {
+fn noted<'a>(report: &'a ImportReport, beginning: &str) -> Vec<&'a str> {
     let notes = report.notes.iter().filter(|(sentence, _)| sentence.starts_with(beginning));
     notes.flat_map(|(_, note)| note.examples.iter().map(String::as_str)).collect()
 }
@@ -184,11 +184,11 @@ fn rules_with_trailing_commas_or_escapes_keep_their_grants() {
             (17, json!({"AccessorID": id(2), "SecretID": "linked", "Policies": [{"ID": id(1)}]})),
             (17, json!({"AccessorID": id(3), "SecretID": "legacy", "Rules": rules})),
         ]);
-        let control = AccessControl::new(Access::Deny, false, "dc1");
+        let control = AccessControl::new(AccessLevel::Deny, false, "dc1");
         let access = |secret| {
-            control.permissions(&state, secret).ok().map(|permissions| permissions.access(Resource::Key, "web"))
+            control.permissions(&state, secret).ok().map(|permissions| permissions.access(AclResource::Key, "web"))
         };
-        assert_eq!(["linked", "legacy"].map(access), [Some(Access::Read); 2], "{rules}");
+        assert_eq!(["linked", "legacy"].map(access), [Some(AccessLevel::Read); 2], "{rules}");
         assert!(noted(&report, "policies ").is_empty(), "{rules}");
     }
 }
@@ -199,8 +199,8 @@ fn rules_mean_what_they_meant_in_consul_however_they_are_spelled() {
         let mut token = json!({"AccessorID": id(2), "SecretID": "t"});
         token[field] = if field == "Rules" { rules.into() } else { json!([{"ID": id(1)}]) };
         let (state, _) = restored(&[(19, json!({"ID": id(1), "Name": "p", "Rules": rules})), (17, token)]);
-        let permissions = AccessControl::new(Access::Deny, false, "dc1").permissions(&state, "t").unwrap();
-        [(Resource::Key, "a"), (Resource::Key, "s/x"), (Resource::Acl, ""), (Resource::Intention, "web")]
+        let permissions = AccessControl::new(AccessLevel::Deny, false, "dc1").permissions(&state, "t").unwrap();
+        [(AclResource::Key, "a"), (AclResource::Key, "s/x"), (AclResource::Acl, ""), (AclResource::Intention, "web")]
             .map(|(resource, name)| permissions.access(resource, name).name())
             .join(" ")
     };
@@ -396,11 +396,11 @@ fn records_count_against_the_capacity_while_they_arrive() {
         apply(&mut state, 0, Command::Cluster(state::ClusterChange::Upgrade { version: 8, new: true })).unwrap();
         let change = state::ClusterChange::Configure { enforce_agent_tokens: None, lock_delay: None, quota };
         apply(&mut state, 0, Command::Cluster(change)).unwrap();
-        Capacity::of(&state)
+        RestoreCapacity::of(&state)
     };
     // Keys go into the state at once, and tokens wait.
     for kind in [2, 17] {
-        let mut foreign = Foreign { capacity, import: Ok(Box::default()) };
+        let mut foreign = ForeignStateFile { capacity, import: Ok(Box::default()) };
         foreign.feed(&content(&[])).unwrap();
         let refused = (0..100).find_map(|number| {
             let fields = [("Key", Value::from(number.to_string())), ("Value", Value::Binary(vec![0; 4_000_000]))];
@@ -418,9 +418,9 @@ fn records_count_against_the_capacity_while_they_arrive() {
 
 #[test]
 fn the_values_of_config_entries_are_bounded() {
-    let mut import = Box::<Import>::default();
+    let mut import = Box::<ConsulSnapshotImporter>::default();
     import.config.values = IMPORT_CONFIG_VALUES - 1_000;
-    let mut foreign = Foreign { capacity: Capacity::default(), import: Ok(import) };
+    let mut foreign = ForeignStateFile { capacity: RestoreCapacity::default(), import: Ok(import) };
     let intention = |permissions| (12, json!({"SourceName": "a", "DestinationName": "b", "Permissions": permissions}));
     let (small, large) = (content(&[intention(vec![1; 900])]), content(&[intention(vec![1; 100])]));
     foreign.feed(&small).unwrap();
@@ -432,7 +432,7 @@ fn the_values_of_config_entries_are_bounded() {
 fn a_snapshot_that_arrives_byte_by_byte_gives_the_same_backup() {
     let policy = json!({"ID": id(1), "Name": "p", "Rules": ""});
     let file = packed(&content(&[(2, json!({"Key": "a", "Value": "one"})), (19, policy), (2, json!({"Key": "b"}))]));
-    let mut foreign = Foreign { capacity: Capacity::default(), import: Ok(Box::default()) };
+    let mut foreign = ForeignStateFile { capacity: RestoreCapacity::default(), import: Ok(Box::default()) };
     let (whole, report) = read(&mut &file[..], NOW).unwrap();
     let mut tar = tar::Archive::new(flate2::read::GzDecoder::new(&file[..]));
     let mut plain = Vec::new();

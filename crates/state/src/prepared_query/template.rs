@@ -29,7 +29,7 @@ pub fn is(template: &Template) -> Result<bool, String> {
 /// # Errors
 /// The regular expression or one of the texts is invalid.
 pub fn filled(template: &Query, name: &str) -> Result<Query, String> {
-    let parts = Parts {
+    let parts = TemplateVariables {
         full: name,
         prefix: &template.name,
         suffix: name.strip_prefix(&*template.name).unwrap_or(name),
@@ -62,14 +62,14 @@ fn groups<'a>(text: &str, name: &'a str) -> Result<Option<Captures<'a>>, String>
 }
 
 /// The values for `${…}`.
-struct Parts<'a> {
+struct TemplateVariables<'a> {
     full: &'a str,
     prefix: &'a str,
     suffix: &'a str,
     groups: Option<Captures<'a>>,
 }
 
-impl<'a> Parts<'a> {
+impl<'a> TemplateVariables<'a> {
     /// Fills in all texts in a value. `place` is its path, for errors.
     fn fill(&self, value: &mut Value, place: &str) -> Result<(), String> {
         match value {

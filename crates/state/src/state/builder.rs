@@ -11,18 +11,18 @@ use super::tables::TABLES;
 use super::{Command, Holder, Key, KvRow, Session, SessionRow, State, Subject};
 use crate::limits::MAX_VALUE_CEILING;
 
-pub(crate) struct Builder(State);
+pub(crate) struct ImportedStateBuilder(State);
 
-impl Default for Builder {
+impl Default for ImportedStateBuilder {
     fn default() -> Self {
         let mut state = State::default();
         state.upgrade(IMPORTED_FORMAT, true);
         state.cluster.iter_mut().for_each(|cluster| cluster.quota = 0);
-        Builder(state)
+        ImportedStateBuilder(state)
     }
 }
 
-impl Builder {
+impl ImportedStateBuilder {
     /// Executes a command with all its rules.
     pub fn execute(&mut self, command: &Command) -> Result<(), String> {
         self.0.execute(0, command, &mut Vec::new()).reply.map(drop).map_err(|refusal| refusal.to_string())

@@ -96,7 +96,7 @@ use subject::Indexes;
 pub use acl::Acl;
 pub use authority::{Authority, AuthorityChange, AuthorityRow, RetiredRoot, Root, RootRow, Rotation};
 pub use autopilot::{Autopilot, AutopilotConfig, AutopilotRow};
-pub(crate) use builder::Builder;
+pub(crate) use builder::ImportedStateBuilder;
 pub use capacity::QUOTA_EXCEEDED;
 pub use catalog::Catalog;
 pub use cluster::ClusterChange;

@@ -13,7 +13,7 @@ use quorate_api::api::cluster::{ClusterStatus, WithAgreement};
 use quorate_api::api::restore::{RestoreLockDelay, RevivedToken};
 use quorate_cluster::rpc::supersedes;
 use quorate_cluster::store::restore::is_own_backup;
-use quorate_state::archive::{Archive, Capacity, Purpose};
+use quorate_state::archive::{BackupArchive, BackupReadPurpose, RestoreCapacity};
 use quorate_state::state::acl::ANONYMOUS;
 use quorate_state::state::enrollment::view::EnrollmentView;
 use quorate_state::state::fork::BackupPosition;
@@ -135,9 +135,10 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
         Some(_) => None,
         None => Some(Box::pin(download(cx, &client, http.datacenter.as_deref())).await?),
     };
-    let capacity = cluster.as_ref().map_or_else(Capacity::default, |cluster| Capacity::of(&cluster.state));
+    let capacity =
+        cluster.as_ref().map_or_else(RestoreCapacity::default, |cluster| RestoreCapacity::of(&cluster.state));
     let (is_pipe, mut size) = (input.reader.size().is_none(), 0);
-    let checked = Box::pin(input.check(cx, Purpose::Restore(capacity), |piece| {
+    let checked = Box::pin(input.check(cx, BackupReadPurpose::Restore(capacity), |piece| {
         size += piece.len() as u64;
         capacity.check_file(size)
     }));
@@ -206,9 +207,9 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
 }
 
 /// The data of the cluster.
-async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Box<Archive>> {
+async fn download(cx: &Context, client: &Http, datacenter: Option<&str>) -> anyhow::Result<Box<BackupArchive>> {
     let mut download = Box::pin(client.snapshot_download(false, datacenter)).await?;
-    let mut decoder = AsyncBackupDecoder::new(&cx.world, Purpose::Load);
+    let mut decoder = AsyncBackupDecoder::new(&cx.world, BackupReadPurpose::Load);
     while let Some(piece) = download.next().await? {
         decoder.feed(piece).await?;
     }
@@ -233,8 +234,8 @@ fn time_in_name(path: &Path, revision: u64) -> Option<u64> {
     unix_millis(&format!("{year}-{month}-{day_and_hour}:{}:{}", time.get(11..13)?, time.get(13..)?))
 }
 
-fn origin(cluster: Option<&Archive>, backup: &Archive) -> Origin {
-    let first = |archive: &Archive| archive.state.first_cluster().unwrap_or(archive.meta.own.cluster);
+fn origin(cluster: Option<&BackupArchive>, backup: &BackupArchive) -> Origin {
+    let first = |archive: &BackupArchive| archive.state.first_cluster().unwrap_or(archive.meta.own.cluster);
     match cluster {
         Some(cluster) if cluster.meta.own.cluster == backup.meta.own.cluster => Origin::Same,
         Some(cluster) if first(cluster) == first(backup) => Origin::Related,
@@ -280,9 +281,14 @@ fn untouched_tokens(now: &State, backup: &State) -> BTreeSet<Uuid> {
     all
 }
 
-fn kinds(cluster: Option<&Archive>, now: &State, backup: &Archive, untouched: &BTreeSet<Uuid>) -> Vec<Kind> {
+fn kinds(
+    cluster: Option<&BackupArchive>,
+    now: &State,
+    backup: &BackupArchive,
+    untouched: &BTreeSet<Uuid>,
+) -> Vec<Kind> {
     let mut all = BTreeMap::<String, Kind>::new();
-    for share in cluster.map(Archive::kinds).unwrap_or_default() {
+    for share in cluster.map(BackupArchive::kinds).unwrap_or_default() {
         all.entry(share.name).or_default().now = share.count;
     }
     for share in backup.kinds() {

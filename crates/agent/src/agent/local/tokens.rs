@@ -1,7 +1,7 @@
 //! Chooses the token with which an item is synced, as Consul does.
 
 use super::{Item, Local, OwnCheck, Source};
-use crate::acl::Purpose;
+use crate::acl::AgentTokenPurpose;
 use crate::secret::Secret;
 use crate::tokens::Tokens;
 
@@ -9,17 +9,17 @@ use crate::tokens::Tokens;
 #[derive(Debug, Clone)]
 pub(in crate::agent) struct Credential {
     token: Secret,
-    fallback: Purpose,
+    fallback: AgentTokenPurpose,
 }
 
 impl Credential {
     /// For the node itself, and for deregistrations.
-    pub const AGENT: Credential = Credential { token: Secret(String::new()), fallback: Purpose::Agent };
+    pub const AGENT: Credential = Credential { token: Secret(String::new()), fallback: AgentTokenPurpose::Agent };
 
     pub(super) fn new(token: &str, source: Source) -> Credential {
         let fallback = match source {
-            Source::Program => Purpose::Default,
-            Source::Configuration => Purpose::Registration,
+            Source::Program => AgentTokenPurpose::Default,
+            Source::Configuration => AgentTokenPurpose::Registration,
         };
         Credential { token: Secret(token.into()), fallback }
     }
@@ -31,16 +31,16 @@ impl Credential {
     /// What the operator can do if the token is denied.
     pub fn cure(&self, tokens: &Tokens) -> &'static str {
         match self.fallback {
-            Purpose::Agent if tokens.is_issued(&self.resolve(tokens)) => {
+            AgentTokenPurpose::Agent if tokens.is_issued(&self.resolve(tokens)) => {
                 "if `quorate join-token hosts` lacks this host, restart it with a new join token"
             }
-            Purpose::Agent => {
+            AgentTokenPurpose::Agent => {
                 "give the agent a token with the identity of its node: acl.tokens.agent, or `quorate acl set-agent-token agent`"
             }
-            Purpose::Registration if self.token.0.is_empty() => {
+            AgentTokenPurpose::Registration if self.token.0.is_empty() => {
                 "set `token` in the definition, or acl.tokens.config_file_service_registration, to a token with the right"
             }
-            Purpose::Registration => "set `token` in the definition to a token with the right",
+            AgentTokenPurpose::Registration => "set `token` in the definition to a token with the right",
             _ => "register it again with a token that has the right",
         }
     }

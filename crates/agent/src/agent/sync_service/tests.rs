@@ -1,7 +1,7 @@
 //! The pure parts: which commands are taken, and how a node is cut into pages.
 
 use super::*;
-use crate::acl::{Access, Bearer, Filtered, Permissions, Rules};
+use crate::acl::{AccessLevel, AclRules, FilteredByAclFlag, Permissions, TokenBearer};
 use crate::state::Registration;
 use crate::state::catalog::{Check, CheckRow, Node, NodeRow, Service, ServiceRow, Weights};
 
@@ -95,8 +95,10 @@ fn pages_have_each_row_that_the_token_may_read_once() {
         (r#"node "n" { policy = "read" } service "a" { policy = "read" }"#, (1, 1, 3), true),
         (r#"service_prefix "" { policy = "read" }"#, (0, 0, 0), true),
     ] {
-        let (permissions, filtered) =
-            (Permissions::new(Bearer::Anonymous, Rules::parse(rules).unwrap(), Access::Deny), Filtered::default());
+        let (permissions, filtered) = (
+            Permissions::new(TokenBearer::Anonymous, AclRules::parse(rules).unwrap(), AccessLevel::Deny),
+            FilteredByAclFlag::default(),
+        );
         let authorizer = Authorizer::new(permissions, filtered.clone());
         let (read, pages) = read_pages(&catalog, &authorizer, 1);
         let counts = read.counts();

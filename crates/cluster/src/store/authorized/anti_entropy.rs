@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use twox_hash::XxHash3_128;
 
 use super::{AccessError, AuthorizedStore, Caller, Writer};
-use crate::acl::{self, Access, Authorizer, Bearer, Denied, Permissions, Resource, Rules};
+use crate::acl::{self, AccessLevel, AclResource, AclRules, Authorizer, PermissionDenied, Permissions, TokenBearer};
 use crate::coordinate::Coordinate;
 use crate::error::Error;
 use crate::limits;
@@ -79,7 +79,7 @@ impl AuthorizedStore {
             self.wait_for_token(caller).await?;
             let authorize = |state: &State, authorizer: &Authorizer| {
                 let permit = |permissions: &Permissions| {
-                    acl::permit_on_node(state.catalog(), permissions, Resource::Node, &node)
+                    acl::permit_on_node(state.catalog(), permissions, AclResource::Node, &node)
                 };
                 self.warn_if_exempt(caller, state, &permit);
                 permit(authorizer.permissions()).map_err(AccessError::from)
@@ -92,7 +92,7 @@ impl AuthorizedStore {
     /// Warns if an agent may read this node only because it is exempt. Agents read their own nodes, and those that
     /// their alias checks follow.
     pub fn warn_if_read_is_exempt(&self, caller: &Caller, node: &str) {
-        let authorize = |permissions: &Permissions| permissions.demand(Resource::Node, node, Access::Read);
+        let authorize = |permissions: &Permissions| permissions.demand(AclResource::Node, node, AccessLevel::Read);
         self.0.store.here(|state| self.warn_if_exempt(caller, state, &authorize));
     }
 
@@ -102,7 +102,12 @@ impl AuthorizedStore {
     }
 
     /// Warns if a request is allowed only because it is exempt.
-    fn warn_if_exempt(&self, caller: &Caller, state: &State, authorize: &dyn Fn(&Permissions) -> Result<(), Denied>) {
+    fn warn_if_exempt(
+        &self,
+        caller: &Caller,
+        state: &State,
+        authorize: &dyn Fn(&Permissions) -> Result<(), PermissionDenied>,
+    ) {
         if !self.0.access.is_on() || !self.is_exempt(caller, state) {
             return;
         }
@@ -148,10 +153,10 @@ impl AuthorizedStore {
 
 /// The permissions of a sync whose token does not count.
 pub(super) fn exempt_permissions(agent: &str) -> Permissions {
-    let mut rules = Rules::beginning(Resource::Node, "", Access::Read);
-    rules.join(&Rules::one(Resource::Node, agent, Access::Write));
-    rules.join(&Rules::beginning(Resource::Service, "", Access::Write));
-    Permissions::new(Bearer::Agent(agent.into()), rules, Access::Deny)
+    let mut rules = AclRules::beginning(AclResource::Node, "", AccessLevel::Read);
+    rules.join(&AclRules::one(AclResource::Node, agent, AccessLevel::Write));
+    rules.join(&AclRules::beginning(AclResource::Service, "", AccessLevel::Write));
+    Permissions::new(TokenBearer::Agent(agent.into()), rules, AccessLevel::Deny)
 }
 
 /// If a sync only updates checks that the catalog has, or brings back a service that has left with its node, this returns
@@ -189,7 +194,7 @@ fn check_may_return(catalog: &Catalog, node: &str, check: &Check, service: &str)
 /// without.
 fn narrowed(state: &State, permissions: &Permissions, agent: &str, command: &Command) -> Option<Command> {
     let (catalog, mut command) = (state.catalog(), command.clone());
-    if permissions.allows(Resource::Node, agent, Access::Write) {
+    if permissions.allows(AclResource::Node, agent, AccessLevel::Write) {
         return Some(command);
     }
     match &mut command {

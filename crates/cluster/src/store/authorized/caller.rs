@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::DenialReporter;
-use crate::acl::{Filtered, Permission};
+use crate::acl::{CommandAuthorization, FilteredByAclFlag};
 use crate::budget::Host;
 use crate::secret::Secret;
 use crate::state::{Fence, State};
@@ -20,9 +20,9 @@ pub struct Caller {
     is_agent: bool,
     pub(super) may_be_user: bool,
     pub(super) common_name: Option<Arc<str>>,
-    pub(super) needs: &'static [Permission],
+    pub(super) needs: &'static [CommandAuthorization],
     pub(super) confirm: Confirm,
-    filtered: Filtered,
+    filtered: FilteredByAclFlag,
     fence: Option<Arc<Fence>>,
 }
 
@@ -41,7 +41,7 @@ pub enum Confirm {
 impl Caller {
     /// A client of this agent in this datacenter. An empty token is the anonymous one.
     pub fn client(token: Secret, address: Option<IpAddr>, agent: Arc<str>, datacenter: Arc<str>) -> Caller {
-        let (confirm, filtered) = (Confirm::Always, Filtered::default());
+        let (confirm, filtered) = (Confirm::Always, FilteredByAclFlag::default());
         Caller {
             token,
             address,
@@ -65,7 +65,7 @@ impl Caller {
 
     /// Checks these permissions again in every state that the request sees, because a read can be served from a newer
     /// state than the one that admitted it.
-    pub fn needing(self, needs: &'static [Permission]) -> Caller {
+    pub fn needing(self, needs: &'static [CommandAuthorization]) -> Caller {
         Caller { needs, ..self }
     }
 
@@ -131,7 +131,7 @@ impl Caller {
     }
 
     /// Set when something is left out of the response because the caller may not see it.
-    pub fn filtered(&self) -> &Filtered {
+    pub fn filtered(&self) -> &FilteredByAclFlag {
         &self.filtered
     }
 }

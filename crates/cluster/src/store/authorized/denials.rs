@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::Caller;
-use crate::acl::{Bearer, Denied};
+use crate::acl::{PermissionDenied, TokenBearer};
 use crate::world::{ProblemKind, World};
 
 /// Reports the refusals of one caller. It can outlive the request, because it has no token.
@@ -29,7 +29,7 @@ impl DenialReporter {
     }
 
     /// Call it once a protocol has refused an operation for this reason.
-    pub fn missing_permission(&self, world: &World, operation: &str, denied: &Denied) {
+    pub fn missing_permission(&self, world: &World, operation: &str, denied: &PermissionDenied) {
         self.report(world, denied.bearer(), operation, format_args!("it lacks the right {}", denied.missing()));
     }
 
@@ -37,16 +37,20 @@ impl DenialReporter {
         world.problems().report(ProblemKind::UnknownToken, self.client(), format_args!("refused {operation}"));
     }
 
-    pub(in crate::store) fn report(&self, world: &World, bearer: &Bearer, operation: &str, reason: impl Display) {
+    pub(in crate::store) fn report(&self, world: &World, bearer: &TokenBearer, operation: &str, reason: impl Display) {
         let (kind, subject) = match (&self.user, bearer) {
             (Some(name), _) => (ProblemKind::PermissionDenied, format!("user {name:?}")),
             // `acl.down_policy` has refused it, and no permission would help.
-            (_, Bearer::Token(accessor)) if accessor.is_nil() => return,
-            (_, Bearer::Token(accessor)) => (ProblemKind::PermissionDenied, format!("token with accessor {accessor}")),
-            (_, Bearer::Recovery(agent)) => (ProblemKind::PermissionDenied, format!("recovery token of agent {agent}")),
-            (_, Bearer::Agent(agent)) => (ProblemKind::PermissionDenied, format!("agent {agent}")),
+            (_, TokenBearer::Token(accessor)) if accessor.is_nil() => return,
+            (_, TokenBearer::Token(accessor)) => {
+                (ProblemKind::PermissionDenied, format!("token with accessor {accessor}"))
+            }
+            (_, TokenBearer::Recovery(agent)) => {
+                (ProblemKind::PermissionDenied, format!("recovery token of agent {agent}"))
+            }
+            (_, TokenBearer::Agent(agent)) => (ProblemKind::PermissionDenied, format!("agent {agent}")),
             // Strangers have a kind of their own, so that they cannot displace the holders of tokens.
-            (_, Bearer::Anonymous) => (ProblemKind::AnonymousDenied, self.client()),
+            (_, TokenBearer::Anonymous) => (ProblemKind::AnonymousDenied, self.client()),
         };
         world.problems().report(kind, subject, format_args!("refused {operation} from {}: {reason}", self.client()));
     }

@@ -29,7 +29,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 
 use super::{Consistency, ReadOptions, Store};
-use crate::acl::{AccessControl, Authorizer, Denied, Permissions, UnknownToken};
+use crate::acl::{AccessControl, Authorizer, PermissionDenied, Permissions, UnknownToken};
 use crate::budget::Client;
 use crate::error::Error;
 use crate::limits;
@@ -51,7 +51,7 @@ pub(super) use write::attempts_exhausted;
 pub enum AccessError {
     /// The caller lacks a permission. Nothing was done.
     #[error(transparent)]
-    Denied(#[from] Denied),
+    Denied(#[from] PermissionDenied),
     /// The caller's token does not exist. Nothing was done.
     #[error(transparent)]
     UnknownToken(#[from] UnknownToken),
@@ -152,7 +152,7 @@ impl AuthorizedStore {
     pub async fn authorize(
         &self,
         caller: &Caller,
-        may: &(dyn Fn(&Authorizer) -> Result<(), Denied> + Sync),
+        may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Authorizer, AccessError> {
         let permitted = |_: &State, authorizer: &Authorizer| Ok(may(authorizer).map(|()| authorizer.clone())?);
         self.decide(caller, caller.confirm != Confirm::AtStart, &permitted).await

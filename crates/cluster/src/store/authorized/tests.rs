@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use uuid::Uuid;
 
 use super::*;
-use crate::acl::{self, Access, Permission, Resource};
+use crate::acl::{self, AccessLevel, AclResource, CommandAuthorization};
 use crate::identity::Identity;
 use crate::leader::{self, Leader, News};
 use crate::raft::{Cluster, Member, Options, Raft};
@@ -87,7 +87,7 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
     let settings = leader::Settings { history: Default::default(), autopilot, initial_acl };
     let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &news, None);
     let store = Store::new(world, identity, Default::default(), (raft.clone(), leader.clone()), waits);
-    let (access, (stop, stopping)) = (AccessControl::new(Access::Deny, false, "dc1"), watch::channel(false));
+    let (access, (stop, stopping)) = (AccessControl::new(AccessLevel::Deny, false, "dc1"), watch::channel(false));
     let recovers = Arc::new(AtomicBool::new(true));
     let valid = recovers.clone();
     let is_recovery = Box::new(move |secret: &str| secret == RECOVERY && valid.load(Ordering::Relaxed));
@@ -114,7 +114,7 @@ impl Server {
     async fn get(&self, caller: &Caller, index: u64) -> Result<ReadResponse<u64>, AccessError> {
         let options = ReadOptions { index, ..ReadOptions::default() };
         let evaluate = |state: &State, authorizer: &Authorizer| {
-            authorizer.demand(Resource::Key, "app/a", Access::Read)?;
+            authorizer.demand(AclResource::Key, "app/a", AccessLevel::Read)?;
             Ok(ReadResult { value: state.kv().get(b"app/a").map(|row| row.modify_index), index: state.kv().index() })
         };
         self.store.read(caller, &options, Scope::Key(Subject::Kv, "app/a".into()), evaluate).await
@@ -149,7 +149,9 @@ fn a_caller_reads_and_writes_what_its_token_allows() {
         assert_eq!(response.value, Some(response.index));
         assert!(is_denied(server.get(&client(""), 0).await));
         assert!(is_denied(server.get(&client(""), u64::MAX).await), "a refusal does not wait");
-        assert!(is_denied(server.get(&client(TOKEN).needing(&[Permission::Operator(Access::Read)]), 0).await));
+        assert!(is_denied(
+            server.get(&client(TOKEN).needing(&[CommandAuthorization::Operator(AccessLevel::Read)]), 0).await
+        ));
     });
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{AccessError, AuthorizedStore, Caller};
-use crate::acl::{self, Access, Permissions, UnknownToken};
+use crate::acl::{self, AccessLevel, Permissions, UnknownToken};
 use crate::state::State;
 use crate::state::users::{User, Users};
 use crate::store::ReadOptions;
@@ -57,7 +57,7 @@ impl AuthorizedStore {
     ) -> Result<Users, AccessError> {
         let state = &self.look(caller, &ReadOptions::default()).await?.view.state;
         if !self.user(caller, state).is_some_and(|user| is_own(state.users(), user)) {
-            acl::permit_users(state, self.authorizer(caller, state)?.permissions(), Access::Read)?;
+            acl::permit_users(state, self.authorizer(caller, state)?.permissions(), AccessLevel::Read)?;
         }
         Ok(state.users().clone())
     }

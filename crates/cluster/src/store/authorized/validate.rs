@@ -10,7 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::{AccessError, AuthorizedStore, Caller};
-use crate::acl::Bearer;
+use crate::acl::TokenBearer;
 use crate::error::Error;
 use crate::state::etag::Editable;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
@@ -226,7 +226,7 @@ impl AuthorizedStore {
         let permissions =
             self.0.access.is_on_in(state).then(|| self.0.access.permissions(state, caller.token()).ok()).flatten();
         let accessor = permissions.and_then(|permissions| match permissions.bearer() {
-            Bearer::Token(accessor) => Some(*accessor),
+            TokenBearer::Token(accessor) => Some(*accessor),
             _ => None,
         });
         let author = match (accessor, caller.address()) {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use super::anti_entropy::own_sync_as_removal;
 use super::validate::Validated;
 use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
-use crate::acl::{self, Access, Authorizer, CommandAuthorization, Permissions, Resource};
+use crate::acl::{self, AccessLevel, AclResource, Authorizer, CommandAuthorization, Permissions};
 use crate::api::session::NewSession;
 use crate::error::Error;
 use crate::leader::guarded::{self, Guard};
@@ -152,7 +152,7 @@ impl<'a> Writer<'a> {
             // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
             if let (Some(Fence { lock, .. }), Some(state)) = (fence, &unlogged) {
                 let authorizer = store.authorizer(caller, state)?;
-                authorizer.demand(Resource::Key, lock.as_bytes(), Access::Read).map_err(AccessError::from)?;
+                authorizer.demand(AclResource::Key, lock.as_bytes(), AccessLevel::Read).map_err(AccessError::from)?;
             }
             let validated = async {
                 let mut validated = store.validate(caller, command, options, fence, newest).await?;
@@ -263,7 +263,7 @@ impl AuthorizedStore {
         let attaches = |operation: &etcd::Op| matches!(operation, etcd::Op::Put(put) if put.lease.unwrap_or(0) != 0);
         let may_write_all = |state: &State| {
             self.authorizer(caller, state)
-                .is_ok_and(|it| it.permissions().allows_all(Resource::EtcdKey, "", Access::Write))
+                .is_ok_and(|it| it.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Write))
         };
         txn.operations().any(attaches) && !self.0.store.here(may_write_all)
     }
@@ -349,5 +349,7 @@ fn changes_catalog(command: &Command) -> bool {
 }
 
 fn may_write_catalog(permissions: &Permissions) -> bool {
-    [Resource::Node, Resource::Service].into_iter().all(|resource| permissions.allows_all(resource, "", Access::Write))
+    [AclResource::Node, AclResource::Service]
+        .into_iter()
+        .all(|resource| permissions.allows_all(resource, "", AccessLevel::Write))
 }

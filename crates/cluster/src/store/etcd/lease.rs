@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore};
-use crate::acl::{self, Access, Resource};
+use crate::acl::{self, AccessLevel, AclResource};
 use crate::error::Error;
 use crate::leader::{LeasesResponse, RenewResponse, guarded, requests};
 use crate::limits;
@@ -49,7 +49,7 @@ impl EtcdStore {
             let view = if is_newest { raft.linearizable().await? } else { raft.view() };
             let keys = view.state.etcd();
             match self.permit(caller, &view.state, |permissions| {
-                acl::etcd::permit_lease(keys, permissions, id, Access::Write)
+                acl::etcd::permit_lease(keys, permissions, id, AccessLevel::Write)
             }) {
                 Err(_) if !is_newest => continue,
                 permitted => permitted?,
@@ -92,7 +92,7 @@ impl EtcdStore {
         // Only the keys of a lease are secret.
         let listed_lease = if with_keys { id } else { NO_LEASE };
         self.permit(caller, &view.state, |permissions| {
-            acl::etcd::permit_lease(space, permissions, listed_lease, Access::Read)
+            acl::etcd::permit_lease(space, permissions, listed_lease, AccessLevel::Read)
         })?;
         let Some(lease) = space.lease(id) else { return Ok(None) };
         if check_lease_not_copied(&view.state, id).is_err() {
@@ -112,9 +112,9 @@ impl EtcdStore {
         let view = self.authorized.look(caller, &ReadOptions::default()).await?.view;
         let (keys, authorizer) = (view.state.etcd(), self.authorized.authorizer(caller, &view.state)?);
         let ids = etcd_leases(keys).map(|lease| lease.id);
-        if !authorizer.permissions().allows_all(Resource::EtcdKey, "", Access::Read) {
+        if !authorizer.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Read) {
             for (seen, id) in (1_usize..).zip(std::iter::once(NO_LEASE).chain(ids.clone())) {
-                acl::etcd::permit_lease(keys, authorizer.permissions(), id, Access::Read)?;
+                acl::etcd::permit_lease(keys, authorizer.permissions(), id, AccessLevel::Read)?;
                 if seen.is_multiple_of(limits::ETCD_AUTHORIZED_LEASES) {
                     tokio::task::yield_now().await;
                 }

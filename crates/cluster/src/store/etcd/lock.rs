@@ -17,7 +17,7 @@ use quorate_base::probe;
 
 use super::writer::EtcdWriter;
 use super::{EtcdError, EtcdStore, Transacted};
-use crate::acl::{Access, Permissions, Resource};
+use crate::acl::{AccessLevel, AclResource, Permissions};
 use crate::error::Error;
 use crate::limits;
 use crate::state::etcd::{
@@ -169,8 +169,8 @@ impl EtcdWriter<'_> {
         let wait = |key: &Key| store.inner.watch.wait(Scope::Key(Subject::Etcd, key.clone()));
         let (own, other) = (wait(key)?, wait(&ahead.0)?);
         let may = |permissions: &Permissions| {
-            permissions.demand_range(queue, Access::Read)?;
-            permissions.demand(Resource::EtcdKey, key.as_bytes(), Access::Write)
+            permissions.demand_range(queue, AccessLevel::Read)?;
+            permissions.demand(AclResource::EtcdKey, key.as_bytes(), AccessLevel::Write)
         };
         let both_exist = |state: &State| {
             let exists = |key, created| state.etcd().get(key).is_some_and(|row| row.create_revision == created);

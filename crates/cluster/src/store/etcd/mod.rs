@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use self::snapshots::Snapshots;
 use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
-use crate::acl::{self, Access, Denied};
+use crate::acl::{self, AccessLevel, PermissionDenied};
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::state::etcd::{
@@ -135,7 +135,9 @@ impl EtcdStore {
     /// The caller may not read all keys, or the revision is compacted or in the future.
     pub async fn hash(&self, caller: &Caller, revision: Option<u64>) -> Result<Hashed, EtcdError> {
         let view = self.store().inner.raft.view();
-        self.permit(caller, &view.state, |permissions| permissions.demand_range(&KeyRange::prefix(b""), Access::Read))?;
+        self.permit(caller, &view.state, |permissions| {
+            permissions.demand_range(&KeyRange::prefix(b""), AccessLevel::Read)
+        })?;
         let keys = view.state.etcd();
         let (revision, compacted) = (revision.unwrap_or(keys.revision()), keys.compacted());
         let digest = match revision {
@@ -260,7 +262,7 @@ impl EtcdStore {
         &self,
         caller: &Caller,
         state: &crate::state::State,
-        may: impl FnOnce(&acl::Permissions) -> Result<(), Denied>,
+        may: impl FnOnce(&acl::Permissions) -> Result<(), PermissionDenied>,
     ) -> Result<(), AccessError> {
         if self.authorized.enforces(caller, state) {
             may(self.authorized.authorizer(caller, state)?.permissions())?;

@@ -10,7 +10,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
 use super::{EtcdError, EtcdStore};
-use crate::acl::{Access, Authorizer};
+use crate::acl::{AccessLevel, Authorizer};
 use crate::limits;
 use crate::state::State;
 use crate::state::cursor::{Cursor, etcd_changes};
@@ -80,7 +80,7 @@ impl EtcdStore {
     /// # Errors
     /// The caller may not read the whole range, or too many reads are waiting.
     pub async fn watch(&self, caller: &Caller, range: KeyRange, start: Option<u64>) -> Result<(Watch, u64), EtcdError> {
-        let may = |authorizer: &Authorizer| authorizer.permissions().demand_range(&range, Access::Read);
+        let may = |authorizer: &Authorizer| authorizer.permissions().demand_range(&range, AccessLevel::Read);
         let revision = self.store().here(|state| state.etcd().revision());
         if self.authorized.may_enforce(caller) {
             self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
@@ -96,7 +96,7 @@ impl EtcdStore {
     /// # Errors
     /// The caller has lost the permission to the range.
     pub fn changes(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Changes, AccessError> {
-        self.permit(caller, state, |permissions| permissions.demand_range(&watch.range, Access::Read))?;
+        self.permit(caller, state, |permissions| permissions.demand_range(&watch.range, AccessLevel::Read))?;
         let delivered = watch.position;
         let changes = watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN));
         expensive_check(|| watch.assert_complete(state.etcd(), delivered, &changes));

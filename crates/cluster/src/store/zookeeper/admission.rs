@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use uuid::Uuid;
 
 use super::ZooKeeperStore;
-use crate::acl::{Access, Resource};
+use crate::acl::{AccessLevel, AclResource};
 use crate::budget::Host;
 use crate::error::{Error, Result};
 use crate::lru::Lru;
@@ -108,7 +108,7 @@ impl ZooKeeperStore {
     fn has_permission(&self, caller: &Caller) -> bool {
         self.authorized
             .authorizer_here(caller)
-            .is_ok_and(|it| it.permissions().allows_some(Resource::Znode, "", Access::Read))
+            .is_ok_and(|it| it.permissions().allows_some(AclResource::Znode, "", AccessLevel::Read))
     }
 
     /// Proposes a batch whose operations are authorized. If none of them writes, a read responds to them, and only the

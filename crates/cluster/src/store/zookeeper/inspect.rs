@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::iter::{Peekable, from_fn, successors};
 
 use super::{Client, ZooKeeperStore};
-use crate::acl::{Access, Resource};
+use crate::acl::{AccessLevel, AclResource};
 use crate::error::Result;
 use crate::state::zookeeper::{Permission, path};
 use crate::state::{Key, State};
@@ -40,7 +40,7 @@ impl ZooKeeperStore {
         let existing = ancestors.partition_point(|own| state.zookeeper().get(own).is_some());
         let Some(nearest) = ancestors[..existing].last().copied() else { return false };
         let node = state.zookeeper().get(nearest);
-        permissions.demand(nearest.as_bytes(), Access::Read).is_ok()
+        permissions.demand(nearest.as_bytes(), AccessLevel::Read).is_ok()
             && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, Permission::Read))
     }
 }
@@ -49,7 +49,7 @@ impl ZooKeeperStore {
     /// Whether a client may see the sessions and addresses of others. It needs no leader.
     pub fn may_inspect(&self, client: &Client) -> bool {
         let authorizer = self.authorized.authorizer_here(&client.caller);
-        authorizer.is_ok_and(|authorizer| authorizer.demand(Resource::Operator, "", Access::Read).is_ok())
+        authorizer.is_ok_and(|authorizer| authorizer.demand(AclResource::Operator, "", AccessLevel::Read).is_ok())
     }
 
     /// The ephemeral nodes of a session that the client could also find by listing their parents.
@@ -65,7 +65,7 @@ impl ZooKeeperStore {
         let permissions = self.permissions(&client.caller, state)?;
         let may_list = move |parent: &str| {
             let node = state.zookeeper().get(parent);
-            permissions.demand(parent.as_bytes(), Access::Read).is_ok()
+            permissions.demand(parent.as_bytes(), AccessLevel::Read).is_ok()
                 && node.is_some_and(|node| permissions.is_listed(&node.acl, &client.credentials, Permission::Read))
         };
         Ok(state.zookeeper().ephemerals(session).filter(move |own| path::parent(own).is_some_and(&may_list)))

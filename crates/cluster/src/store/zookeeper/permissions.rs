@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use crate::acl::{self, Access, Authorizer, Bearer, Resource};
+use crate::acl::{self, AccessLevel, AclResource, Authorizer, TokenBearer};
 use crate::error::Error;
 use crate::state::zookeeper::{Acl, Code, Credentials, Namespace, Op, Permission, path};
 use crate::store::Caller;
@@ -26,14 +26,14 @@ enum Token {
 pub(super) struct Need<'a> {
     /// The path to which the token's rules apply.
     path: Cow<'a, str>,
-    access: Access,
+    access: AccessLevel,
     /// The node whose access list applies, if one does.
     listed: Option<(&'a str, Permission)>,
 }
 
 impl<'a> Need<'a> {
     pub fn to_read(path: &'a str) -> Need<'a> {
-        Need { path: path.into(), access: Access::Read, listed: Some((path, Permission::Read)) }
+        Need { path: path.into(), access: AccessLevel::Read, listed: Some((path, Permission::Read)) }
     }
 
     /// `None` if the operation is refused already.
@@ -49,7 +49,7 @@ impl<'a> Need<'a> {
             Op::Check { path, .. } => return Some(Need::to_read(path)),
             Op::Refused(_) => return None,
         };
-        Some(Need { path, access: Access::Write, listed: node.map(|node| (node, permission)) })
+        Some(Need { path, access: AccessLevel::Write, listed: node.map(|node| (node, permission)) })
     }
 }
 
@@ -85,14 +85,14 @@ impl Permissions {
     /// A renewal needs a token that exists, and that may write all ephemeral nodes of the session (G1.10).
     pub(super) fn permits_renewal(&self, mut owned: impl Iterator<Item = String>) -> crate::error::Result<bool> {
         let Token::Known(permissions) = &self.token else { return Ok(!self.is_unknown()) };
-        let is_permitted = permissions.allows_all(Resource::Znode, path::ROOT, Access::Write)
-            || owned.all(|path| permissions.allows(Resource::Znode, path, Access::Write));
+        let is_permitted = permissions.allows_all(AclResource::Znode, path::ROOT, AccessLevel::Write)
+            || owned.all(|path| permissions.allows(AclResource::Znode, path, AccessLevel::Write));
         if is_permitted { Ok(true) } else { self.confirmed().map(|()| false) }
     }
 
     /// Whoever can change tokens can also save a backup, so no access list applies to them.
     pub fn is_superuser(&self) -> bool {
-        matches!(&self.token, Token::Known(permissions) if permissions.allows(Resource::Acl, "", Access::Write))
+        matches!(&self.token, Token::Known(permissions) if permissions.allows(AclResource::Acl, "", AccessLevel::Write))
     }
 
     /// Whether a node's access list gives a permission.
@@ -101,12 +101,12 @@ impl Permissions {
     }
 
     /// Checks the rules of the token.
-    pub(super) fn demand(&self, path: &[u8], wanted: Access) -> Result<(), Code> {
+    pub(super) fn demand(&self, path: &[u8], wanted: AccessLevel) -> Result<(), Code> {
         let is_allowed = match &self.token {
             Token::Unneeded => true,
             // Every client of Curator reads it, and it is empty.
-            _ if wanted == Access::Read && path == path::CONFIG.as_bytes() => true,
-            Token::Known(permissions) => permissions.allows(Resource::Znode, path, wanted),
+            _ if wanted == AccessLevel::Read && path == path::CONFIG.as_bytes() => true,
+            Token::Known(permissions) => permissions.allows(AclResource::Znode, path, wanted),
             Token::Unknown => false,
         };
         if is_allowed { Ok(()) } else { Err(Code::NoAuth) }
@@ -130,11 +130,13 @@ impl Permissions {
         let reporter = DenialReporter::new(caller);
         let bearer = match &self.token {
             Token::Unknown => return reporter.unknown_token(world, OPERATION),
-            Token::Known(permissions) => match permissions.demand(Resource::Znode, need.path.as_bytes(), need.access) {
-                Ok(()) => permissions.bearer(),
-                Err(denied) => return reporter.missing_permission(world, OPERATION, &denied),
-            },
-            Token::Unneeded => &Bearer::Anonymous,
+            Token::Known(permissions) => {
+                match permissions.demand(AclResource::Znode, need.path.as_bytes(), need.access) {
+                    Ok(()) => permissions.bearer(),
+                    Err(denied) => return reporter.missing_permission(world, OPERATION, &denied),
+                }
+            }
+            Token::Unneeded => &TokenBearer::Anonymous,
         };
         if let Some((path, permission)) = need.listed
             && namespace.get(path).is_some_and(|node| !self.is_listed(&node.acl, credentials, permission))

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Permissions, Watches};
-use crate::acl::Access;
+use crate::acl::AccessLevel;
 use crate::limits;
 use crate::state::zookeeper::{
     Acl, Children, Code, Credentials, Event, EventKind, Namespace, Permission, Stat, Znode, path,
@@ -62,7 +62,7 @@ pub(super) struct Reader<'a> {
 impl Reader<'_> {
     pub fn read(&self, Read { query, path, watch }: &Read) -> Result<ZnodeReadResult, Code> {
         let find = |permissions: &[Permission]| {
-            if let Err(denied) = self.permissions.demand(path.as_bytes(), Access::Read) {
+            if let Err(denied) = self.permissions.demand(path.as_bytes(), AccessLevel::Read) {
                 // Such a client would wait for an event that it may not get.
                 let awaits_creation = *watch && *query == Query::Exists;
                 return Err(if !awaits_creation && self.sees_absence(path) { Code::NoNode } else { denied });
@@ -99,7 +99,7 @@ impl Reader<'_> {
         let mut parent = path::ROOT;
         for end in path.match_indices('/').map(|(at, _)| at).filter(|at| *at > 0).chain([path.len()]) {
             if self.namespace.get(&path[..end]).is_none() {
-                return self.permissions.demand(parent.as_bytes(), Access::Read).is_ok()
+                return self.permissions.demand(parent.as_bytes(), AccessLevel::Read).is_ok()
                     && self.namespace.get(parent).is_some_and(|node| self.is_listed(&node.acl, Permission::Read));
             }
             parent = &path[..end];
@@ -108,7 +108,7 @@ impl Reader<'_> {
     }
 
     pub fn may_hear(&self, event: &Event) -> bool {
-        self.permissions.demand(event.path.as_bytes(), Access::Read).is_ok()
+        self.permissions.demand(event.path.as_bytes(), AccessLevel::Read).is_ok()
             && self.is_listed(&event.acl, Permission::Read)
     }
 
@@ -133,7 +133,7 @@ impl Resumed {
     /// Takes out the watches whose events a client would not get. No event uses up a persistent one, so for that only
     /// the token counts.
     pub(super) fn take_unreadable(&mut self, reader: &Reader<'_>) -> Resumed {
-        let is_denied = |path: &mut String| reader.permissions.demand(path.as_bytes(), Access::Read).is_err();
+        let is_denied = |path: &mut String| reader.permissions.demand(path.as_bytes(), AccessLevel::Read).is_err();
         let is_unreadable = |path: &mut String| {
             is_denied(path)
                 || reader.namespace.get(path).is_some_and(|node| !reader.is_listed(&node.acl, Permission::Read))

@@ -11,7 +11,7 @@ use super::permissions::Need;
 use super::read::Reader;
 use super::watches::{Locked, Watcher};
 use super::{Client, Permissions, Read, Resumed, Watches, ZnodeReadResult, ZooKeeperStore};
-use crate::acl::Access;
+use crate::acl::AccessLevel;
 use crate::budget::{Permit, Resource};
 use crate::error::{Error, Result};
 use crate::state::cursor::{Cursor, ephemerals};
@@ -154,7 +154,7 @@ impl Session {
     /// Sets a watch that stays.
     pub fn add_watch(&mut self, path: &str, watches: Watches) -> Result<(u64, Result<(), Code>)> {
         let (zxid, status) = self.watching(|reader, table| {
-            reader.permissions.demand(path.as_bytes(), Access::Read).and_then(|()| table.add(path, watches))
+            reader.permissions.demand(path.as_bytes(), AccessLevel::Read).and_then(|()| table.add(path, watches))
         })?;
         self.report_denial((status == Err(Code::NoAuth)).then(|| Need::to_read(path)));
         Ok((zxid, status))
@@ -175,7 +175,12 @@ impl Session {
         self.watching(|reader, table| {
             // Whether a watch has fired tells of a change, so a client without the permission finds none.
             let is_found = table.find(path, watches, remove);
-            reader.permissions.demand(path.as_bytes(), Access::Read).ok().filter(|()| is_found).ok_or(Code::NoWatcher)
+            reader
+                .permissions
+                .demand(path.as_bytes(), AccessLevel::Read)
+                .ok()
+                .filter(|()| is_found)
+                .ok_or(Code::NoWatcher)
         })
     }
 
@@ -211,7 +216,7 @@ impl Session {
             let has_token = !self.client.caller.token().is_empty() && !reader.permissions.is_unknown();
             let added = resumed.missed(reader.namespace).try_for_each(|(path, watches, missed)| match missed {
                 // The permission of a token can come back before the next event. A client without one gets no memory.
-                _ if reader.permissions.demand(path.as_bytes(), Access::Read).is_err() => {
+                _ if reader.permissions.demand(path.as_bytes(), AccessLevel::Read).is_err() => {
                     if has_token {
                         table.add(path, watches)
                     } else {

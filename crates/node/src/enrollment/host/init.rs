@@ -10,7 +10,7 @@ use quorate_base::probe;
 
 use super::credentials::Credentials;
 use super::{Host, write};
-use crate::archive::{Archive, Purpose};
+use crate::archive::{BackupArchive, BackupReadPurpose};
 use crate::backup::reading::{AgeIdentityFile, BackupReader};
 use crate::backup::{AsyncBackupDecoder, dir_with_backups};
 use crate::config::enrollment::in_place::has_implied_deny;
@@ -106,11 +106,11 @@ async fn read_secrets(
 ) -> anyhow::Result<FirstSecrets> {
     let identity = AgeIdentityFile { file: settings.init_identity.as_deref(), option: "-init-identity" };
     let mut reader = BackupReader::open(world, backup, identity).await?;
-    let mut decoder = AsyncBackupDecoder::new(world, Purpose::Load);
+    let mut decoder = AsyncBackupDecoder::new(world, BackupReadPurpose::Load);
     while let Some(piece) = reader.next().await? {
         decoder.feed(piece).await?;
     }
-    let Archive { meta, state, .. } = decoder.finish().await?.archive;
+    let BackupArchive { meta, state, .. } = decoder.finish().await?.archive;
     // The hosts have the name in their credentials, so a cluster with another one would get none of them.
     if let Some(name) = EnrollmentView::of(&state).own_datacenter()
         && !name.eq_ignore_ascii_case(datacenter)

@@ -20,7 +20,7 @@ use tokio::sync::{Mutex as AsyncMutex, OwnedMutexGuard};
 use super::messages::{Position, Update};
 use super::rows::{self, Delta, Rows};
 use super::{ListQuery, NOT_SELECTING, Part, target};
-use crate::acl::{Authorizer, Filtered, Permissions, Visibility};
+use crate::acl::{Authorizer, CatalogVisibility, FilteredByAclFlag, Permissions};
 use crate::api::json::Style;
 use crate::budget::Resource;
 use crate::error::Error;
@@ -39,7 +39,7 @@ use crate::world::{FaultPoint, Instant};
 /// The simulator compares lists of up to so many rows with fresh ones.
 const CHECKED_ROWS: usize = 100;
 
-type ListKey = (String, Visibility);
+type ListKey = (String, CatalogVisibility);
 
 pub struct ListCache(Mutex<Lru<ListKey, Arc<AsyncMutex<List>>>>);
 
@@ -207,7 +207,7 @@ impl ListQuery {
         keys: BTreeSet<Key>,
         (reservation, most): (&mut Reservation, usize),
     ) -> Result<Vec<EncodedRow>, NoRows> {
-        let filtered = Filtered::default();
+        let filtered = FilteredByAclFlag::default();
         let authorizer = Authorizer::new(permissions, filtered.clone());
         let (mut encoded, mut bytes) = (Vec::with_capacity(keys.len()), 0);
         for key in keys {
@@ -269,7 +269,7 @@ impl List {
             "R4: a list has an old index"
         );
         debug_assert_eq!(position.epoch, view.state.epoch(), "a list has missed a restore");
-        let filtered = Filtered::default();
+        let filtered = FilteredByAclFlag::default();
         let fresh = (query.select)(&view.state, &Authorizer::new(permissions.clone(), filtered.clone()), Part::ALL);
         self.rows.assert_content(&Vec::from_iter(fresh.chunks(call.style(), limits::LIST_CHUNK)).concat());
         debug_assert_eq!(position.is_filtered, filtered.get(), "a list is wrong about its hidden rows");

@@ -1,8 +1,9 @@
 //! Maintains the long lists of the catalog row by row, so that a change costs what has changed.
 //!
-//! A server caches the encoded rows of a list for each [`Visibility`] (`cache.rs`, `rows.rs`), and joins them into the
-//! body for its own clients. A client agent has a materialized view of a list that its clients watch (`view.rs`). The
-//! view polls a server for deltas, and for the tokens whose permissions have changed (`messages.rs`, `subscription.rs`).
+//! A server caches the encoded rows of a list for each [`CatalogVisibility`] (`cache.rs`, `rows.rs`), and joins them
+//! into the body for its own clients. A client agent has a materialized view of a list that its clients watch
+//! (`view.rs`). The view polls a server for deltas, and for the tokens whose permissions have changed (`messages.rs`,
+//! `subscription.rs`).
 //!
 //! An agent never decides about permissions or freshness. It responds to a query only from the response to a poll that
 //! it has sent after the query arrived (`subscriber.rs`), and forwards the query if it gets no such response.
@@ -29,7 +30,7 @@ pub(super) use self::cache::ListCache;
 pub(super) use self::messages::{POLL, is_poll};
 pub(super) use self::subscription::{Subscriptions, poll};
 pub(super) use self::view::{ViewRequest, Views};
-use crate::acl::{Authorizer, Permissions, Visibility};
+use crate::acl::{Authorizer, CatalogVisibility, Permissions};
 use crate::http::server::document::Document;
 use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
 use crate::state::{Catalog, Key, State, Subject};
@@ -74,13 +75,13 @@ impl Table {
         }
     }
 
-    pub fn visibility(&self, permissions: &Permissions) -> Visibility {
+    pub fn visibility(&self, permissions: &Permissions) -> CatalogVisibility {
         let service = match self {
             Table::Nodes(_) => Some(""),
             // The proxies of a service have any names.
             Table::Instances(name) => Some(name.as_str()).filter(|name| !name.contains('\0')),
         };
-        Visibility::new(permissions, service)
+        CatalogVisibility::new(permissions, service)
     }
 
     fn prefix(&self) -> Key {

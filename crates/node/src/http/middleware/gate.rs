@@ -20,7 +20,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Method};
 use hyper::body::Body as _;
 
 use super::{fence, target};
-use crate::acl::Purpose;
+use crate::acl::AgentTokenPurpose;
 use crate::context::Backend;
 use crate::error::Error;
 use crate::forward::{self, Age, Content, Forwarder};
@@ -171,7 +171,7 @@ pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
     match asked.or_else(|| borne(headers)) {
         Some(token) => token,
         None if headers.contains_key(forward::AGENT) => String::new(),
-        None => edge.tokens.get(Purpose::Default),
+        None => edge.tokens.get(AgentTokenPurpose::Default),
     }
 }
 
@@ -221,7 +221,7 @@ pub fn add_default_token(edge: &Edge, head: &mut Parts) {
     if !named
         && !head.headers.contains_key(forward::AGENT)
         && borne(&head.headers).is_none()
-        && let Ok(token) = HeaderValue::from_bytes(edge.tokens.get(Purpose::Default).as_bytes())
+        && let Ok(token) = HeaderValue::from_bytes(edge.tokens.get(AgentTokenPurpose::Default).as_bytes())
     {
         head.headers.insert(TOKEN, token);
     }

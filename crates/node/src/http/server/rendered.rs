@@ -16,7 +16,7 @@ use tokio::sync::OnceCell;
 
 use super::reply;
 use super::shared_body::SharedBody;
-use crate::acl::{Authorizer, Visibility};
+use crate::acl::{Authorizer, CatalogVisibility};
 use crate::http::lists::{NOT_SELECTING, target};
 use crate::limits;
 use crate::lru::Lru;
@@ -38,7 +38,7 @@ pub struct Question {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Audience {
     /// Of nodes, services and checks.
-    Catalog(Visibility),
+    Catalog(CatalogVisibility),
     /// Of any list: a hash of their permissions. `None` while access control is off.
     Any(Option<[u8; 32]>),
 }
@@ -155,7 +155,7 @@ mod tests {
     use http::{HeaderMap, Request};
 
     use super::*;
-    use crate::acl::{Access, Bearer, Permissions, Rules};
+    use crate::acl::{AccessLevel, AclRules, Permissions, TokenBearer};
 
     fn question(uri: &str, coding: &str) -> Question {
         let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
@@ -173,7 +173,7 @@ mod tests {
         // The rows change at index 6.
         let unchanged = |from, to| !(from + 1..=to).contains(&6);
         let question =
-            Question { audience: Audience::Catalog(Visibility::new(permissions, None)), ..question(uri, "") };
+            Question { audience: Audience::Catalog(CatalogVisibility::new(permissions, None)), ..question(uri, "") };
         assert!(bodies.get(&question, (index, &unchanged), render).now_or_never().unwrap().is_ok());
         rendered
     }
@@ -192,20 +192,23 @@ mod tests {
         let (bodies, all) = (Bodies::new(limits::RENDERED_BYTES), Permissions::everything());
         let at = |index| renders(&bodies, "/web", index, &all, 1);
         assert_eq!([4, 5, 6, 5, 9, 7].map(at), [true, false, true, true, false, false]);
-        let none = Permissions::new(Bearer::Agent("n".into()), Rules::default(), Access::Deny);
+        let none = Permissions::new(TokenBearer::Agent("n".into()), AclRules::default(), AccessLevel::Deny);
         assert!(renders(&bodies, "/web", 6, &none, 1));
     }
 
     #[test]
     fn tokens_are_one_audience_only_with_equal_permissions() {
         let of = |name: &str, rules: &str, otherwise| {
-            let permissions = Permissions::new(Bearer::Agent(name.into()), Rules::parse(rules).unwrap(), otherwise);
+            let permissions =
+                Permissions::new(TokenBearer::Agent(name.into()), AclRules::parse(rules).unwrap(), otherwise);
             Audience::of(&Authorizer::new(permissions, Default::default()))
         };
         let read = "session \"n\" { policy = \"read\" }";
-        assert_eq!(of("a", read, Access::Deny), of("b", read, Access::Deny));
-        for other in [of("a", "", Access::Deny), of("a", read, Access::Write), Audience::of(&Authorizer::open())] {
-            assert_ne!(other, of("a", read, Access::Deny));
+        assert_eq!(of("a", read, AccessLevel::Deny), of("b", read, AccessLevel::Deny));
+        for other in
+            [of("a", "", AccessLevel::Deny), of("a", read, AccessLevel::Write), Audience::of(&Authorizer::open())]
+        {
+            assert_ne!(other, of("a", read, AccessLevel::Deny));
         }
     }
 

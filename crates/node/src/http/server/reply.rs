@@ -13,7 +13,7 @@ use http::header::{ACCEPT_ENCODING, CONTENT_ENCODING, CONTENT_TYPE, VARY, X_CONT
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode};
 
 use super::offload::Offload;
-use crate::acl::{Denied, UnknownToken};
+use crate::acl::{PermissionDenied, UnknownToken};
 use crate::api::fence::FENCED_OFF;
 use crate::api::phrase::NO_LEADER;
 use crate::budget::Account;
@@ -156,8 +156,8 @@ impl fmt::Display for Failure {
 }
 
 /// The client lacks a permission.
-impl From<Denied> for Failure {
-    fn from(denied: Denied) -> Self {
+impl From<PermissionDenied> for Failure {
+    fn from(denied: PermissionDenied) -> Self {
         AccessError::from(denied).into()
     }
 }

@@ -21,12 +21,12 @@ use self::bodies::{behind, policy_of, role_of, token_of};
 use self::expiration::{check_same_expiration, life};
 use self::lookup::{made, resolve, stored};
 use crate::acl::templates::is_identity_name;
-use crate::acl::{Access, Authorizer, Purpose, Resource, Rules};
+use crate::acl::{AccessLevel, AclResource, AclRules, AgentTokenPurpose, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::login::Extended;
 use crate::api::{acl as api, json, phrase};
 use crate::http::parameters::{ETAG, FRESH, Parameter, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, ServerHandler, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
                 text("authmethod", "Only tokens issued by this auth method."),
             ],
         ],
-        &[Permission::Acl(Access::Read)],
+        &[CommandAuthorization::Acl(AccessLevel::Read)],
         |call, _| boxed(tokens(call)),
     )
     .in_primary(primary::token_read),
@@ -90,7 +90,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/token/{*accessor}",
         "Shows a token by its accessor, the token's public id (blocking).",
         &[FRESH, WAIT, &[flag("expanded", "Adds the token's policies and roles in full.")]],
-        &[Permission::Acl(Access::Read)],
+        &[CommandAuthorization::Acl(AccessLevel::Read)],
         |call, _| boxed(token(call)),
     )
     .in_primary(primary::token_read),
@@ -107,7 +107,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/policies",
         "Lists the policies, without their rules (blocking).",
         &[FRESH, WAIT],
-        &[Permission::Acl(Access::Read)],
+        &[CommandAuthorization::Acl(AccessLevel::Read)],
         |call, _| boxed(policies(call)),
     ),
     write_route(
@@ -121,7 +121,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/policy/{*id}",
         "Shows a policy by its id, or by its name at `/v1/acl/policy/name/NAME` (blocking).",
         &[FRESH, WAIT],
-        &[Permission::Acl(Access::Read)],
+        &[CommandAuthorization::Acl(AccessLevel::Read)],
         |call, _| boxed(policy(call)),
     ),
     conditional(write_route(
@@ -137,7 +137,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/roles",
         "Lists the roles (blocking).",
         &[FRESH, WAIT, &[WITH_POLICY]],
-        &[Permission::Acl(Access::Read)],
+        &[CommandAuthorization::Acl(AccessLevel::Read)],
         |call, _| boxed(roles(call)),
     ),
     write_route("/v1/acl/role", "Creates a role.", Content::Json("The role's `Name` and policies."), |call, body| {
@@ -148,7 +148,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/role/{*id}",
         "Shows a role by its id, or by its name at `/v1/acl/role/name/NAME` (blocking).",
         &[FRESH, WAIT],
-        &[Permission::Acl(Access::Read)],
+        &[CommandAuthorization::Acl(AccessLevel::Read)],
         |call, _| boxed(role(call)),
     ),
     conditional(write_route(
@@ -166,7 +166,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets an ACL token of this agent, such as `default`, which applies to requests without a token.",
         parameters: &[],
         body: Content::Json("The secret, as `Token`. An empty string removes the token."),
-        needs: &[Permission::Agent(Access::Write)],
+        needs: &[CommandAuthorization::Agent(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(agent_token(call, body))),
     },
@@ -176,7 +176,7 @@ const fn read_route(
     path: &'static str,
     docs: &'static str,
     parameters: &'static [&'static [Parameter]],
-    needs: &'static [Permission],
+    needs: &'static [CommandAuthorization],
     handler: ServerHandler,
 ) -> Route {
     Route {
@@ -198,7 +198,7 @@ const fn write_route(path: &'static str, docs: &'static str, body: Content, hand
         docs,
         parameters: &[],
         body,
-        needs: &[Permission::Acl(Access::Write)],
+        needs: &[CommandAuthorization::Acl(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(handler),
     }
@@ -218,7 +218,7 @@ const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHan
         docs,
         parameters: &[],
         body,
-        needs: &[Permission::Acl(Access::Write)],
+        needs: &[CommandAuthorization::Acl(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(handler),
     }
@@ -488,8 +488,8 @@ fn storable(rules: String) -> Result<String, String> {
     if rules.len() > limits::MAX_POLICY {
         return Ok(rules);
     }
-    let rules = Rules::storable(rules);
-    Rules::check_storable(&rules).map(|()| rules)
+    let rules = AclRules::storable(rules);
+    AclRules::check_storable(&rules).map(|()| rules)
 }
 
 /// `PUT /v1/acl/policy`, also with an id at the end.
@@ -583,7 +583,7 @@ pub async fn agent_token(call: Call, body: Body) -> Outcome {
     let kind = extract::rest(&call.head.uri, "/v1/agent/token/")?;
     let asked: api::AgentToken = read(&call, body).await?;
     check_not_hidden(&asked.token)?;
-    let purpose = Purpose::named(&kind).ok_or_else(|| {
+    let purpose = AgentTokenPurpose::named(&kind).ok_or_else(|| {
         let text = format!(
             "An agent has no token {kind:?}: there are default, agent, agent_recovery, replication, \
              config_file_service_registration and dns"
@@ -607,7 +607,7 @@ fn everything() -> Scope {
 }
 
 fn may_write(authorizer: &Authorizer) -> bool {
-    authorizer.permissions().allows(Resource::Acl, "", Access::Write)
+    authorizer.permissions().allows(AclResource::Acl, "", AccessLevel::Write)
 }
 
 fn no_token() -> Failure {

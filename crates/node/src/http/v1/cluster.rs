@@ -4,13 +4,13 @@ use axum::body::Body;
 use http::{HeaderMap, Method};
 
 use super::kv;
-use crate::acl::{Authorizer, Resource};
+use crate::acl::{AclResource, Authorizer};
 use crate::api::autopilot::time;
 use crate::api::cluster::{ClusterStatus, ClusterUpdate, ServerVersion, WithAgreement};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
@@ -24,7 +24,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the cluster version, the versions that the servers support, and the settings of the cluster.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[Permission::Operator(Access::Read)],
+        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call))),
     },
@@ -37,7 +37,7 @@ pub static ROUTES: &[Route] = &[
             "Any of `AwaitRestore`, `LockDelay`, `QuotaBytes`, `ACL` and `EnforceAgentTokens`. The last two also need \
              `acl:write`. A missing setting keeps its value.",
         ),
-        needs: &[Permission::Operator(Access::Write)],
+        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
@@ -109,7 +109,7 @@ pub async fn configure(call: ServerCall, body: Body) -> Outcome {
 
 async fn lower_acl(call: &ServerCall, mode: AclMode) -> Outcome {
     let current = |state: &State, authorizer: &Authorizer| {
-        authorizer.demand(Resource::Acl, "", Access::Write)?;
+        authorizer.demand(AclResource::Acl, "", AccessLevel::Write)?;
         Ok(state.acl_mode())
     };
     if call.glance(&ReadOptions::default(), current).await?.value < Some(mode) {

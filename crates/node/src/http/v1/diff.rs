@@ -5,10 +5,10 @@ use http::{HeaderMap, Method};
 use quorate_cluster::validation::diff_lines;
 use similar::ChangeTag;
 
-use crate::acl::{Access, Resource};
+use crate::acl::{AccessLevel, AclResource};
 use crate::api::decode::Unknown;
 use crate::api::diff::{DiffRequest, DiffRun};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
@@ -24,7 +24,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Compares two texts line by line, for a token that may read some key, some service or the tokens.",
     parameters: &[],
     body: Content::Json("The two texts."),
-    needs: &[Permission::Key(Access::Read), Permission::Service(Access::Read)],
+    needs: &[CommandAuthorization::Key(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
     by: By::Server,
     handler: Handler::Server(|call, body| boxed(compare(call, body))),
 }];
@@ -32,12 +32,12 @@ pub static ROUTES: &[Route] = &[Route {
 async fn compare(call: ServerCall, body: Body) -> Outcome {
     // The work is for those who can read something that people edit.
     let authorizer = call.store.authorizer_here(&call.caller)?;
-    let may_read = |resource| authorizer.permissions().allows_some(resource, "", Access::Read);
-    if !(may_read(Resource::Key)
-        || may_read(Resource::Service)
-        || authorizer.permissions().allows(Resource::Acl, "", Access::Read))
+    let may_read = |resource| authorizer.permissions().allows_some(resource, "", AccessLevel::Read);
+    if !(may_read(AclResource::Key)
+        || may_read(AclResource::Service)
+        || authorizer.permissions().allows(AclResource::Acl, "", AccessLevel::Read))
     {
-        authorizer.demand(Resource::Key, "", Access::Read)?;
+        authorizer.demand(AclResource::Key, "", AccessLevel::Read)?;
     }
     let body = call.read_body(body, &Limit::new("Request body", limits::MAX_DIFF, "compare shorter texts")).await?;
     let request: DiffRequest = body::json(&call, &body, Unknown::Refused)?;

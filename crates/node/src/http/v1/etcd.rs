@@ -8,7 +8,7 @@ use crate::api::decode::Unknown;
 use crate::api::etcd::{Entry, Import, Keys, lease_id, lease_text};
 use crate::api::json;
 use crate::http::parameters::{FRESH, WAIT, number, text};
-use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -35,7 +35,7 @@ pub static ROUTES: &[Route] = &[
             FRESH,
         ],
         body: Content::Nothing,
-        needs: &[Permission::EtcdKey(Access::Read)],
+        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(keys(call))),
     },
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json(
             "`Revision`, `Leases` with `ID` and `TTL`, and `Keys` with values, as `/v1/etcd/keys` returns them.",
         ),
-        needs: &[Permission::EtcdKey(Access::Write)],
+        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(import(call, body))),
     },
@@ -66,7 +66,7 @@ async fn keys(call: ServerCall) -> Outcome {
     let query =
         Query { limit: Some(call.query.number("limit")?.map_or(most, |limit| limit.min(most))), ..Query::all(range) };
     let authorized = |state: &State, authorizer: &Authorizer| {
-        authorizer.permissions().demand_range(&query.range, Access::Read)?;
+        authorizer.permissions().demand_range(&query.range, AccessLevel::Read)?;
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
     };
     let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());

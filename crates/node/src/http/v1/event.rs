@@ -5,14 +5,14 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderMap, Method};
 
-use crate::acl::{Access, Resource};
+use crate::acl::{AccessLevel, AclResource};
 use crate::agent::pattern;
 use crate::api::event::UserEvent;
 use crate::api::exec::EVENT;
 use crate::api::json;
 use crate::gossip::Event;
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
             text("tag", "With `service`: a tag of the service must match this regular expression."),
         ]],
         body: Content::Bytes("The event's payload."),
-        needs: &[Permission::Event(Access::Write)],
+        needs: &[CommandAuthorization::Event(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(fire(call, body))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the events that this agent has received (blocking).",
         parameters: &[FRESH, WAIT, &[text("name", "Only events with this name.")]],
         body: Content::Nothing,
-        needs: &[Permission::Event(Access::Read)],
+        needs: &[CommandAuthorization::Event(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(list(call))),
     },
@@ -52,7 +52,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
         return Err(Failure::bad_request("Missing name"));
     }
     let known = call.edge.checks_tokens().await || call.edge.enforces_tokens().is_some();
-    call.demand(&|authorizer| authorizer.demand(Resource::Event, &name, Access::Write)).await?;
+    call.demand(&|authorizer| authorizer.demand(AclResource::Event, &name, AccessLevel::Write)).await?;
     // No server sees an event before it spreads.
     if !known {
         let reason = "No known servers: this agent cannot tell yet whether events need a token; repeat the request";

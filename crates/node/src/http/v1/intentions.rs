@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 use super::authority::ROOTS;
 use super::config::write;
 use super::local::read;
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::ca::Roots;
 use crate::api::config_entry::{ConfigEntry, SERVICE_INTENTIONS};
 use crate::api::intention::{
@@ -25,7 +25,7 @@ use crate::api::phrase;
 use crate::api::time::date;
 use crate::client::path::Path;
 use crate::http::parameters::{CACHED, ETAG, FILTER, FRESH, Parameter, WAIT, text, texts};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, no_state, seen};
@@ -46,8 +46,8 @@ const PAIR: &[Parameter] = &[
     text("destination", "The service that receives the connection, or `*`."),
 ];
 const INTENTION: Content = Content::Json("The intention, with its `Action`.");
-const READ: &[Permission] = &[Permission::Intention(Access::Read)];
-const WRITE: &[Permission] = &[Permission::Intention(Access::Write)];
+const READ: &[CommandAuthorization] = &[CommandAuthorization::Intention(AccessLevel::Read)];
+const WRITE: &[CommandAuthorization] = &[CommandAuthorization::Intention(AccessLevel::Write)];
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
@@ -87,7 +87,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/connect/intentions/check",
         "Checks whether the intentions allow a connection from `source` to `destination`.",
         &[FRESH, PAIR, &[text("source-type", "Must be `consul`.")]],
-        &[Permission::Service(Access::Read)],
+        &[CommandAuthorization::Service(AccessLevel::Read)],
         |call, _| boxed(check(call)),
     ),
     Route::summary(EXACT, "Shows the intention from `source` to `destination`.", &[FRESH, PAIR], READ, |call, _| {
@@ -144,7 +144,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Checks whether a client may connect to a service; the caller must verify the client's certificate.",
         parameters: &[],
         body: Content::Json("`Target` and `ClientCertURI`."),
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(authorize(call, body))),
     },
@@ -246,7 +246,11 @@ async fn matching(call: ServerCall) -> Outcome {
     };
     let authorized = |state: &State, authorizer: &Authorizer| {
         for text in &names {
-            authorizer.demand(Resource::Intention, service_in(text).map_err(Failure::bad_request)?, Access::Read)?;
+            authorizer.demand(
+                AclResource::Intention,
+                service_in(text).map_err(Failure::bad_request)?,
+                AccessLevel::Read,
+            )?;
         }
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(scopes[0].subject()) })
     };
@@ -277,7 +281,7 @@ async fn check(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Invalid source-type: the only one is consul"));
     }
     let allowed = |state: &State, authorizer: &Authorizer| {
-        authorizer.demand(Resource::Service, &destination, Access::Read)?;
+        authorizer.demand(AclResource::Service, &destination, AccessLevel::Read)?;
         let intentions = Vec::from_iter(sorted(state.config().intentions_to(&destination)).into_iter().cloned());
         Ok(decide(&intentions, &source, allows_by_default(&call.edge, state)).authorized)
     };
@@ -299,7 +303,7 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
         };
         let intention = intention.ok_or_else(missing)?;
         if !authorizer.intention(intention) {
-            authorizer.demand(Resource::Intention, &intention.destination_name, Access::Read)?;
+            authorizer.demand(AclResource::Intention, &intention.destination_name, AccessLevel::Read)?;
         }
         let object =
             Editable::Intention(intention.destination_name.clone(), Selector::Source(intention.source_name.clone()));
@@ -384,7 +388,7 @@ async fn authorize(call: Call, body: Body) -> Outcome {
     }
     let client = ServiceId::parse(&client_cert_uri);
     let client = client.ok_or_else(|| Failure::bad_request("ClientCertURI not a valid Connect identifier"))?;
-    call.demand(&|authorizer| authorizer.demand(Resource::Service, &target, Access::Write)).await?;
+    call.demand(&|authorizer| authorizer.demand(AclResource::Service, &target, AccessLevel::Write)).await?;
     let (_, roots) = call.subrequest::<Roots>(Method::GET, &format!("{ROOTS}?cached&stale"), Vec::new()).await?;
     if client.trust_domain != roots.trust_domain {
         return respond(&call, &Decision { authorized: false, reason: "The client is of another trust domain".into() });

@@ -13,7 +13,7 @@ use crate::api::operator::{Key, Keyring};
 use crate::error::Error;
 use crate::gossip::{Gossip, KeyStep};
 use crate::http::parameters::{Parameter, flag, text};
-use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the gossip encryption keys, and how many agents have each key.",
         parameters: &[KEYRING],
         body: Content::Nothing,
-        needs: &[Permission::Keyring(Access::Read)],
+        needs: &[CommandAuthorization::Keyring(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(list(call))),
     },
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Installs an additional gossip encryption key on all agents.",
         parameters: &[KEYRING],
         body: Content::Json("The key."),
-        needs: &[Permission::Keyring(Access::Write)],
+        needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Install, body))),
     },
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Makes an installed key the primary key, which encrypts outgoing gossip.",
         parameters: &[KEYRING],
         body: Content::Json("The key."),
-        needs: &[Permission::Keyring(Access::Write)],
+        needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Use, body))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes a gossip encryption key other than the primary key.",
         parameters: &[KEYRING],
         body: Content::Json("The key."),
-        needs: &[Permission::Keyring(Access::Write)],
+        needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Remove, body))),
     },

@@ -7,12 +7,12 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use uuid::Uuid;
 
 use super::listing::{self, Page, Selection, Shape};
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::json::{self, Writer};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, UNDER, WAIT, duration, flag, number, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[Permission::Key(Access::Read)],
+        needs: &[CommandAuthorization::Key(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -60,7 +60,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Bytes("The value."),
-        needs: &[Permission::Key(Access::Write)],
+        needs: &[CommandAuthorization::Key(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(put(call, body))),
     },
@@ -76,7 +76,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[Permission::Key(Access::Write)],
+        needs: &[CommandAuthorization::Key(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -138,7 +138,7 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
     let options = call.query.read_options()?;
     let find = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|key| {
-            authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+            authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
             Ok(table.get(key.as_bytes()).map(|row| (key.clone(), row.clone())))
         })
     };
@@ -303,7 +303,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     // Releasing a lock for a session that cannot exist needs no permission.
     let may = |authorizer: &Authorizer| match lock {
         Some(Lock::ReleaseNothing) => Ok(()),
-        _ => authorizer.permissions().demand(Resource::Key, key.as_bytes(), Access::Write),
+        _ => authorizer.permissions().demand(AclResource::Key, key.as_bytes(), AccessLevel::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
     let is_delayed = cas.is_some() && call.store.unchecked().here(|state| state.is_delayed_semaphore(&key));

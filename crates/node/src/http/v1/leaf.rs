@@ -12,12 +12,12 @@ use http::{HeaderMap, Method};
 use tokio::sync::Mutex as AsyncMutex;
 
 use super::authority::{ROOTS, SIGN, check_service};
-use crate::acl::{Access, Resource};
+use crate::acl::{AccessLevel, AclResource};
 use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
 use crate::api::json;
 use crate::context::Backend;
 use crate::http::parameters::{CACHED, FRESH, WAIT};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
 use crate::limits;
@@ -35,7 +35,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Shows a service's mesh certificate and private key, or waits for their renewal (blocking).",
     parameters: &[FRESH, WAIT, &[CACHED]],
     body: Content::Nothing,
-    needs: &[Permission::Service(Access::Write)],
+    needs: &[CommandAuthorization::Service(AccessLevel::Write)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(leaf(call))),
 }];
@@ -87,7 +87,7 @@ async fn leaf(call: Call) -> Outcome {
         if roots_generation.replace(generation) != Some(generation) {
             roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
         }
-        call.demand_fresh(Resource::Service, &service, Access::Write).await?;
+        call.demand_fresh(AclResource::Service, &service, AccessLevel::Write).await?;
         check_service(&service)?;
         let cached = Box::pin(current(&call, &service, roots.as_ref())).await?;
         let now = world.clock.now();

@@ -2,7 +2,7 @@
 //!
 //! The table is a snapshot, so the whole list shows one moment, even if it is sent slowly.
 
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::json::{Style, Writer};
 use crate::api::kv::KvEntryRef;
 use crate::http::server::document::{Chunked, Chunks};
@@ -90,7 +90,7 @@ impl Selection {
     /// Whether the client lacks the permission to some key that could be in it.
     pub fn may_hide(&self) -> bool {
         !self.authorizer.is_open()
-            && !self.authorizer.permissions().allows_all(Resource::Key, self.prefix.as_bytes(), Access::Read)
+            && !self.authorizer.permissions().allows_all(AclResource::Key, self.prefix.as_bytes(), AccessLevel::Read)
     }
 
     /// The most keys that a page looks at. Hidden keys do not count towards its limit.

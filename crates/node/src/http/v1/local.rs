@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 use twox_hash::XxHash3_128;
 
 use super::local_permissions::{LocalAuthorizer, Owner};
-use crate::acl::{Access, Authorizer, Denied, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer, PermissionDenied};
 use crate::agent::Agent;
 use crate::agent::local::{Local, NODE_MAINTENANCE, OwnCheck, OwnService, Refused, SERVICE_MAINTENANCE};
 use crate::api::agent::{AgentCheck, AgentService, CheckUpdate, ServiceHealth};
@@ -21,7 +21,7 @@ use crate::api::{catalog as api, json};
 use crate::budget::admission::admit_work;
 use crate::convert::to_api;
 use crate::http::parameters::{FILTER, FORMAT, FRESH, MAINTENANCE, NOTE, WAIT, flag, text};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the services of this node.",
         parameters: &[&[FILTER]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Read)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(services(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
             FILTER,
         ]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Read)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(checks(call))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
             "Removes the old checks of the service that the body does not contain.",
         )]],
         body: Content::Json("A service, with its `Check` or `Checks`, and its `Connect.SidecarService`."),
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(register(call, body))),
     },
@@ -72,7 +72,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes a service of this node with its checks.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(deregister(call))),
     },
@@ -82,7 +82,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Starts or ends maintenance mode, which marks a service instance as critical.",
         parameters: &[MAINTENANCE],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(service_maintenance(call))),
     },
@@ -92,7 +92,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a service of this node, or waits until it changes.",
         parameters: &[FRESH, WAIT, &[text("hash", "Waits until the service's `ContentHash` differs from this value.")]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Read)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(service(call))),
     },
@@ -102,7 +102,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Starts or ends maintenance mode, which marks this node as critical.",
         parameters: &[MAINTENANCE],
         body: Content::Nothing,
-        needs: &[Permission::Node(Access::Write)],
+        needs: &[CommandAuthorization::Node(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(node_maintenance(call))),
     },
@@ -112,7 +112,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Registers a check of this node, or of a service on it.",
         parameters: &[],
         body: Content::Json("The definition of the check."),
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(register_check(call, body))),
     },
@@ -122,7 +122,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes a check.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(deregister_check(call))),
     },
@@ -132,7 +132,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status of a TTL check to `passing`.",
         parameters: &[&[NOTE]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(pass(call))),
     },
@@ -142,7 +142,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status of a TTL check to `warning`.",
         parameters: &[&[NOTE]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(warn(call))),
     },
@@ -152,7 +152,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status of a TTL check to `critical`.",
         parameters: &[&[NOTE]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(fail(call))),
     },
@@ -162,7 +162,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets the status and the output of a TTL check.",
         parameters: &[],
         body: Content::Json("`Status` and `Output`."),
-        needs: &[Permission::Service(Access::Write)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(update(call, body))),
     },
@@ -172,7 +172,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the health of a local service instance: status 200 if passing, 429 if warning, 503 if critical.",
         parameters: &[&[FORMAT]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Read)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(health_by_id(call))),
     },
@@ -182,7 +182,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the combined health of a service's instances on this node.",
         parameters: &[&[FORMAT]],
         body: Content::Nothing,
-        needs: &[Permission::Service(Access::Read)],
+        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(health_by_name(call))),
     },
@@ -368,7 +368,8 @@ pub async fn health_by_id(call: Call) -> Outcome {
 /// `GET /v1/agent/health/service/name/:name`
 pub async fn health_by_name(call: Call) -> Outcome {
     let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
-    let authorizer = call.demand(&|authorizer| authorizer.demand(Resource::Service, &name, Access::Read)).await?;
+    let authorizer =
+        call.demand(&|authorizer| authorizer.demand(AclResource::Service, &name, AccessLevel::Read)).await?;
     let all: Vec<ServiceHealth> = call.edge.node.agent.look(|local| {
         let of_it = local.services_named(&name);
         of_it.filter(|own| authorizer.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
@@ -460,14 +461,14 @@ fn service_of(edge: &Edge, own: &OwnService) -> AgentService {
 
 /// Checks the client's permission to something of this node. If that does not exist, the handler says so.
 async fn demand(call: &Call, owner: Owner) -> Result<Guarded, Failure> {
-    authorize(call, move |authorizer| authorizer.item(&owner, Access::Write)).await
+    authorize(call, move |authorizer| authorizer.item(&owner, AccessLevel::Write)).await
 }
 
 /// Checks the client's permissions for a change. The result checks them again when it makes the change, because another
 /// client can register the same id meanwhile.
 async fn authorize(
     call: &Call,
-    check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), Denied> + Send + Sync + 'static,
+    check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), PermissionDenied> + Send + Sync + 'static,
 ) -> Result<Guarded, Failure> {
     let edge = call.edge.clone();
     let check = move |authorizer: &Authorizer, local: &Local| {
@@ -486,7 +487,7 @@ async fn authorize(
 struct Guarded {
     agent: Agent,
     /// The permission that the client lacked at the moment of the change. [`Refused`] has no variant for it.
-    denied: Arc<OnceLock<Denied>>,
+    denied: Arc<OnceLock<PermissionDenied>>,
 }
 
 impl Guarded {
@@ -502,7 +503,7 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
         (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
     });
     call.demand(&|authorizer| {
-        name.iter().try_for_each(|name| authorizer.demand(Resource::Service, name, Access::Read))
+        name.iter().try_for_each(|name| authorizer.demand(AclResource::Service, name, AccessLevel::Read))
     })
     .await?;
     Ok((service, changes))

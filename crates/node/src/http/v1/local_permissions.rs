@@ -1,9 +1,9 @@
 //! The permissions that a registration with this agent needs: for what it creates, for what it replaces, and for what
 //! its alias checks read. A server authorizes the sync again, against the catalog.
 
-use crate::acl::Access::{self, Read, Write};
+use crate::acl::AccessLevel::{self, Read, Write};
 use crate::acl::{self, PROXY};
-use crate::acl::{Denied, Permissions, Resource};
+use crate::acl::{AclResource, PermissionDenied, Permissions};
 use crate::agent::local::{self, Local};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::SUFFIX;
@@ -30,7 +30,7 @@ pub(crate) enum Owner {
 
 impl LocalAuthorizer<'_> {
     /// What does not exist needs no permission.
-    pub fn item(&self, owner: &Owner, wanted: Access) -> Result<(), Denied> {
+    pub fn item(&self, owner: &Owner, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         let service = match owner {
             Owner::Node => Some(""),
             Owner::Service(id) => self.local.service(id).map(|own| &*own.service.name),
@@ -39,19 +39,19 @@ impl LocalAuthorizer<'_> {
         service.map_or(Ok(()), |name| self.owner(Some(name).filter(|name| !name.is_empty()), wanted))
     }
 
-    pub fn service(&self, service: &ServiceDefinition) -> Result<(), Denied> {
-        self.permissions.demand(Resource::Service, &service.name, Write)?;
+    pub fn service(&self, service: &ServiceDefinition) -> Result<(), PermissionDenied> {
+        self.permissions.demand(AclResource::Service, &service.name, Write)?;
         if let Some(replaced) = self.name_of(service.own_id(), None) {
-            self.permissions.demand(Resource::Service, replaced, Write)?;
+            self.permissions.demand(AclResource::Service, replaced, Write)?;
         }
         if service.kind == PROXY {
-            self.permissions.demand(Resource::Service, &service.proxy.destination_service_name, Write)?;
+            self.permissions.demand(AclResource::Service, &service.proxy.destination_service_name, Write)?;
         }
         local::take_checks(&mut service.clone()).iter().try_for_each(|check| self.check(check, Some(service)))
     }
 
     /// `beside` is a service that the same request registers.
-    pub fn check(&self, check: &CheckDefinition, beside: Option<&ServiceDefinition>) -> Result<(), Denied> {
+    pub fn check(&self, check: &CheckDefinition, beside: Option<&ServiceDefinition>) -> Result<(), PermissionDenied> {
         let id = local::own_id(check);
         // If the service does not exist, the agent says so.
         if check.service_id.is_empty() || self.name_of(&check.service_id, beside).is_some() {
@@ -67,7 +67,7 @@ impl LocalAuthorizer<'_> {
             ("", "") => Ok(()),
             // Only the servers know the services there. They check the token on each read.
             (node, _) if !node.is_empty() && !node.eq_ignore_ascii_case(&self.node.name) => {
-                self.permissions.demand(Resource::Node, node, Read)
+                self.permissions.demand(AclResource::Node, node, Read)
             }
             (_, "") => self.owner(None, Read),
             // The same request registers that service.
@@ -80,10 +80,10 @@ impl LocalAuthorizer<'_> {
     }
 
     /// Checks the permission for a service, or else for this node.
-    fn owner(&self, service: Option<&str>, wanted: Access) -> Result<(), Denied> {
+    fn owner(&self, service: Option<&str>, wanted: AccessLevel) -> Result<(), PermissionDenied> {
         match service {
-            Some(name) => self.permissions.demand(Resource::Service, name, wanted),
-            None => self.permissions.demand(Resource::Node, &self.node.name, wanted),
+            Some(name) => self.permissions.demand(AclResource::Service, name, wanted),
+            None => self.permissions.demand(AclResource::Node, &self.node.name, wanted),
         }
     }
 

@@ -8,14 +8,14 @@ use std::time::Duration;
 use http::{Method, StatusCode};
 use uuid::Uuid;
 
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::duration::GoDuration;
 use crate::api::json;
 use crate::api::lock::{Granted, Lock, NotGranted, Waiting};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows who holds a lock and who waits for it (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[Permission::Key(Access::Read)],
+        needs: &[CommandAuthorization::Key(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Acquires a lock, waiting in a first-come, first-served queue.",
         parameters: &[&[SESSION, duration("wait", "How long to wait in the queue.")]],
         body: Content::Nothing,
-        needs: &[Permission::Key(Access::Write), Permission::Session(Access::Write)],
+        needs: &[CommandAuthorization::Key(AccessLevel::Write), CommandAuthorization::Session(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(put(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Releases a lock and keeps its value.",
         parameters: &[&[SESSION, number("fence", "Releases the lock only if it is held with this fencing token.")]],
         body: Content::Nothing,
-        needs: &[Permission::Key(Access::Write), Permission::Session(Access::Write)],
+        needs: &[CommandAuthorization::Key(AccessLevel::Write), CommandAuthorization::Session(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -65,7 +65,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let options = query.read_options()?;
     let scope = Scope::Key(Subject::Lock, key.clone());
     let look = |state: &State, authorizer: &Authorizer| {
-        authorizer.demand(Resource::Key, key.as_bytes(), Access::Read)?;
+        authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
         Ok(ReadResult { value: to_api(state, &key), index: state.index_of(Subject::Lock) })
     };
     let response = call.read(&options, scope, look).await?;

@@ -5,11 +5,11 @@
 use axum::body::Body;
 use http::{HeaderMap, Method};
 
-use crate::acl::{Authorizer, Denied, Resource};
+use crate::acl::{AclResource, Authorizer, PermissionDenied};
 use crate::api::json;
 use crate::error::Error;
 use crate::http::parameters::{Parameter, text};
-use crate::http::routes::{Access, By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the imports from etcd that are under way, with their positions.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Permission::EtcdKey(Access::Read)],
+        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call, Etcd))),
     },
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Begins, continues or ends an import from etcd.",
         parameters: &[],
         body: STEP,
-        needs: &[Permission::EtcdKey(Access::Write)],
+        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, Etcd, body))),
     },
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Tries the step that begins an import from etcd, and changes nothing.",
         parameters: &[],
         body: STEP,
-        needs: &[Permission::EtcdKey(Access::Write)],
+        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(check(call, Etcd, body))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads a page of etcd's keys, in the encoding of this release's import command.",
         parameters: &[PAGE],
         body: Content::Nothing,
-        needs: &[Permission::EtcdKey(Access::Read)],
+        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(records(call, Etcd))),
     },
@@ -72,7 +72,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the imports from ZooKeeper that are under way, with their positions.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Permission::Everything],
+        needs: &[CommandAuthorization::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call, ZooKeeper))),
     },
@@ -82,7 +82,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Begins, continues or ends an import from ZooKeeper.",
         parameters: &[],
         body: STEP,
-        needs: &[Permission::Everything],
+        needs: &[CommandAuthorization::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, ZooKeeper, body))),
     },
@@ -92,7 +92,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Tries the step that begins an import from ZooKeeper, and changes nothing.",
         parameters: &[],
         body: STEP,
-        needs: &[Permission::Everything],
+        needs: &[CommandAuthorization::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(check(call, ZooKeeper, body))),
     },
@@ -102,23 +102,23 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads a page of ZooKeeper's nodes, in the encoding of this release's import command.",
         parameters: &[PAGE],
         body: Content::Nothing,
-        needs: &[Permission::Everything],
+        needs: &[CommandAuthorization::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(records(call, ZooKeeper))),
     },
 ];
 
 /// The records of nodes ignore their access lists, as a backup does.
-fn authorize(authorizer: &Authorizer, protocol: Protocol, access: Access) -> Result<(), Denied> {
+fn authorize(authorizer: &Authorizer, protocol: Protocol, access: AccessLevel) -> Result<(), PermissionDenied> {
     match protocol {
         Etcd => authorizer.permissions().demand_range(&KeyRange::prefix(b""), access),
-        ZooKeeper => authorizer.permissions().demand(Resource::Acl, "", Access::Write),
+        ZooKeeper => authorizer.permissions().demand(AclResource::Acl, "", AccessLevel::Write),
     }
 }
 
 async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State) -> T) -> Result<T, Failure> {
     let authorized = |state: &State, authorizer: &Authorizer| {
-        authorize(authorizer, protocol, Access::Read)?;
+        authorize(authorizer, protocol, AccessLevel::Read)?;
         Ok(find(state))
     };
     let response = call.glance(&ReadOptions::default(), authorized).await?;
@@ -143,7 +143,7 @@ async fn records(call: ServerCall, protocol: Protocol) -> Outcome {
 
 async fn read_change(call: &ServerCall, protocol: Protocol, body: Body) -> Result<Change, Failure> {
     let limit = Limit::new("Request body", limits::CARRIED_BODY, "send fewer records at once");
-    let may = |authorizer: &Authorizer| authorize(authorizer, protocol, Access::Write);
+    let may = |authorizer: &Authorizer| authorize(authorizer, protocol, AccessLevel::Write);
     let body = call.read_body_if(body, &limit, &may).await?;
     call.demand(&may).await?;
     codec::decode::<Change>(&body).ok().filter(|change| change.protocol == protocol).ok_or_else(|| {

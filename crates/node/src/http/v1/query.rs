@@ -6,12 +6,12 @@ use uuid::Uuid;
 
 use super::acl;
 use super::health::service_entries;
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::api::{json, phrase};
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -31,7 +31,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the prepared queries (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[Permission::Query(Access::Read)],
+        needs: &[CommandAuthorization::Query(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(all(call))),
     },
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Creates a prepared query, which is a stored service lookup, and returns its id.",
         parameters: &[],
         body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
-        needs: &[Permission::Query(Access::Write)],
+        needs: &[CommandAuthorization::Query(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
@@ -51,7 +51,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a prepared query (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[Permission::Query(Access::Read)],
+        needs: &[CommandAuthorization::Query(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -61,7 +61,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Replaces a prepared query.",
         parameters: &[],
         body: Content::Json("The whole query."),
-        needs: &[Permission::Query(Access::Write)],
+        needs: &[CommandAuthorization::Query(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
@@ -71,7 +71,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Deletes a prepared query.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[Permission::Query(Access::Write)],
+        needs: &[CommandAuthorization::Query(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -89,7 +89,11 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[Permission::Query(Access::Read), Permission::Node(Access::Read), Permission::Service(Access::Read)],
+        needs: &[
+            CommandAuthorization::Query(AccessLevel::Read),
+            CommandAuthorization::Node(AccessLevel::Read),
+            CommandAuthorization::Service(AccessLevel::Read),
+        ],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(execute(call))),
     },
@@ -99,7 +103,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the prepared query that matches a name, with its template variables filled in.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[Permission::Query(Access::Read)],
+        needs: &[CommandAuthorization::Query(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(explain(call))),
     },
@@ -260,7 +264,7 @@ pub fn origin<T>(response: &ReadResponse<T>) -> Origin {
 fn readable(authorizer: &Authorizer, name: &str, template: bool) -> Result<(), Failure> {
     let named = !name.is_empty() || template;
     if named {
-        authorizer.demand(Resource::Query, name, Access::Read)?;
+        authorizer.demand(AclResource::Query, name, AccessLevel::Read)?;
     }
     Ok(())
 }
@@ -273,7 +277,7 @@ fn to_api_for(authorizer: &Authorizer, id: Uuid, row: &QueryRow) -> Query {
 
 /// The token of a query. Only clients that may see all tokens get it.
 fn hidden(authorizer: &Authorizer, token: String) -> String {
-    let is_visible = token.is_empty() || authorizer.permissions().allows(Resource::Acl, "", Access::Write);
+    let is_visible = token.is_empty() || authorizer.permissions().allows(AclResource::Acl, "", AccessLevel::Write);
     if is_visible { token } else { acl::HIDDEN.into() }
 }
 

@@ -17,14 +17,14 @@ use uuid::Uuid;
 use self::health::{Condition, Offer, condition_of, failing_check, health, offers};
 use super::listing::{Selection, Shape};
 use super::{folder, kv};
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::folder::KeyVersion;
 use crate::api::summary::{self as api, List};
 use crate::budget::Account;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
-use crate::http::routes::{Permission, Route, boxed};
+use crate::http::routes::{CommandAuthorization, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
@@ -40,7 +40,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/versions/{*key}",
         "Lists the versions of a key that are still stored, newest first (blocking).",
         &[FRESH, WAIT, PART],
-        &[Permission::Key(Access::Read)],
+        &[CommandAuthorization::Key(AccessLevel::Read)],
         |call, _| boxed(versions(call)),
     ),
     Route::summary(
@@ -48,10 +48,10 @@ pub static ROUTES: &[Route] = &[
         "Counts services, nodes, checks, keys and locks, and lists the checks that are not passing, newest first (blocking).",
         &[FRESH, WAIT, &[number("limit", "The largest number of checks. The default is 100.")]],
         &[
-            Permission::Node(Access::Read),
-            Permission::Service(Access::Read),
-            Permission::Key(Access::Read),
-            Permission::Session(Access::Read),
+            CommandAuthorization::Node(AccessLevel::Read),
+            CommandAuthorization::Service(AccessLevel::Read),
+            CommandAuthorization::Key(AccessLevel::Read),
+            CommandAuthorization::Session(AccessLevel::Read),
         ],
         |call, _| boxed(overview(call)),
     ),
@@ -59,14 +59,14 @@ pub static ROUTES: &[Route] = &[
         "/v1/summary/services",
         "Counts services and lists one page of them, with the health of their instances (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
-        &[Permission::Node(Access::Read), Permission::Service(Access::Read)],
+        &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
         |call, _| boxed(services(call)),
     ),
     Route::summary(
         "/v1/summary/nodes",
         "Counts nodes and lists one page of them, with the health of each node and its services (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
-        &[Permission::Node(Access::Read), Permission::Service(Access::Read)],
+        &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
         |call, _| boxed(nodes(call)),
     ),
     Route::summary(
@@ -78,21 +78,21 @@ pub static ROUTES: &[Route] = &[
             PART,
             &[BELOW, text("separator", "Groups names up to this string. `/` lists one folder level.")],
         ],
-        &[Permission::Key(Access::Read)],
+        &[CommandAuthorization::Key(AccessLevel::Read)],
         |call, _| boxed(keys(call)),
     ),
     Route::summary(
         "/v1/summary/locks",
         "Counts locks and lists one page of them, with their holders and queues (blocking).",
         &[FRESH, WAIT, PART, &[BELOW]],
-        &[Permission::Key(Access::Read), Permission::Session(Access::Read)],
+        &[CommandAuthorization::Key(AccessLevel::Read), CommandAuthorization::Session(AccessLevel::Read)],
         |call, _| boxed(locks(call)),
     ),
     Route::summary(
         "/v1/summary/sessions",
         "Counts sessions and lists one page of them, with their locks and leases (blocking).",
         &[FRESH, WAIT, PART],
-        &[Permission::Key(Access::Read), Permission::Session(Access::Read)],
+        &[CommandAuthorization::Key(AccessLevel::Read), CommandAuthorization::Session(AccessLevel::Read)],
         |call, _| boxed(sessions(call)),
     ),
 ];
@@ -416,7 +416,7 @@ impl KeyListing {
     }
 
     fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {
-        let may_list = || authorizer.permissions().allows(Resource::Key, key.as_bytes(), Access::List);
+        let may_list = || authorizer.permissions().allows(AclResource::Key, key.as_bytes(), AccessLevel::List);
         authorizer.key(key.as_bytes()) && (!self.needs_list || *key == self.prefix || may_list())
     }
 }

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode};
 use uuid::Uuid;
 
-use crate::acl::{self, Access, Authorizer};
+use crate::acl::{self, AccessLevel, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::kv::KvEntry;
 use crate::api::phrase;
@@ -21,7 +21,7 @@ use crate::budget::Resource;
 use crate::convert::{to_api, to_state};
 use crate::http::middleware::fence;
 use crate::http::parameters::{FRESH, UNDER};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::{Chunked, Document};
 use crate::http::server::reply::{self, Failure};
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Executes several operations as one atomic transaction.",
     parameters: &[FRESH, UNDER],
     body: Content::Json("A list of operations."),
-    needs: &[Permission::EachOperation],
+    needs: &[CommandAuthorization::EachOperation],
     by: By::Server,
     handler: Handler::Server(|call, body| boxed(put(call, body))),
 }];
@@ -72,7 +72,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         let look = |state: &State, authorizer: &Authorizer| {
             // The response tells of the lock, and the caller has exercised no permission to write.
             if let Some(fence) = call.caller.fence() {
-                authorizer.demand(acl::Resource::Key, fence.lock.as_bytes(), Access::Read)?;
+                authorizer.demand(acl::AclResource::Key, fence.lock.as_bytes(), AccessLevel::Read)?;
             }
             fence::check(&call.caller, state)?;
             Ok((seen(state, authorizer), plan(&call, state, authorizer, &operations)))

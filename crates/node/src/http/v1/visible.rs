@@ -53,7 +53,7 @@ impl<'a> Visible<'a> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::acl::{Access, Bearer, Filtered, Permissions, Rules};
+    use crate::acl::{AccessLevel, AclRules, FilteredByAclFlag, Permissions, TokenBearer};
     use crate::state::catalog::{Check, Service};
 
     #[test]
@@ -71,8 +71,8 @@ mod tests {
 
     #[test]
     fn any_two_rows_are_authorized_as_each_is_alone() {
-        let rules = Rules::parse("node \"a\" { policy = \"read\" }\nservice \"b\" { policy = \"read\" }").unwrap();
-        let permissions = Permissions::new(Bearer::Anonymous, rules, Access::Deny);
+        let rules = AclRules::parse("node \"a\" { policy = \"read\" }\nservice \"b\" { policy = \"read\" }").unwrap();
+        let permissions = Permissions::new(TokenBearer::Anonymous, rules, AccessLevel::Deny);
         let mut rows = Vec::new();
         for node in ["a", "A", "b"] {
             for name in ["", "a", "b", "B"] {
@@ -86,7 +86,7 @@ mod tests {
         }
         for first in &rows {
             for second in &rows {
-                let (filtered, expected) = (Filtered::default(), Filtered::default());
+                let (filtered, expected) = (FilteredByAclFlag::default(), FilteredByAclFlag::default());
                 let authorizer = Authorizer::new(permissions.clone(), filtered.clone());
                 let alone = Authorizer::new(permissions.clone(), expected.clone());
                 let mut visible = Visible::new(&authorizer);

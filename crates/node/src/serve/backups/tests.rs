@@ -7,7 +7,7 @@ use http_body_util::BodyExt;
 use uuid::Uuid;
 
 use super::*;
-use crate::archive::{self, Origin, Purpose};
+use crate::archive::{self, BackupOrigin, BackupReadPurpose};
 use crate::backup::AsyncBackupDecoder;
 use crate::serve::testing::{HandClock, test_world};
 use crate::state::State;
@@ -35,7 +35,7 @@ fn world() -> (World, Arc<HandClock>) {
 }
 
 fn encoder(world: &World) -> AsyncBackupEncoder {
-    let origin = Origin { cluster: Uuid::from_u128(7), index: 1, term: 1, servers: Vec::new() };
+    let origin = BackupOrigin { cluster: Uuid::from_u128(7), index: 1, term: 1, servers: Vec::new() };
     AsyncBackupEncoder::new(world, Box::new(Backup { state: State::default(), origin }), || {})
         .now_or_never()
         .unwrap()
@@ -88,7 +88,7 @@ fn a_download_that_was_ended_frees_its_permit_and_ends_with_an_error() {
         assert!(stalled.collect().await.is_err());
         let whole = download().await.collect().await.unwrap().to_bytes();
         assert_eq!(archive::read(&mut &whole[..]).unwrap().meta.index, 1);
-        let mut decoder = AsyncBackupDecoder::new(&world, Purpose::Verify);
+        let mut decoder = AsyncBackupDecoder::new(&world, BackupReadPurpose::Verify);
         decoder.feed(whole).await.unwrap();
         assert_eq!(decoder.finish().await.unwrap().archive.meta.index, 1);
     });

@@ -1,6 +1,6 @@
 //! What the handlers of writes look up in the newest state, before and after their entry.
 
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::error::Error;
 use crate::http::ServerCall;
 use crate::http::server::reply::Failure;
@@ -10,7 +10,7 @@ use crate::store::ReadOptions;
 /// Prepares a write of an administrator. A refusal can reveal what was found, so the same state must authorize the caller (A1).
 pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Failure> {
     let authorized = |state: &State, authorizer: &Authorizer| {
-        authorizer.demand(Resource::Acl, "", Access::Write)?;
+        authorizer.demand(AclResource::Acl, "", AccessLevel::Write)?;
         Ok::<_, Failure>(look(state.acl()))
     };
     let response = call.store.glance(&call.caller, &ReadOptions::default(), authorized).await?;

@@ -7,17 +7,17 @@ use http::Method;
 use serde_json::json;
 
 use super::{is_on, read_bytes, respond};
-use crate::acl::Access;
-use crate::acl::templates::{TEMPLATES, Template};
+use crate::acl::AccessLevel;
+use crate::acl::templates::{PolicyTemplate, TEMPLATES};
 use crate::api::decode::Unknown;
 use crate::api::{acl, login as api};
-use crate::http::routes::{By, Content, Handler, NodeHandler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, NodeHandler, Route, boxed};
 use crate::http::server::body;
 use crate::http::server::reply::Failure;
 use crate::http::{Call, Outcome, extract};
 
 const fn route(method: Method, path: &'static str, docs: &'static str, body: Content, handler: NodeHandler) -> Route {
-    let (needs, handler) = (&[Permission::Acl(Access::Read)], Handler::Node(handler));
+    let (needs, handler) = (&[CommandAuthorization::Acl(AccessLevel::Read)], Handler::Node(handler));
     Route { method, path, docs, parameters: &[], body, needs, by: By::Node, handler }
 }
 
@@ -60,12 +60,12 @@ async fn preview(call: Call, body: Body) -> Outcome {
     respond(&call, &acl::Policy { name, description, rules, ..acl::Policy::default() })
 }
 
-fn named(call: &Call, route: &str) -> Result<&'static Template, Failure> {
+fn named(call: &Call, route: &str) -> Result<&'static PolicyTemplate, Failure> {
     is_on(call)?;
-    Template::find(&extract::rest(&call.head.uri, route)?).map_err(Failure::bad_request)
+    PolicyTemplate::find(&extract::rest(&call.head.uri, route)?).map_err(Failure::bad_request)
 }
 
-fn to_api(template: &Template) -> api::Template {
+fn to_api(template: &PolicyTemplate) -> api::Template {
     let schema =
         json!({"type": "object", "properties": {"name": {"type": "string", "minLength": 1}}, "required": ["name"]});
     api::Template {

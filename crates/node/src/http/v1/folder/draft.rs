@@ -10,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::merge::{Conflict, Merger};
 use super::write::{read_change, required, submit, written};
 use super::{no_draft, prefix};
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::folder as api;
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
@@ -96,8 +96,8 @@ pub async fn preview(call: ServerCall) -> Outcome {
     let seen = snapshot(&call, &ReadOptions::default()).await?;
     let (state, authorizer) = &*seen;
     call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
-    if !authorizer.permissions().allows_some(Resource::Key, prefix.as_bytes(), Access::Read) {
-        authorizer.demand(Resource::Key, prefix.as_bytes(), Access::Read)?;
+    if !authorizer.permissions().allows_some(AclResource::Key, prefix.as_bytes(), AccessLevel::Read) {
+        authorizer.demand(AclResource::Key, prefix.as_bytes(), AccessLevel::Read)?;
     }
     let is_listed =
         |draft: &&Draft| authorizer.key(prefix.as_bytes()) || readable(state, authorizer, draft).next().is_some();
@@ -259,7 +259,7 @@ fn amended(
     let rebased = readable(state, authorizer, draft).cloned().chain(merged);
     let mut values = BTreeMap::from_iter(rebased.map(|edit| (edit.key, edit.value)));
     for Edit { key, value } in added {
-        authorizer.demand(Resource::Key, key.as_bytes(), Access::Write)?;
+        authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Write)?;
         let base = state.published(&key);
         let drafted = values.remove(&key).filter(|drafted| *drafted != base && *drafted != value);
         let value = match drafted.filter(|_| !overwrites) {

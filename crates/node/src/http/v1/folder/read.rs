@@ -8,7 +8,7 @@ use quorate_api::steps;
 
 use super::search::Search;
 use super::{Canaries, date, gone, no_draft, prefix};
-use crate::acl::{Access, Authorizer, Bearer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer, TokenBearer};
 use crate::api::folder as api;
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -100,8 +100,8 @@ fn extend_rule(body: &mut api::ExtendedRule, extension: RuleExtension) {
 
 /// Whoever reads a part of a folder must know that it is secret, or needs a review.
 pub(super) fn may_read_rule(authorizer: &Authorizer, prefix: &Key) -> bool {
-    authorizer.permissions().allows(Resource::Operator, "", Access::Read)
-        || authorizer.permissions().allows_some(Resource::Key, prefix.as_bytes(), Access::Read)
+    authorizer.permissions().allows(AclResource::Operator, "", AccessLevel::Read)
+        || authorizer.permissions().allows_some(AclResource::Key, prefix.as_bytes(), AccessLevel::Read)
         || authorizer.key(prefix.as_bytes())
 }
 
@@ -211,7 +211,7 @@ impl Selection {
     fn since(&self, state: &State, authorizer: &Authorizer) -> Option<u64> {
         let permissions = match authorizer.permissions().bearer() {
             _ if authorizer.is_open() => Some(0),
-            Bearer::Token(accessor) => state.acl().changed_at(*accessor),
+            TokenBearer::Token(accessor) => state.acl().changed_at(*accessor),
             _ => None,
         };
         let since = self.since?;
@@ -239,8 +239,8 @@ impl Selection {
     fn content(&self, state: &State, authorizer: &Authorizer) -> Result<Document, Failure> {
         let prefix = self.prefix.as_bytes();
         // A part of the folder in place of a refusal would make a host delete its other files.
-        if self.host.is_some() || !authorizer.permissions().allows_some(Resource::Key, prefix, Access::Read) {
-            authorizer.demand(Resource::Key, prefix, Access::Read)?;
+        if self.host.is_some() || !authorizer.permissions().allows_some(AclResource::Key, prefix, AccessLevel::Read) {
+            authorizer.demand(AclResource::Key, prefix, AccessLevel::Read)?;
         }
         let table = match self.at {
             None => state.kv().clone(),
@@ -269,7 +269,7 @@ impl Selection {
         // The keys of locks are no files. A search still finds them.
         let is_left_out = |row: &KvRow| self.contains.is_none() && state.is_lock_key(row);
         // Unlike `Authorizer::key`, this does not say that a file is hidden.
-        let may_read = |key: &Key| authorizer.permissions().allows(Resource::Key, key.as_bytes(), Access::Read);
+        let may_read = |key: &Key| authorizer.permissions().allows(AclResource::Key, key.as_bytes(), AccessLevel::Read);
         let mut locks = Vec::new();
         let stored = stored.filter_map(|(key, row)| {
             if !is_left_out(row) {
@@ -388,7 +388,7 @@ pub async fn status(call: ServerCall) -> Outcome {
     let (folder, account) = (prefix.clone(), call.account.clone());
     let status = move |state: &State, authorizer: &Authorizer| {
         let folder = folder.as_bytes();
-        authorizer.demand(Resource::Key, folder, Access::Read)?;
+        authorizer.demand(AclResource::Key, folder, AccessLevel::Read)?;
         let revision = state.folder_revision(folder);
         // The revision of a folder can rise without a change of its keys. Such hosts are not behind.
         let reported = state.reports(folder).map(|(_, row)| row.report.revision).filter(|own| *own < revision);

@@ -4,7 +4,7 @@ use http::StatusCode;
 
 use super::read::{Also, respond};
 use super::{date, no_draft, prefix};
-use crate::acl::{self, Access, Authorizer, Resource};
+use crate::acl::{self, AccessLevel, AclResource, Authorizer};
 use crate::api::rollout::{HostState, Rollout, RolloutHost};
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
@@ -23,7 +23,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let draft = call.query.text("draft").filter(|name| !name.is_empty()).map(String::from);
     let (canaries, account) = (call.edge.canaries.clone(), call.account.clone());
     let rollout = move |state: &State, authorizer: &Authorizer| {
-        authorizer.demand(Resource::Key, folder.as_bytes(), Access::Read)?;
+        authorizer.demand(AclResource::Key, folder.as_bytes(), AccessLevel::Read)?;
         let newest = state.revision().max(1);
         if let Some(revision) = revision.filter(|revision| *revision > newest) {
             return Err(Failure::bad_request(format!(
@@ -49,7 +49,7 @@ pub async fn get(call: ServerCall) -> Outcome {
 }
 
 fn may_read(authorizer: &Authorizer, prefix: &Key) -> bool {
-    authorizer.permissions().allows(Resource::Key, prefix.as_bytes(), Access::Read)
+    authorizer.permissions().allows(AclResource::Key, prefix.as_bytes(), AccessLevel::Read)
 }
 
 fn encode(expected: ExpectedHost<'_>, authorizer: &Authorizer) -> RolloutHost {

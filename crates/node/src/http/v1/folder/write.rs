@@ -7,7 +7,7 @@ use http::{HeaderMap, StatusCode};
 
 use super::read::may_read_rule;
 use super::{no_draft, prefix, rollout};
-use crate::acl::{Access, Authorizer, Resource};
+use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::decode::Unknown;
 use crate::api::{folder as api, json};
 use crate::filter::Filter;
@@ -93,7 +93,7 @@ fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<It
     // Anybody else gets the refusal of the write, and learns nothing about the key.
     let may_write = |edit: &Edit| {
         let authorizer = call.store.authorizer_here(&call.caller);
-        authorizer.is_ok_and(|it| it.permissions().allows(Resource::Key, edit.key.as_bytes(), Access::Write))
+        authorizer.is_ok_and(|it| it.permissions().allows(AclResource::Key, edit.key.as_bytes(), AccessLevel::Write))
     };
     match edits.find(|edit| !call.query.has("partial") && state.meets_locked_file(edit) && may_write(edit)) {
         None => Ok(()),
@@ -209,7 +209,8 @@ pub async fn publish(call: ServerCall) -> Outcome {
         let Some(draft) = state.draft(&prefix, &name) else { return Ok(Ok(0)) };
         let needs_review = |edit: &Edit| {
             let key = edit.key.as_bytes();
-            state.rules().review_of(key).is_some() && authorizer.permissions().allows(Resource::Key, key, Access::Write)
+            state.rules().review_of(key).is_some()
+                && authorizer.permissions().allows(AclResource::Key, key, AccessLevel::Write)
         };
         if named.is_none() && state.edits_of(draft).any(needs_review) {
             let reason =

@@ -13,15 +13,15 @@ use hyper::body::Body as _;
 
 use crate::api::json;
 use crate::api::restore::ENCRYPTS_BACKUPS;
-use crate::archive::Purpose;
+use crate::archive::BackupReadPurpose;
 use crate::backup::{AsyncBackupDecoder, AsyncBackupEncoder};
 use crate::budget::admission::RunningRestore;
 use crate::error::Error;
 use crate::http::parameters::{FRESH, flag};
-use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
+use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::{body, reply};
 use crate::http::{Outcome, ServerCall};
-use crate::import::{Decoded, Note};
+use crate::import::{DecodedBackup, ImportNote};
 use crate::limits;
 use crate::serve::backups::{self, Permits};
 use crate::store::restore::{Restorer, restore_as};
@@ -33,7 +33,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Returns a backup of the whole cluster, as one file.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[Permission::Everything],
+        needs: &[CommandAuthorization::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(save(call))),
     },
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
             flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
         body: Content::Bytes("A backup, or a snapshot of Consul."),
-        needs: &[Permission::Everything],
+        needs: &[CommandAuthorization::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(restore(call, body))),
     },
@@ -109,16 +109,16 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
         }
     };
     let running = RunningRestore::new(&call.edge.budgets);
-    let mut decoder = AsyncBackupDecoder::new(world, Purpose::Restore(capacity));
+    let mut decoder = AsyncBackupDecoder::new(world, BackupReadPurpose::Restore(capacity));
     if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder, &running).await {
         log_failure(&refusal);
         // The client is sending already.
         body::discard(world, &HeaderMap::new(), body);
         return Err(refusal);
     }
-    let Decoded { archive, report, .. } = decoder.finish().await?;
+    let DecodedBackup { archive, report, .. } = decoder.finish().await?;
     let (revision, tokens) = restore_as(store, archive, restorer).await.inspect_err(log_failure)?;
-    for (note, Note { count, .. }) in report.iter().flat_map(|report| &report.notes) {
+    for (note, ImportNote { count, .. }) in report.iter().flat_map(|report| &report.notes) {
         tracing::warn!("the snapshot was Consul's: {count} {note}");
     }
     let headers = HeaderMap::from_iter([(reply::INDEX, revision.into())]);
