@@ -73,7 +73,7 @@ pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Resu
         return Ok(());
     }
     let has_canary = |state: &State| state.draft(prefix, name).is_some_and(|draft| !draft.canary.is_empty());
-    let look = |state: &State, sight: &Authorizer| Ok::<_, Failure>(has_canary(state).then(|| sight.clone()));
+    let look = |state: &State, authorizer: &Authorizer| Ok::<_, Failure>(has_canary(state).then(|| authorizer.clone()));
     let looked = Box::pin(call.store.glance(&call.caller, &ReadOptions::default(), look)).await?;
     let Some(authorizer) = looked.value.flatten() else { return Ok(()) };
     let (store, prefix, name) = (call.store.clone(), prefix.clone(), name.to_owned());
