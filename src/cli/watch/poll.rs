@@ -23,9 +23,9 @@ pub async fn run(
         let next = query.next().await;
         cx.warn_of_hidden_results();
         match (next, handler) {
-            (Ok(news), Some(handler)) => handler.tell(news.index, news.json).await?,
-            (Ok(news), None) => {
-                cx.write_json(API_INDENT, &news.result)?;
+            (Ok(update), Some(handler)) => handler.tell(update.index, update.json).await?,
+            (Ok(update), None) => {
+                cx.write_json(API_INDENT, &update.result)?;
                 return Ok(ExitCode::SUCCESS);
             }
             (Err(failed), _) if failed.hopeless => return Err(failed.error.into()),

@@ -212,7 +212,7 @@ impl Core {
             }
             State::Down => {
                 self.depart(info, age, now);
-                output.news = true;
+                output.members_changed = true;
             }
         }
         Some(update)
@@ -291,7 +291,7 @@ impl Core {
         if self.revoked.contains(&member.id().id) {
             return;
         }
-        output.news = true;
+        output.members_changed = true;
         if let Err(error) = self.swim.apply_many([member].into_iter(), spread, output) {
             tracing::debug!(%error, "cannot change a member");
         }
@@ -299,7 +299,7 @@ impl Core {
 
     fn remove(&mut self, info: MemberInfo, output: &mut SwimOutput) {
         // foca does not report a removal.
-        output.news = true;
+        output.members_changed = true;
         self.detector.suspects.remove(&info.id);
         if let Err(error) = self.swim.handle_timer(Timer::RemoveDown(info), output) {
             tracing::debug!(%error, "cannot remove a member");

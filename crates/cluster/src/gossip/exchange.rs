@@ -173,7 +173,7 @@ impl Inner {
         let admission = self.identity.admission();
         updates.retain(|(member, _)| admission.admits_datacenter(&peer.datacenter, &member.id().datacenter));
         updates.truncate(limits::MAX_MEMBERS);
-        self.retain_news(&mut updates);
+        self.retain_new(&mut updates);
         while updates.len() > limits::GOSSIP_STEP {
             self.merge(&peer, cluster, updates.drain(..limits::GOSSIP_STEP).collect()).await?;
             tokio::task::yield_now().await;
@@ -182,7 +182,7 @@ impl Inner {
     }
 
     /// Drops what this node knows already of others, because foca searches all members for each update.
-    fn retain_news(&self, updates: &mut Vec<(Known, Duration)>) {
+    fn retain_new(&self, updates: &mut Vec<(Known, Duration)>) {
         let core = self.core();
         let others = core.swim.iter_membership_state().filter(|known| known.id().id != self.identity.node);
         let held = BTreeMap::from_iter(others.map(|known| (known.id().id, known)));

@@ -594,7 +594,7 @@ impl Inner {
         core.swim = swim::new(info, &core.timing, self.world.entropy.u64(), self.heard.clone());
         core.detector = Detector::default();
         core.timers.clear();
-        output.news = true;
+        output.members_changed = true;
     }
 
     fn place(&self) -> MutexGuard<'_, Place> {
@@ -632,7 +632,7 @@ impl Inner {
         if core.timers.first_key_value().map(|((at, _), _)| *at) != next {
             self.planned.notify_one();
         }
-        if output.news {
+        if output.members_changed {
             let members = swim::members(&core.swim);
             core.note_changes(now);
             core.servers.note(&members, self.identity.node);
@@ -641,15 +641,15 @@ impl Inner {
                 tracing::debug!(%error, "cannot adapt gossip to the size of the cluster");
             }
             self.members.send_if_modified(|known| {
-                let news = **known != members;
-                if news {
+                let has_changed = **known != members;
+                if has_changed {
                     if let Area::Wan { directory, .. } = &self.area {
                         directory.regroup(&members, &core.swim.identity().datacenter, &self.identity);
                     }
                     run::tell(known, &members);
                     *known = Arc::new(members);
                 }
-                news
+                has_changed
             });
         }
         if std::mem::take(&mut core.detector.changed) {

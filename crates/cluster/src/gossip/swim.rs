@@ -65,12 +65,12 @@ pub struct SwimOutput {
     /// The members that have missed a ping.
     pub missed: Vec<Known>,
     /// Whether a member has changed.
-    pub news: bool,
+    pub members_changed: bool,
 }
 
 impl Runtime<MemberInfo> for SwimOutput {
     fn notify(&mut self, _: Notification<'_, MemberInfo>) {
-        self.news = true;
+        self.members_changed = true;
     }
 
     fn send_to(&mut self, to: MemberInfo, data: &[u8]) {

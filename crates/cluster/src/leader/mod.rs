@@ -70,7 +70,7 @@ pub struct Nodes {
 }
 
 /// What the duties learn from each published state. It is created before raft starts, so that no state is missed.
-pub struct News {
+pub struct StateUpdates {
     lessors: Lessors,
     /// Notified when locks have changed.
     locks: Arc<Notify>,
@@ -91,16 +91,20 @@ impl Lessors {
     }
 }
 
-impl News {
+impl StateUpdates {
     /// Created before the first state.
     pub fn new(world: &World) -> Arc<Self> {
         let (sessions, etcd, zookeeper) =
             (Lessor::new(world).into(), Lessor::new(world).into(), Lessor::new(world).into());
-        Arc::new(News { lessors: Lessors { sessions, etcd, zookeeper }, locks: Arc::default(), nodes: Arc::default() })
+        Arc::new(StateUpdates {
+            lessors: Lessors { sessions, etcd, zookeeper },
+            locks: Arc::default(),
+            nodes: Arc::default(),
+        })
     }
 }
 
-impl Observer for News {
+impl Observer for StateUpdates {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
         self.lessors.sessions.published(view, touched);
         self.lessors.etcd.published(view, touched);
@@ -145,7 +149,7 @@ impl Leader {
         settings: Settings,
         nodes: Option<Nodes>,
         raft: Raft,
-        news: &News,
+        updates: &StateUpdates,
         trust_domain: Option<Uuid>,
     ) -> Leader {
         let (members, dismissals) = nodes.map(|nodes| (nodes.members, nodes.dismissals)).unzip();
@@ -158,8 +162,8 @@ impl Leader {
             dismissals,
             reported: autopilot::Reported::default(),
             raft,
-            lessors: news.lessors.clone(),
-            changed_nodes: news.nodes.clone(),
+            lessors: updates.lessors.clone(),
+            changed_nodes: updates.nodes.clone(),
             places: Places::default(),
             tasks: OnceLock::new(),
         });
@@ -167,7 +171,7 @@ impl Leader {
         let duties: Arc<dyn Duties> = inner.clone();
         inner.raft.serve(&duties);
         let leases = world.spawn(inner.lessors.clone().run(inner.raft.clone()));
-        let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), news.locks.clone()));
+        let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), updates.locks.clone()));
         let autopilot = world.spawn(autopilot::run(inner.clone()));
         let places = world.spawn(write_places(inner.clone()));
         let _ = inner.tasks.set([leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);

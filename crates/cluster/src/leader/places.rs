@@ -14,7 +14,7 @@ use crate::world::World;
 #[derive(Default)]
 pub(super) struct Places {
     told: Mutex<BTreeMap<String, Coordinate>>,
-    news: Notify,
+    arrived: Notify,
 }
 
 impl Places {
@@ -24,7 +24,7 @@ impl Places {
         let mut told = self.told();
         if told.len() < limits::PLACES_WAITING || told.contains_key(&node) {
             told.insert(node, at);
-            self.news.notify_one();
+            self.arrived.notify_one();
         }
         debug_assert!(told.len() <= limits::PLACES_WAITING, "too many coordinates wait");
     }
@@ -55,7 +55,7 @@ impl Places {
     pub(super) async fn write(&self, world: &World, raft: &Raft) {
         loop {
             while self.told().is_empty() {
-                self.news.notified().await;
+                self.arrived.notified().await;
             }
             world.sleep(limits::PLACES_PERIOD).await;
             let next = self.next(&raft.view().state);

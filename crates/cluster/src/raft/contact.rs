@@ -46,7 +46,8 @@ pub(super) struct Contact {
 
 /// What a leader's message says about the age of a follower's state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub(super) struct News {
+#[serde(rename = "News")]
+pub(super) struct LeaderProgress {
     /// How long ago a majority followed the leader, in milliseconds.
     pub silence: u64,
     /// The follower's clock in the last response that the leader has. 0 means none.
@@ -96,19 +97,19 @@ impl Contact {
     }
 
     /// Must be called after each message from the leader of a term.
-    pub(super) fn hear(&self, term: u64, news: News) {
-        let (now, silence) = (self.world.clock.now(), Duration::from_millis(news.silence));
+    pub(super) fn hear(&self, term: u64, progress: LeaderProgress) {
+        let (now, silence) = (self.world.clock.now(), Duration::from_millis(progress.silence));
         self.receive();
         self.followed.store((now - silence).0.max(1), Ordering::Relaxed);
         // Before a new leader has applied an entry of its own term, it does not know everything that was acknowledged.
         // And a time before a restart of this machine can be later than now.
-        if let Some((_, index)) = news.applied.filter(|(applied, _)| *applied == term)
-            && (1..=now.0).contains(&news.follower_clock)
+        if let Some((_, index)) = progress.applied.filter(|(applied, _)| *applied == term)
+            && (1..=now.0).contains(&progress.follower_clock)
         {
             let mut fresh = self.fresh.locked();
             // Otherwise a follower that is always a little behind would never reach the newest entry.
             if fresh.next.is_none_or(|(next, _)| next >= index) {
-                fresh.next = Some((index, Instant(news.follower_clock) - silence));
+                fresh.next = Some((index, Instant(progress.follower_clock) - silence));
             }
             fresh.applied(self.applied().map(|(_, index)| index));
             debug_assert!(
@@ -182,10 +183,15 @@ impl Contact {
 
     /// What a leader says in a message with this commit index. `last_response` is from the last response of the
     /// follower.
-    pub(super) fn news(&self, follower_clock: u64, commit: Option<LogId>) -> News {
+    pub(super) fn leader_progress(&self, follower_clock: u64, commit: Option<LogId>) -> LeaderProgress {
         let silence = self.as_leader().unwrap_or_default().as_millis();
         let lease = self.lease.request(commit, self.world.clock.now());
-        News { silence: u64::try_from(silence).unwrap_or(u64::MAX), follower_clock, applied: self.applied(), lease }
+        LeaderProgress {
+            silence: u64::try_from(silence).unwrap_or(u64::MAX),
+            follower_clock,
+            applied: self.applied(),
+            lease,
+        }
     }
 
     /// What a follower puts into its responses.
@@ -218,7 +224,7 @@ mod tests {
     fn a_follower_adds_the_time_for_which_its_leader_has_been_alone() {
         test(|contact, _, _| {
             assert_eq!((contact.heard(), contact.as_follower(), contact.age()), (None, None, None));
-            contact.hear(1, News { silence: 10, ..News::default() });
+            contact.hear(1, LeaderProgress { silence: 10, ..LeaderProgress::default() });
             assert!(contact.heard().unwrap() < Duration::from_millis(10));
             assert!(contact.as_follower().unwrap() >= Duration::from_millis(10));
         });
@@ -229,13 +235,17 @@ mod tests {
         test(|contact, published, world| {
             published.publish(View::after(5), None);
             let then = world.clock.now() - Duration::from_millis(20);
-            contact.hear(1, News { silence: 0, follower_clock: then.0, applied: Some((1, 5)), lease: false });
+            contact.hear(1, LeaderProgress { silence: 0, follower_clock: then.0, applied: Some((1, 5)), lease: false });
             let age = contact.age().unwrap();
             assert!(age >= Duration::from_millis(20), "{age:?}");
-            contact.hear(1, News { silence: 0, follower_clock: contact.clock(), applied: Some((1, 5)), lease: false });
+            contact.hear(
+                1,
+                LeaderProgress { silence: 0, follower_clock: contact.clock(), applied: Some((1, 5)), lease: false },
+            );
             assert!(contact.age().unwrap() < age);
             let later = world.clock.now() + Duration::from_secs(60);
-            contact.hear(1, News { silence: 0, follower_clock: later.0, applied: Some((1, 5)), lease: false });
+            contact
+                .hear(1, LeaderProgress { silence: 0, follower_clock: later.0, applied: Some((1, 5)), lease: false });
             assert!(contact.age().unwrap() > Duration::ZERO, "this clock has not been there yet");
         });
     }
@@ -243,8 +253,12 @@ mod tests {
     #[test]
     fn a_state_is_new_only_when_it_has_what_the_leader_had() {
         test(|contact, published, _| {
-            let at =
-                |index| News { silence: 0, follower_clock: contact.clock(), applied: Some((2, index)), lease: false };
+            let at = |index| LeaderProgress {
+                silence: 0,
+                follower_clock: contact.clock(),
+                applied: Some((2, index)),
+                lease: false,
+            };
             contact.hear(3, at(0));
             assert_eq!(contact.age(), None, "the leader of term 3 does not know yet what the one before acknowledged");
             contact.hear(2, at(4));

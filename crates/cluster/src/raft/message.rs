@@ -13,7 +13,7 @@ use openraft::raft::{
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::contact::News;
+use super::contact::LeaderProgress;
 use super::types::{
     LogId, Member, SnapshotMeta, TypeConfig, Vote, decode_meta, encode_meta, to_log_entry, to_log_id, to_position,
     to_raft_entry,
@@ -152,7 +152,7 @@ pub(super) struct AppendRequest {
     commit: Option<WireLogId>,
     entries: Vec<WireEntry>,
     #[serde(default)]
-    news: News,
+    progress: LeaderProgress,
 }
 
 impl Stored for AppendRequest {
@@ -172,7 +172,7 @@ struct WireEntry {
 }
 
 impl AppendRequest {
-    pub fn of(request: AppendEntriesRequest<TypeConfig>, news: News) -> std::io::Result<Self> {
+    pub fn of(request: AppendEntriesRequest<TypeConfig>, progress: LeaderProgress) -> std::io::Result<Self> {
         let sent = |entry| {
             let entry = to_log_entry(entry)?;
             let kind = match entry.kind {
@@ -187,13 +187,13 @@ impl AppendRequest {
             prev: request.prev_log_id.as_ref().map(wire_log_id),
             commit: request.leader_commit.as_ref().map(wire_log_id),
             entries: request.entries.into_iter().map(sent).collect::<std::io::Result<_>>()?,
-            news,
+            progress,
         })
     }
 
     /// The leader's term, and what it says about the age of a follower's state.
-    pub fn news(&self) -> (u64, News) {
-        (self.vote.term, self.news)
+    pub fn leader_progress(&self) -> (u64, LeaderProgress) {
+        (self.vote.term, self.progress)
     }
 
     /// Converts the message, if `peer` may send it.
@@ -236,7 +236,7 @@ impl AppendRequest {
 #[serde(rename = "Answered")]
 pub(super) struct AppendResponse {
     pub appended: AppendOutcome,
-    /// The follower's clock. See [`News::last_response`].
+    /// The follower's clock. See [`LeaderProgress::last_response`].
     #[serde(default)]
     pub clock: u64,
     /// Whether the news of a commit may wait for the next entries. See `piggyback.rs`.
@@ -607,7 +607,8 @@ mod tests {
     use crate::raft::types::{Membership, Proposal, RaftEntry, StoredMembership};
 
     const LEADER: Uuid = Uuid::from_u128(7);
-    const NEWS: News = News { silence: 7, follower_clock: 8, applied: Some((3, 7)), lease: false };
+    const PROGRESS: LeaderProgress =
+        LeaderProgress { silence: 7, follower_clock: 8, applied: Some((3, 7)), lease: false };
 
     fn command(term: u64, index: u64) -> RaftEntry {
         let payload = openraft::EntryPayload::Normal(Proposal(Bytes::from_static(b"sealed")));
@@ -622,7 +623,7 @@ mod tests {
                 leader_commit: Some(log_id((3, 7))),
                 entries: vec![command(3, 9), command(5, 10)],
             },
-            NEWS,
+            PROGRESS,
         )
         .unwrap()
     }
@@ -630,7 +631,7 @@ mod tests {
     #[test]
     fn entries_arrive_as_they_were_sent() {
         let message = decode::<AppendRequest>(&encode(&append()).unwrap()).unwrap();
-        assert_eq!(message.news(), (5, NEWS));
+        assert_eq!(message.leader_progress(), (5, PROGRESS));
         let request = message.check(LEADER).unwrap();
         assert_eq!(request.vote, Vote::new_committed(5, LEADER));
         assert_eq!((request.prev_log_id, request.leader_commit), (Some(log_id((3, 8))), Some(log_id((3, 7)))));

@@ -58,7 +58,7 @@ pub(super) struct Connection {
     multiplier: u32,
     /// When the leader began to send heartbeats over it. `None` if it is for other messages.
     heartbeats: Option<(Instant, Heartbeats)>,
-    /// See [`News::last_response`](super::contact::News).
+    /// See [`LeaderProgress::last_response`](super::contact::LeaderProgress).
     follower_clock: AtomicU64,
 }
 
@@ -130,8 +130,9 @@ impl Connection {
         };
         let (prev, last) = range(&request);
         // Without a response, the follower can be another process the next time, with another clock.
-        let news = self.links.contact.news(self.follower_clock.swap(0, Ordering::Relaxed), request.leader_commit);
-        let request = AppendRequest::of(request, news).map_err(fault)?;
+        let progress =
+            self.links.contact.leader_progress(self.follower_clock.swap(0, Ordering::Relaxed), request.leader_commit);
+        let request = AppendRequest::of(request, progress).map_err(fault)?;
         let response: AppendResponse = self.ask::<call::Append>(&request, deadline).await?;
         self.follower_clock.store(response.clock, Ordering::Relaxed);
         if self.heartbeats.is_some() {
@@ -342,8 +343,8 @@ async fn pipeline(
     let sending = async move {
         while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
-            let news = contact.news(follower_clock.load(Ordering::Relaxed), request.leader_commit);
-            let body = message::encode(&AppendRequest::of(request, news).map_err(fault)?).map_err(fault)?;
+            let progress = contact.leader_progress(follower_clock.load(Ordering::Relaxed), request.leader_commit);
+            let body = message::encode(&AppendRequest::of(request, progress).map_err(fault)?).map_err(fault)?;
             if open.send((between, Sent { at: world.clock.now(), was_held })).await.is_err() {
                 return Ok(());
             }

@@ -14,7 +14,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::admission::Proposer;
-use super::contact::News;
+use super::contact::LeaderProgress;
 use super::message::{
     self, AppendOutcome, AppendRequest, AppendResponse, ClusterVersionResponse, Empty, JoinResponse, LeaderPayload,
     ReadIndexResponse, ServersResponse, TargetServer, TransferResponse, VersionResponse, VoteResponse, WriteRequest,
@@ -222,16 +222,16 @@ impl Raft {
     /// Receives entries that a leader has sent as a call.
     pub(super) async fn handle_append(&self, peer: Uuid, body: &[u8]) -> Result<Bytes> {
         let message = call::Append::decode_request(body)?;
-        let news = message.news();
+        let progress = message.leader_progress();
         let request = message.check(peer)?;
         self.inner.links.terms.believe(&request.vote)?;
-        self.check_leader(&request.vote, &news.1)?;
+        self.check_leader(&request.vote, &progress.1)?;
         if !request.entries.is_empty() {
             self.accepts_entries(&request.vote)?;
         }
-        self.inner.admit_message(&request.vote, news.1.lease)?;
+        self.inner.admit_message(&request.vote, progress.1.lease)?;
         let response = self.inner.raft.append_entries(request).await.map_err(stopped)?;
-        call::Append::encode_response(&self.append_response(AppendOutcome::of(&response), news))
+        call::Append::encode_response(&self.append_response(AppendOutcome::of(&response), progress))
     }
 
     /// Receives a leader's entries until the stream ends, and responds to each message in order.
@@ -244,8 +244,8 @@ impl Raft {
         while let Some(result) = results.next().await {
             let result = result.map_err(stopped)?;
             debug_assert!(!pending.locked().is_empty(), "an answer to a leader has no request");
-            let PendingAppend { news, has_entries } = pending.locked().pop_front().unwrap_or_default();
-            let mut response = self.append_response(AppendOutcome::of(&result), news);
+            let PendingAppend { progress, has_entries } = pending.locked().pop_front().unwrap_or_default();
+            let mut response = self.append_response(AppendOutcome::of(&result), progress);
             response.defers_commit = batcher.note(has_entries);
             if !has_entries && result.is_ok() {
                 batcher.await_company(results.as_mut()).await;
@@ -263,10 +263,10 @@ impl Raft {
         inner.appendable()
     }
 
-    fn append_response(&self, appended: AppendOutcome, (term, news): (u64, News)) -> AppendResponse {
+    fn append_response(&self, appended: AppendOutcome, (term, progress): (u64, LeaderProgress)) -> AppendResponse {
         let contact = &self.inner.links.contact;
         if !matches!(appended, AppendOutcome::HigherVote(_)) {
-            contact.hear(term, news);
+            contact.hear(term, progress);
         }
         AppendResponse { appended, clock: contact.clock(), defers_commit: false }
     }
@@ -276,7 +276,7 @@ impl Raft {
 #[derive(Default)]
 struct PendingAppend {
     /// With the leader's term.
-    news: (u64, News),
+    progress: (u64, LeaderProgress),
     has_entries: bool,
 }
 
@@ -291,16 +291,16 @@ fn requests(
         // The leader notices a lost stream and opens a new one.
         let body = incoming.receive().await.ok().flatten()?;
         let request = message::decode::<AppendRequest>(&body).and_then(|append| {
-            let told = append.news();
+            let told = append.leader_progress();
             let request = append.check(peer)?;
-            pending.locked().push_back(PendingAppend { news: told, has_entries: !request.entries.is_empty() });
+            pending.locked().push_back(PendingAppend { progress: told, has_entries: !request.entries.is_empty() });
             raft.inner.links.terms.believe(&request.vote).map(|()| (request, told.1))
         });
         match request {
-            Ok((request, news)) => {
-                raft.check_leader(&request.vote, &news).ok()?;
+            Ok((request, progress)) => {
+                raft.check_leader(&request.vote, &progress).ok()?;
                 raft.accepts_entries(&request.vote).ok()?;
-                raft.inner.admit_message(&request.vote, news.lease).ok()?;
+                raft.inner.admit_message(&request.vote, progress.lease).ok()?;
                 Some((request, (incoming, raft, pending)))
             }
             Err(error) => {

@@ -32,7 +32,7 @@ impl Attestation {
     }
 
     /// Whether a server has signed these revocations, and this state has missed them in a recovery.
-    pub fn is_news(&self, revocations: &Revocations, state: &State) -> bool {
+    pub fn is_new(&self, revocations: &Revocations, state: &State) -> bool {
         let Some(lost) = EnrollmentView::of(state).lost_roll_before(revocations.version) else { return false };
         // The signer must be a server of the lost cluster that is not known to be revoked.
         let proof = Proof { key: self.key.clone(), attachment: Some(self.endorsements.clone()), objection: None };

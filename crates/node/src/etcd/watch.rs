@@ -78,7 +78,7 @@ struct Watches {
     /// `None` when the client has closed its side. The watches go on.
     requests: Option<Requests>,
     open: BTreeMap<i64, Open>,
-    /// The ids of watches that may have news.
+    /// The ids of watches that may have new events.
     wakes: SelectAll<Abortable<BoxStream<'static, i64>>>,
     /// It is filled only when it is empty.
     queue: VecDeque<Outgoing<WatchResponse>>,

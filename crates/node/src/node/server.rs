@@ -12,7 +12,7 @@ use crate::config::Config;
 use crate::error::Result;
 use crate::gossip::Members;
 use crate::identity::Identity;
-use crate::leader::{self, Leader, News, Nodes};
+use crate::leader::{self, Leader, Nodes, StateUpdates};
 use crate::raft::{Checkpoints, Cluster, Discovery, Member, Observer, Options, Raft};
 use crate::state::AutopilotConfig;
 use crate::state::acl::Change;
@@ -80,7 +80,7 @@ impl Bound {
     ) -> Result<Server> {
         let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
         let watch = Arc::new(WatchIndex::remembering(world.entropy.portion(limits::WATCH_RECENT)));
-        let news = News::new(world);
+        let updates = StateUpdates::new(world);
         let address = SocketAddr::new(identity.advertise, identity.server_port).to_string();
         let options = Options {
             cluster: self.cluster,
@@ -92,7 +92,7 @@ impl Bound {
             discovery: discovery(config, nodes.as_ref().map(|nodes| nodes.members.clone())),
             copied: copied.clone(),
         };
-        observers.extend([watch.clone() as Arc<dyn Observer>, news.clone()]);
+        observers.extend([watch.clone() as Arc<dyn Observer>, updates.clone()]);
         let raft = Raft::start(world, options, wal, checkpoint.clone(), observers).await?;
         raft.share_settings(super::settings::shared(config));
         if config.lease_reads {
@@ -109,7 +109,8 @@ impl Bound {
             session_ttl_min: config.session_ttl_min,
         };
         let domain = config.mesh.authority.as_ref().and_then(|authority| authority.settings().ok()?.cluster_id);
-        let leader = Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &news, domain);
+        let leader =
+            Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &updates, domain);
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
         let _restore_wait = Stopping(world.spawn(store.clone().report_restore_wait()));
         Ok(Server { raft, leader, store, _restore_wait, checkpoint, service: self.service, rpc: self.rpc })

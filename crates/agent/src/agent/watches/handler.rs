@@ -8,7 +8,7 @@ use anyhow::bail;
 use bytes::Bytes;
 use hyper::{Method, Uri};
 
-use super::query::News;
+use super::query::WatchResult;
 use crate::agent::probe::{self, Probe, Target, Tls, Unended};
 use crate::api::definition::{HttpHandler, WatchDefinition};
 use crate::api::duration::GoDuration;
@@ -76,8 +76,8 @@ impl Handler {
     ///
     /// # Errors
     /// The error, with the end of the handler's output.
-    pub async fn tell(&self, world: &World, news: &News) -> Result<(), String> {
-        let (index, json) = (news.index.to_string(), Bytes::from([&news.json[..], b"\n"].concat()));
+    pub async fn tell(&self, world: &World, update: &WatchResult) -> Result<(), String> {
+        let (index, json) = (update.index.to_string(), Bytes::from([&update.json[..], b"\n"].concat()));
         match &self.whom {
             Whom::Program(words) => self.run(world, words, index, json).await,
             Whom::Line(line) => self.run(world, &users_shell_command(world, line), index, json).await,

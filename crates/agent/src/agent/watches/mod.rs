@@ -25,7 +25,7 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 use handler::Handler;
 use plan::{KEY, Kind, Plan, Question, Target};
-use query::{News, Query};
+use query::{Query, WatchResult};
 
 /// The watches of an agent. If this is dropped, each watch ends after its current handler.
 pub struct Watches {
@@ -138,24 +138,24 @@ impl Watch {
         let consistency = if *stale { Consistency::Stale } else { Consistency::Default };
         let options = ReadOptions { consistency, datacenter: datacenter.clone(), ..ReadOptions::default() };
         let mut query = Query::new(&http, &self.question, options);
-        let mut untold: Option<News> = None;
+        let mut untold: Option<WatchResult> = None;
         loop {
             let next = tokio::select! {
                 biased;
                 reloaded = reloads.changed() => match (reloaded, untold.take()) {
                     (Err(_), _) => return,
                     (Ok(()), None) => continue,
-                    (Ok(()), Some(news)) => Ok(news),
+                    (Ok(()), Some(update)) => Ok(update),
                 },
                 next = query.next() => next,
             };
             match next {
-                Ok(news) => {
-                    let told = self.handler.tell(&world, &news).await;
+                Ok(update) => {
+                    let told = self.handler.tell(&world, &update).await;
                     if let Err(reason) = &told {
-                        tracing::warn!(watch = kind, index = news.index, why = %reason, "the handler of a watch has failed");
+                        tracing::warn!(watch = kind, index = update.index, why = %reason, "the handler of a watch has failed");
                     }
-                    untold = told.err().map(|_| news);
+                    untold = told.err().map(|_| update);
                 }
                 Err(failed) => {
                     tracing::warn!(watch = kind, error = %failed.error, again_in = ?failed.pause, "a watch gets no answer");

@@ -29,7 +29,7 @@ pub struct Query<'a> {
 
 /// A new result.
 #[derive(Debug, Clone)]
-pub struct News {
+pub struct WatchResult {
     pub index: u64,
     pub result: Value,
     /// The same as one line of JSON.
@@ -53,7 +53,7 @@ impl<'a> Query<'a> {
     ///
     /// # Errors
     /// If the query failed. The next call tries again.
-    pub async fn next(&mut self) -> Result<News, Failed> {
+    pub async fn next(&mut self) -> Result<WatchResult, Failed> {
         loop {
             // After a failure, another server can respond, and it can be behind. So first read what it has.
             let index = if self.failures == 0 { self.seen.index } else { 0 };
@@ -80,8 +80,8 @@ impl<'a> Query<'a> {
                 Some(last) if self.question.kind == Kind::Event && result == Value::Array(Vec::new()) => last.clone(),
                 _ => Bytes::from(result.to_string()),
             };
-            if self.seen.is_news(response.index, &json) {
-                return Ok(News { index: response.index, result, json });
+            if self.seen.is_new(response.index, &json) {
+                return Ok(WatchResult { index: response.index, result, json });
             }
         }
     }
@@ -122,7 +122,7 @@ struct Seen {
 
 impl Seen {
     /// Whether the content has changed. A change of permissions can change it at the same index.
-    fn is_news(&mut self, index: u64, json: &Bytes) -> bool {
+    fn is_new(&mut self, index: u64, json: &Bytes) -> bool {
         // If the index goes back, another server responds, or a backup was restored. Then read everything again.
         self.index = if index < self.index { 0 } else { index };
         if self.last.as_ref() == Some(json) {
@@ -151,7 +151,7 @@ mod tests {
             (2, "3", false, 0),
             (9, "1", true, 9),
         ] {
-            assert_eq!((seen.is_news(index, &json.into()), seen.index), (told, next), "{index} {json}");
+            assert_eq!((seen.is_new(index, &json.into()), seen.index), (told, next), "{index} {json}");
         }
     }
 

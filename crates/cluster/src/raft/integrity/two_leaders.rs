@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::data_loss::REFUSED;
 use crate::error::{Error, Result};
-use crate::raft::contact::News;
+use crate::raft::contact::LeaderProgress;
 use crate::raft::types::Vote;
 use crate::raft::{Raft, membership};
 use crate::storage::small;
@@ -70,7 +70,7 @@ impl Raft {
     ///
     /// # Errors
     /// If it is a second leader. This server may stop then.
-    pub(in crate::raft) fn check_leader(&self, leader: &Vote, news: &News) -> Result<()> {
+    pub(in crate::raft) fn check_leader(&self, leader: &Vote, progress: &LeaderProgress) -> Result<()> {
         let own = self.inner.raft.server_metrics().borrow_watched().vote;
         if own == *leader {
             return Ok(());
@@ -80,7 +80,7 @@ impl Raft {
             (false, true) => Support::Majority,
             (false, false) => Support::NoMajority,
         };
-        let has_majority = u128::from(news.silence) <= membership::max_silence(self.inner.multiplier).as_millis();
+        let has_majority = u128::from(progress.silence) <= membership::max_silence(self.inner.multiplier).as_millis();
         let finding = || {
             let [first, second] = [&own, leader].map(|vote| vote.leader_id);
             format!(

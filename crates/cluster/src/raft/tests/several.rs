@@ -16,7 +16,7 @@ use openraft::{ChangeMembers, EntryPayload, Membership};
 
 use super::*;
 use crate::identity::VERSION;
-use crate::raft::contact::News;
+use crate::raft::contact::LeaderProgress;
 use crate::raft::message::{self, AppendRequest, BootstrapHello, SnapshotHead, TransferRequest, log_id};
 use crate::raft::types::{SnapshotMeta, StoredMembership, Vote};
 use crate::rpc::{self, CallType, StreamType};
@@ -190,7 +190,7 @@ fn a_server_that_has_stepped_down_names_the_age_of_a_follower() {
         let contact = &one.inner.links.contact;
         until(&world, || !one.is_leader() && contact.age() > Some(Duration::from_millis(20))).await;
         // A message that was delayed does not make the data newer.
-        contact.hear(0, News::default());
+        contact.hear(0, LeaderProgress::default());
         let (age, named) = (contact.age(), contact.as_leader());
         assert!(named >= age, "it names {named:?}, but its data can be {age:?} old");
     });
@@ -254,7 +254,7 @@ async fn lie(client: &rpc::Client, term: u64) {
         (CallType::Vote.number(), message::encode(&message::VoteRequest::of(&vote_request)).unwrap()),
         (
             CallType::Append.number(),
-            message::encode(&AppendRequest::of(append.clone(), News::default()).unwrap()).unwrap(),
+            message::encode(&AppendRequest::of(append.clone(), LeaderProgress::default()).unwrap()).unwrap(),
         ),
         (CallType::Transfer.number(), message::encode(&TransferRequest::of(&transfer)).unwrap()),
     ];
@@ -266,7 +266,10 @@ async fn lie(client: &rpc::Client, term: u64) {
     let head = SnapshotMeta { last_log_id: Some(log_id((term, 1))), last_membership: membership };
     let head = message::encode(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
     for (kind, body) in [
-        (StreamType::Append.number(), message::encode(&AppendRequest::of(append, News::default()).unwrap()).unwrap()),
+        (
+            StreamType::Append.number(),
+            message::encode(&AppendRequest::of(append, LeaderProgress::default()).unwrap()).unwrap(),
+        ),
         (StreamType::Snapshot.number(), head),
     ] {
         let (sender, mut receiver) = client.stream(kind).await.unwrap();

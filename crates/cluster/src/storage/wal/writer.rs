@@ -239,8 +239,8 @@ impl Writer {
         }
         // The committed position in memory can be ahead of the written entries. On disk it must not be, because a
         // restart would look for missing entries.
-        let news = committed.filter(|at| Some(*at) != self.ledger.committed && self.ledger.holds(*at));
-        if let Some(at) = news {
+        let new_commit = committed.filter(|at| Some(*at) != self.ledger.committed && self.ledger.holds(*at));
+        if let Some(at) = new_commit {
             self.put(&Record::Committed(at));
         }
         frame::finish(&mut self.buffer, self.segment.header.salt, self.end, self.batch);

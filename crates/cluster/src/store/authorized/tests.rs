@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::*;
 use crate::acl::{self, AccessLevel, AclResource, CommandAuthorization};
 use crate::identity::Identity;
-use crate::leader::{self, Leader, News};
+use crate::leader::{self, Leader, StateUpdates};
 use crate::raft::{Cluster, Member, Options, Raft};
 use crate::secret::Secret;
 use crate::state::acl::{Change, Grants, Policy, Token};
@@ -73,9 +73,9 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
         copied: None,
     };
     let wal = Wal::open(world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
-    let (waits, news) = (Arc::new(WatchIndex::remembering(limits::WATCH_RECENT)), News::new(world));
+    let (waits, updates) = (Arc::new(WatchIndex::remembering(limits::WATCH_RECENT)), StateUpdates::new(world));
     let checkpoint = Arc::new(MemoryCheckpoint::new());
-    let raft = Raft::start(world, options, wal, checkpoint, vec![waits.clone(), news.clone()]).await.unwrap();
+    let raft = Raft::start(world, options, wal, checkpoint, vec![waits.clone(), updates.clone()]).await.unwrap();
     let autopilot = AutopilotConfig {
         cleanup_dead_servers: false,
         last_contact_threshold: Duration::from_secs(1),
@@ -85,7 +85,7 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
     };
     let initial_acl = Some(acl::initial_acl(None, 0));
     let settings = leader::Settings { history: Default::default(), autopilot, initial_acl };
-    let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &news, None);
+    let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &updates, None);
     let store = Store::new(world, identity, Default::default(), (raft.clone(), leader.clone()), waits);
     let (access, (stop, stopping)) = (AccessControl::new(AccessLevel::Deny, false, "dc1"), watch::channel(false));
     let recovers = Arc::new(AtomicBool::new(true));

@@ -33,7 +33,7 @@ pub struct Observer {
 }
 
 impl Observer {
-    /// Returns the leader if it is news.
+    /// Returns the leader if it has changed.
     fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<KeyRow>)>) -> Option<Leader> {
         let before = self.leader.take();
         (self.revision, self.leader) = (revision, leader.as_ref().map(|(key, row)| (key.clone(), row.mod_revision)));
@@ -70,7 +70,7 @@ impl EtcdStore {
         loop {
             let range = observer.leader.as_ref().map_or_else(|| observer.queue.clone(), |(key, _)| single(key));
             let event = self.next_event(caller, range, observer.revision).await?;
-            let news = match event.as_deref() {
+            let new_leader = match event.as_deref() {
                 Some(Event { key, revision, after: Some(row), .. }) if observer.leader.is_some() => {
                     observer.move_to(*revision, Some((key.clone(), row.clone())))
                 }
@@ -83,7 +83,7 @@ impl EtcdStore {
                     }
                 }
             };
-            if let Some(leader) = news {
+            if let Some(leader) = new_leader {
                 return Ok(leader);
             }
         }

@@ -203,7 +203,7 @@ impl OtherDatacenters {
                 other.clone_from(own);
             }
         }
-        if report.is_news(&state) {
+        if report.is_new(&state) {
             let change = DatacenterChange::Hear { report, seen: Some(roll.version), now: self.now() };
             if self.store.submit(None, Command::from(change)).await?.reply? != Reply::Done(true) {
                 return Err(EnrollError::Unavailable("another report came in between".into()));

@@ -186,7 +186,7 @@ fn serve(
 /// The revocations in a request that a server has signed, and that this cluster has missed in a recovery.
 pub(super) fn missed_revocations<'a>(state: &State, request: &'a EnrollRequest) -> Option<&'a Revocations> {
     let Base64Encoded((revocations, attestation)) = request.revocations.as_ref()?;
-    attestation.is_news(revocations, state).then_some(revocations)
+    attestation.is_new(revocations, state).then_some(revocations)
 }
 
 /// Only a decision about this host undoes its revocation, and no join token that it had anyway or that all hosts get.

@@ -43,8 +43,8 @@ impl State {
     /// Stores coordinates. Ignores nodes that are not registered, and invalid coordinates.
     pub(in crate::state) fn place_nodes(&mut self, places: &[(String, Coordinate)], step: &mut Step<'_>) -> bool {
         for (node, at) in places {
-            let news = self.catalog.place(node).is_none_or(|old| **old != *at);
-            if news && at.check().is_ok() && self.catalog.node(node).is_some() {
+            let has_moved = self.catalog.place(node).is_none_or(|old| **old != *at);
+            if has_moved && at.check().is_ok() && self.catalog.node(node).is_some() {
                 self.catalog.places.insert(node_key(node), *at);
                 step.touch(Subject::Place, node_key(node));
             }

@@ -90,7 +90,7 @@ pub struct Directory {
 
 impl Report {
     /// Whether it changes this state.
-    pub fn is_news(&self, state: &State) -> bool {
+    pub fn is_new(&self, state: &State) -> bool {
         self.new_admins(state).is_some() || !state.enrollment().datacenters().changed_by(self).is_empty()
     }
 
@@ -139,13 +139,13 @@ impl Datacenters {
             own.received = tickets.iter().take(MAX_TICKETS).cloned().collect();
             let is_listed = |name: &String| *name == sender.name || others.iter().any(|other| other.name == *name);
             rows.extend(self.admitted().filter(|row| !is_listed(&row.datacenter.name)).map(DatacenterRow::revoked));
-            let is_news = |other: &&Datacenter| {
+            let is_new = |other: &&Datacenter| {
                 let known = self.get(&other.name).map(|row| &row.datacenter);
                 known.is_none_or(|known| {
                     known.first_server != other.first_server || known.roll.version < other.roll.version
                 })
             };
-            rows.extend(others.iter().filter(is_news).map(|other| self.replaced(other.clone())));
+            rows.extend(others.iter().filter(is_new).map(|other| self.replaced(other.clone())));
         }
         rows.push(own);
         rows.retain(|row| self.get(&row.datacenter.name) != Some(row));

@@ -118,14 +118,16 @@ impl State {
     }
 
     /// Each revocation counts once, so a host that was off for long undoes no readmission. The operator has chosen the servers.
-    pub(super) fn repeat_revocations(&mut self, news: &Revocations, step: &mut Step<'_>) -> Result<bool> {
-        let Some(lost) = self.enrollment().lost_roll_before(news.version).cloned() else { return Ok(false) };
-        for &id in news.ids.iter().filter(|id| !lost.revocation(**id).is_some_and(|known| known.by_operator)) {
+    pub(super) fn repeat_revocations(&mut self, revocations: &Revocations, step: &mut Step<'_>) -> Result<bool> {
+        let Some(lost) = self.enrollment().lost_roll_before(revocations.version).cloned() else { return Ok(false) };
+        for &id in revocations.ids.iter().filter(|id| !lost.revocation(**id).is_some_and(|known| known.by_operator)) {
             if self.enrollment().roll().is_some_and(|row| !row.roll.servers.contains_key(&id)) {
                 self.revoke_by_id(id, step)?;
             }
         }
-        self.edit_roll(|row, _| row.lost.iter_mut().for_each(|it| (it.version, it.was_newer) = (news.version, true)));
+        self.edit_roll(|row, _| {
+            row.lost.iter_mut().for_each(|it| (it.version, it.was_newer) = (revocations.version, true))
+        });
         Ok(true)
     }
 }

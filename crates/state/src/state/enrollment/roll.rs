@@ -398,8 +398,8 @@ impl State {
         // A rebuilt cluster keeps out the hosts that the backup has revoked.
         let revoked =
             at.backup.enrollment().roll().filter(|_| is_rebuilt(at)).into_iter().flat_map(|row| &row.roll.revoked);
-        let is_news = |it: &&Revoked| it.by_operator && self.is_stranger(it.id);
-        let revoked = Vec::from_iter(revoked.filter(is_news).copied());
+        let is_new = |it: &&Revoked| it.by_operator && self.is_stranger(it.id);
+        let revoked = Vec::from_iter(revoked.filter(is_new).copied());
         self.edit_roll(|_, roll| revoked.into_iter().for_each(|revoked| roll.revoke(revoked)));
         let admin_of = |state: &State| state.cluster_ca().map(|ca| ca.admin);
         let saved = admin_of(at.backup)

@@ -266,9 +266,9 @@ impl ProblemEntry {
 
     /// Logs the start, a reminder or an update, if one is due.
     fn log(&mut self, kind: ProblemKind, subject: &str, cure: &str, now: Instant, quotas: &mut LogQuotas) {
-        let has_news = kind.timing().logs_updates && self.cause != self.logged_cause;
+        let has_changed = kind.timing().logs_updates && self.cause != self.logged_cause;
         let quota = match self.logged.map(|at| now.since(at)) {
-            Some(silence) if has_news && silence >= limits::PROBLEM_UPDATE => &mut quotas.updates,
+            Some(silence) if has_changed && silence >= limits::PROBLEM_UPDATE => &mut quotas.updates,
             Some(silence) if silence < limits::PROBLEM_REMINDER => return,
             _ => &mut quotas.starts,
         };

@@ -91,7 +91,8 @@ fn a_leader_is_heard_before_its_message_is_answered() {
             let vote = Vote::new_committed(term, leader);
             let request = AppendEntriesRequest { vote, prev_log_id: None, leader_commit: None, entries: Vec::new() };
             let body =
-                message::call::Append::encode_request(&AppendRequest::of(request, News::default()).unwrap()).unwrap();
+                message::call::Append::encode_request(&AppendRequest::of(request, LeaderProgress::default()).unwrap())
+                    .unwrap();
             let _ = raft.handle_append(leader, &body).now_or_never();
             assert_eq!(raft.inner.links.contact.heard().is_some(), is_heard, "term {term}");
         }

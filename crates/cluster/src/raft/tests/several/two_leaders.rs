@@ -16,7 +16,10 @@ async fn hear_second_leader(server: &Raft, term: u64) -> Result<Bytes> {
     let vote = Vote::new_committed(term, STRANGER);
     let append = AppendEntriesRequest { vote, prev_log_id: None, leader_commit: None, entries: Vec::new() };
     server
-        .handle_append(STRANGER, &message::encode(&AppendRequest::of(append, News::default()).unwrap()).unwrap())
+        .handle_append(
+            STRANGER,
+            &message::encode(&AppendRequest::of(append, LeaderProgress::default()).unwrap()).unwrap(),
+        )
         .await
 }
 
