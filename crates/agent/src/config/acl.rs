@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::rules::{Read, time};
+use super::rules::{SettingReader, time};
 use crate::acl::AccessLevel;
 use crate::acl::DownPolicy;
 use crate::acl::{AgentTokenPurpose, TokensByPurpose};
@@ -39,16 +39,16 @@ const PURPOSES: [(&str, AgentTokenPurpose); 6] = [
 ];
 
 /// The primary datacenter, if it is not ours.
-pub(super) fn other_primary(read: &Read, ours: &str) -> Option<String> {
+pub(super) fn other_primary(read: &SettingReader, ours: &str) -> Option<String> {
     primary(read).filter(|name| name != ours)
 }
 
-pub(super) fn primary(read: &Read) -> Option<String> {
+pub(super) fn primary(read: &SettingReader) -> Option<String> {
     let named = |key| read.text(key).filter(|name| !name.is_empty()).map(str::to_ascii_lowercase);
     named("primary_datacenter").or_else(|| named("acl_datacenter"))
 }
 
-pub(super) fn read(read: &Read, server: bool) -> Result<Acl> {
+pub(super) fn read(read: &SettingReader, server: bool) -> Result<Acl> {
     let secret = |key| read.text(key).filter(|text| !text.is_empty()).map(|text| Secret(text.into()));
     let allow = |text: &str| match text {
         "allow" => Ok(AccessLevel::Write),

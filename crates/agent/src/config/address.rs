@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv6Addr};
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use super::sockaddr;
 use crate::error::Error;
 use crate::world::Network;
@@ -41,7 +41,7 @@ pub fn plain(word: &str) -> Result<IpAddr, String> {
 }
 
 /// `bind_addr`. Without it, a node listens on IPv4, unless it advertises an address of IPv6.
-pub(super) fn bind_addr(read: &Read) -> Result<Option<IpAddr>, Error> {
+pub(super) fn bind_addr(read: &SettingReader) -> Result<Option<IpAddr>, Error> {
     let address = |key| read.parsed(key, |text| one(text, read.net));
     Ok(match (address("bind_addr")?, address("advertise_addr")?) {
         (None, Some(advertised)) if advertised.to_canonical().is_ipv6() => Some(Ipv6Addr::UNSPECIFIED.into()),

@@ -28,19 +28,19 @@ pub enum AddressChoice {
 
 /// The kinds of addresses that a host can choose, the preferred one first. The order is Consul's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Scope {
+enum AddressScope {
     GlobalV6,
     PrivateV4,
     PublicV4,
 }
 
-fn scope(address: IpAddr) -> Option<Scope> {
+fn scope(address: IpAddr) -> Option<AddressScope> {
     match address {
         IpAddr::V4(v4) if v4.is_loopback() || v4.is_link_local() || v4.is_unspecified() => None,
-        IpAddr::V4(v4) if v4.is_private() => Some(Scope::PrivateV4),
-        IpAddr::V4(_) => Some(Scope::PublicV4),
+        IpAddr::V4(v4) if v4.is_private() => Some(AddressScope::PrivateV4),
+        IpAddr::V4(_) => Some(AddressScope::PublicV4),
         // Global addresses are in 2000::/3.
-        IpAddr::V6(v6) => (v6.segments()[0] & 0xe000 == 0x2000).then_some(Scope::GlobalV6),
+        IpAddr::V6(v6) => (v6.segments()[0] & 0xe000 == 0x2000).then_some(AddressScope::GlobalV6),
     }
 }
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::api::decode::{self, Unknown};
 use crate::api::duration::GoDuration;
 use crate::error::Result;
@@ -27,16 +27,16 @@ pub struct AuditLog {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Section {
+struct AuditSection {
     enabled: bool,
     /// Named blocks: `sink "file" { … }`.
-    sink: BTreeMap<String, One>,
+    sink: BTreeMap<String, AuditSinkSection>,
     rpc_enabled: IgnoredAny,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct One {
+struct AuditSinkSection {
     #[serde(rename = "type")]
     kind: String,
     format: String,
@@ -49,9 +49,9 @@ struct One {
 }
 
 /// Reads the settings. `None` if the audit log is off.
-pub(super) fn read(read: &Read, data_dir: Option<&Path>) -> Result<Option<AuditLog>> {
+pub(super) fn read(read: &SettingReader, data_dir: Option<&Path>) -> Result<Option<AuditLog>> {
     let Some(value) = read.value("audit").filter(|value| !value.is_null()) else { return Ok(None) };
-    let Section { enabled, sink, .. } =
+    let AuditSection { enabled, sink, .. } =
         decode::from_value(value.clone(), Unknown::Refused).map_err(|reason| read.wrong("audit", reason))?;
     if !enabled {
         return Ok(None);

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use super::recipients::Recipients;
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits;
 
@@ -33,7 +33,7 @@ impl BackupSchedule {
 }
 
 /// Reads the settings. `None` if this node writes no backups.
-pub(super) fn read(read: &Read, server: bool, data_dir: Option<&Path>) -> Result<Option<BackupSchedule>> {
+pub(super) fn read(read: &SettingReader, server: bool, data_dir: Option<&Path>) -> Result<Option<BackupSchedule>> {
     let Some(dir) = read.text(DIR).filter(|dir| !dir.is_empty()).map(PathBuf::from) else {
         return match [INTERVAL, RETAIN, RECIPIENTS].into_iter().find(|key| read.value(key).is_some()) {
             Some(key) => Err(read.wrong(key, "needs backup.dir, the directory for the backups")),

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::{Deserialize, Serialize};
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use super::{address, keys};
 use crate::error::Result;
 
@@ -44,7 +44,7 @@ pub struct Tls {
 }
 
 /// Reads `tls` and `auto_encrypt`.
-pub fn read(read: &Read, serves_https: bool) -> Result<Tls> {
+pub fn read(read: &SettingReader, serves_https: bool) -> Result<Tls> {
     Ok(Tls {
         https: if serves_https { kind(read, "https")? } else { Certificates::default() },
         internal_rpc: kind(read, "internal_rpc")?,
@@ -61,7 +61,7 @@ pub struct AutoEncrypt {
 }
 
 /// `None` if this node asks for no certificate.
-pub(super) fn auto_encrypt(read: &Read, server: bool) -> Result<Option<AutoEncrypt>> {
+pub(super) fn auto_encrypt(read: &SettingReader, server: bool) -> Result<Option<AutoEncrypt>> {
     if server || !read.flag("auto_encrypt.tls", false) {
         return Ok(None);
     }
@@ -73,13 +73,13 @@ pub(super) fn auto_encrypt(read: &Read, server: bool) -> Result<Option<AutoEncry
     extra_names(read).map(Some)
 }
 
-pub(super) fn extra_names(read: &Read) -> Result<AutoEncrypt> {
+pub(super) fn extra_names(read: &SettingReader) -> Result<AutoEncrypt> {
     let address = |text: &String| address::plain(text).map_err(|reason| read.wrong("auto_encrypt.ip_san", reason));
     let addresses = read.texts("auto_encrypt.ip_san").iter().map(address).collect::<Result<_>>()?;
     Ok(AutoEncrypt { names: read.texts("auto_encrypt.dns_san"), addresses })
 }
 
-pub(super) fn kind(read: &Read, kind: &str) -> Result<Certificates> {
+pub(super) fn kind(read: &SettingReader, kind: &str) -> Result<Certificates> {
     // The key that has the value: that of this kind, or the default.
     let place = |name: &str| {
         let own = format!("tls.{kind}.{name}");

@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::address;
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits;
 use crate::world::World;
@@ -94,7 +94,7 @@ impl Dns {
     }
 }
 
-pub fn read(read: &Read) -> Result<Dns> {
+pub fn read(read: &SettingReader) -> Result<Dns> {
     let domain =
         |key| read.text(key).map(|text| text.trim_end_matches('.')).filter(|text| !text.is_empty()).map(str::to_owned);
     let seconds =
@@ -128,12 +128,12 @@ pub fn read(read: &Read) -> Result<Dns> {
     })
 }
 
-pub(super) fn cache(read: &Read) -> Result<Option<DnsCache>> {
+pub(super) fn cache(read: &SettingReader) -> Result<Option<DnsCache>> {
     let max_age = read.optional_duration("dns_config.cache_max_age")?;
     Ok(read.flag("dns_config.use_cache", false).then_some(DnsCache { max_age }))
 }
 
-pub(super) async fn recursors(read: &Read<'_>, world: &World) -> Result<Vec<SocketAddr>> {
+pub(super) async fn recursors(read: &SettingReader<'_>, world: &World) -> Result<Vec<SocketAddr>> {
     let mut all = Vec::new();
     for text in read.texts("recursors") {
         for word in address::words(&text, read.net).map_err(|reason| read.not_yet("recursors", reason))? {
@@ -143,7 +143,7 @@ pub(super) async fn recursors(read: &Read<'_>, world: &World) -> Result<Vec<Sock
     Ok(all)
 }
 
-fn service_ttls(read: &Read) -> Result<BTreeMap<String, u32>> {
+fn service_ttls(read: &SettingReader) -> Result<BTreeMap<String, u32>> {
     let one = |(name, text): (String, String)| {
         let ttl = super::rules::time(&text).map_err(|reason| read.wrong("dns_config.service_ttl", reason))?;
         Ok((name.to_ascii_lowercase(), ttl.map_or(0, whole_seconds)))

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::Certificates;
-use super::protocol::{self, Listener};
-use super::rules::Read;
+use super::protocol::{self, ListenerConfig};
+use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
@@ -32,8 +32,8 @@ pub struct Etcd {
 }
 
 /// `None` if the port is off.
-pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Option<Etcd>> {
-    let Some(Listener { port, addresses, tls, certificate_tokens }) =
+pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String>) -> Result<Option<Etcd>> {
+    let Some(ListenerConfig { port, addresses, tls, certificate_tokens }) =
         protocol::read(read, ("etcd", "etcd"), server, warnings)?
     else {
         return Ok(None);

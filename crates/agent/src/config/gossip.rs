@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::error::Result;
 use crate::gossip::GossipLan;
 use crate::limits;
 
-pub(super) fn read(read: &Read, section: &str, default: GossipLan) -> Result<GossipLan> {
+pub(super) fn read(read: &SettingReader, section: &str, default: GossipLan) -> Result<GossipLan> {
     let key = |name: &str| format!("{section}.{name}");
     let number = |name: &str, most: u32| -> Result<Option<u32>> {
         read.value(&key(name))

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use serde::Deserialize;
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use super::{Addresses, Config, Ports, address};
 use crate::api::decode::{self, Unknown};
 use crate::error::{Error, Result};
@@ -22,14 +22,14 @@ pub struct Sockets {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Owner {
+struct UnixSocketsSection {
     user: String,
     group: String,
     mode: String,
 }
 
 /// Reads `addresses` and `unix_sockets`. As in Consul, a port that is off turns its sockets off, too.
-pub(super) fn read(read: &Read, ports: &Ports) -> Result<(Addresses, Sockets)> {
+pub(super) fn read(read: &SettingReader, ports: &Ports) -> Result<(Addresses, Sockets)> {
     let split = |key: &str, port: Option<u16>| -> Result<(Vec<IpAddr>, Vec<PathBuf>)> {
         let words = read.parsed(key, |text| address::words(text, read.net))?.unwrap_or_default();
         let addresses = words.iter().filter(|word| !word.starts_with("unix://")).map(|word| address::plain(word));
@@ -44,9 +44,9 @@ pub(super) fn read(read: &Read, ports: &Ports) -> Result<(Addresses, Sockets)> {
     if !http.1.is_empty() || !https.1.is_empty() {
         let wrong = |reason: String| read.wrong("unix_sockets", reason);
         let written = read.value("unix_sockets").cloned().unwrap_or_default();
-        let written: Option<Owner> =
+        let written: Option<UnixSocketsSection> =
             decode::from_value(written, Unknown::Refused).map_err(|reason| wrong(reason.to_string()))?;
-        let Owner { user, group, mode } = written.unwrap_or_default();
+        let UnixSocketsSection { user, group, mode } = written.unwrap_or_default();
         let [user, group, mode] = [user, group, mode].map(|text| Some(text).filter(|text| !text.is_empty()));
         let octal = |mode: String| {
             u32::from_str_radix(&mode, 8).map_err(|_| wrong(format!("mode {mode:?} is not like \"0660\"")))

@@ -2,7 +2,7 @@
 
 use serde_json::json;
 
-use super::merge::Merged;
+use super::merge::MergedLayers;
 use super::raw::{Format, Layer};
 use super::{Config, Flags, dns, enrollment, files, rules, secrets};
 use crate::error::Result;
@@ -24,14 +24,14 @@ pub async fn load_config(world: &World, flags: &Flags) -> Result<Config> {
     for fragment in &flags.hcl {
         layers.push(Layer::read("-hcl", fragment, Format::Hcl, &mut warnings)?);
     }
-    let mut merged = Merged::default();
+    let mut merged = MergedLayers::default();
     for layer in layers {
         layer.check()?;
         merged.add(layer);
     }
     warnings.extend(merged.warnings());
     let managed = Box::pin(enrollment::expand(world, &mut merged, flags.dev, &mut warnings)).await?;
-    let read = rules::Read::new(&merged, &*world.net);
+    let read = rules::SettingReader::new(&merged, &*world.net);
     warnings.extend(secrets::check(&read, secrets::host_stage(world, &read, managed.is_some() || flags.dev).await)?);
     let mut config = rules::config(&merged, flags.dev, world.net.as_ref(), warnings)?;
     config.managed = managed.map(Box::new);

@@ -1,12 +1,12 @@
 //! `limits.memory`: a number of bytes, or a text with a unit.
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits::{MIB, MIN_MEMORY};
 
 const KEY: &str = "limits.memory";
 
-pub(super) fn read(read: &Read) -> Result<Option<u64>> {
+pub(super) fn read(read: &SettingReader) -> Result<Option<u64>> {
     let Some(value) = read.value(KEY).filter(|value| value.as_str() != Some("")) else { return Ok(None) };
     match value.as_u64().or_else(|| parse_size(value.as_str()?)) {
         Some(bytes @ MIN_MEMORY..) => Ok(Some(bytes)),

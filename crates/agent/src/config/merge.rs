@@ -13,15 +13,15 @@ use super::secrets;
 
 /// The combined layers.
 #[derive(Debug, Default)]
-pub struct Merged {
-    tree: BTreeMap<String, Setting>,
+pub struct MergedLayers {
+    tree: BTreeMap<String, MergedSetting>,
     /// Warnings about keys that one source has under two names.
     replaced: Vec<String>,
 }
 
 /// The value of one key of the table.
 #[derive(Debug)]
-pub struct Setting {
+pub struct MergedSetting {
     pub value: Value,
     /// The last source that has set it.
     pub source: String,
@@ -32,23 +32,25 @@ pub struct Setting {
 }
 
 /// A value of a layer, with the current path of its key.
-struct Leaf {
+struct LayerValue {
     path: String,
     written: String,
     value: Value,
 }
 
-impl Merged {
+impl MergedLayers {
     /// Adds a layer, which overrides the earlier ones.
     pub fn add(&mut self, layer: Layer) {
         let mut leaves = Vec::new();
         collect("", &layer.tree, &mut leaves);
         // If a layer has a key under its old and its new name, the new one counts.
         leaves.sort_by_key(|leaf| leaf.path == leaf.written);
-        for Leaf { path, written, value } in leaves {
+        for LayerValue { path, written, value } in leaves {
             let source = layer.source.clone();
             match self.tree.entry(path) {
-                Entry::Vacant(free) => drop(free.insert(Setting { value, source, written, has_replaced_text: false })),
+                Entry::Vacant(free) => {
+                    drop(free.insert(MergedSetting { value, source, written, has_replaced_text: false }))
+                }
                 Entry::Occupied(mut taken) => {
                     let below = taken.get_mut();
                     let replaces = !value.is_array() && !value.is_object() && value != below.value;
@@ -66,12 +68,12 @@ impl Merged {
 
     /// Replaces the value of one key.
     pub fn set(&mut self, source: &str, path: &str, value: Value) {
-        let setting = Setting { value, source: source.into(), written: path.into(), has_replaced_text: false };
+        let setting = MergedSetting { value, source: source.into(), written: path.into(), has_replaced_text: false };
         self.tree.insert(path.into(), setting);
     }
 
     /// The value of a key, if a layer has one.
-    pub fn get(&self, path: &str) -> Option<&Setting> {
+    pub fn get(&self, path: &str) -> Option<&MergedSetting> {
         debug_assert!(keys::find(path).is_some(), "{path} is not in the table of keys");
         self.tree.get(path)
     }
@@ -87,13 +89,13 @@ impl Merged {
     }
 
     /// All keys that have a value.
-    pub fn settings(&self) -> impl Iterator<Item = (&'static Key, &Setting)> {
+    pub fn settings(&self) -> impl Iterator<Item = (&'static Key, &MergedSetting)> {
         self.tree.iter().filter_map(|(path, setting)| Some((keys::find(path)?, setting)))
     }
 
     /// A warning for each key that has no effect or a new name.
     pub fn warnings(&self) -> impl Iterator<Item = String> {
-        let of_keys = self.settings().filter_map(|(key, Setting { value, source, written, .. })| {
+        let of_keys = self.settings().filter_map(|(key, MergedSetting { value, source, written, .. })| {
             let idle = match key.fate {
                 Fate::Idle(reason) if !keys::asks_for_nothing(value) => Some(format!("has no effect: {reason}")),
                 _ => None,
@@ -107,7 +109,7 @@ impl Merged {
     }
 }
 
-fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<Leaf>) {
+fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<LayerValue>) {
     for (name, value) in section {
         let written = format!("{prefix}{name}");
         let Some(key) = keys::find(&written).map(keys::current) else { continue };
@@ -125,7 +127,7 @@ fn collect(prefix: &str, section: &Map<String, Value>, leaves: &mut Vec<Leaf>) {
             _ => value.clone(),
         };
         secrets::trim(key, &mut value);
-        leaves.push(Leaf { path: key.path.into(), written, value });
+        leaves.push(LayerValue { path: key.path.into(), written, value });
     }
 }
 

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::{Map, Value};
 
 use super::raw::parts;
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::api::ca::{Configuration, PROVIDER};
 use crate::api::config_entry::{ConfigEntry, Invalid, SERVICE_INTENTIONS};
 use crate::api::decode::{self, Unknown, same_name};
@@ -47,14 +47,14 @@ impl Mesh {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Connect {
+struct ConnectSection {
     enabled: Option<bool>,
     ca_provider: String,
     ca_config: Map<String, Value>,
     enable_mesh_gateway_wan_federation: bool,
 }
 
-pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Mesh> {
+pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String>) -> Result<Mesh> {
     let connect = decode::from_value(read.value("connect").cloned().unwrap_or_default(), Unknown::Refused)
         .map_err(|reason| read.wrong("connect", reason));
     if server && let Ok(connect) = &connect {
@@ -67,7 +67,7 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
 }
 
 /// Finds the mistakes with which a server of Consul does not work either. In other fields, Consul takes more than quorate.
-fn check_authority(connect: &Connect) -> Result<(), String> {
+fn check_authority(connect: &ConnectSection) -> Result<(), String> {
     const AS_IN_CONSUL: [&str; 2] = ["LeafCertTTL", "ClusterID"];
     if connect.enabled != Some(true) || !["", PROVIDER].contains(&&*connect.ca_provider) {
         return Ok(());
@@ -77,11 +77,11 @@ fn check_authority(connect: &Connect) -> Result<(), String> {
     Configuration::of(fields).settings().map(drop)
 }
 
-fn wrong_authority(read: &Read, reason: &str) -> Error {
+fn wrong_authority(read: &SettingReader, reason: &str) -> Error {
     read.wrong("connect", format!("ca_config: {}", reason.trim_start_matches("Config: ")))
 }
 
-fn checked(read: &Read, connect: Connect, warnings: &mut Vec<String>) -> Result<Mesh> {
+fn checked(read: &SettingReader, connect: ConnectSection, warnings: &mut Vec<String>) -> Result<Mesh> {
     if connect.enable_mesh_gateway_wan_federation {
         warnings.push(format!("{}: there are no gateways, so servers talk to each other", read.place("connect")));
     }
@@ -111,7 +111,7 @@ fn checked(read: &Read, connect: Connect, warnings: &mut Vec<String>) -> Result<
     })
 }
 
-fn bootstrap(read: &Read, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntry>> {
+fn bootstrap(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Vec<ConfigEntry>> {
     const KEY: &str = "config_entries";
     let mut entries = Vec::new();
     for (name, written) in read.value(KEY).into_iter().flat_map(parts).flatten() {

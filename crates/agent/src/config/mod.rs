@@ -52,7 +52,7 @@ use crate::api::definition::ServiceDefinition;
 use crate::error::{Error, Result};
 use crate::world::World;
 
-use merge::Merged;
+use merge::MergedLayers;
 use raw::Format;
 
 pub use crate::gossip::{Encrypt, Secret};
@@ -107,7 +107,7 @@ pub struct FlagValue {
 /// # Errors
 /// Those of [`Config::load`].
 pub async fn services_in(world: &World, paths: &[PathBuf]) -> Result<Vec<ServiceDefinition>> {
-    let mut merged = Merged::default();
+    let mut merged = MergedLayers::default();
     for layer in files::read(world, paths, None, &mut Vec::new()).await? {
         layer.check()?;
         merged.add(layer);

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::rules::Read;
+use super::rules::SettingReader;
 use super::{Certificates, certificates};
 use crate::error::Result;
 use crate::secret::Secret;
 
-pub(super) struct Listener {
+pub(super) struct ListenerConfig {
     pub port: u16,
     pub addresses: Vec<IpAddr>,
     pub tls: Option<Certificates>,
@@ -17,11 +17,11 @@ pub(super) struct Listener {
 
 /// `name` is the protocol in keys, and `title` in sentences. `None` if the port is off.
 pub(super) fn read(
-    read: &Read,
+    read: &SettingReader,
     (name, title): (&str, &str),
     server: bool,
     warnings: &mut Vec<String>,
-) -> Result<Option<Listener>> {
+) -> Result<Option<ListenerConfig>> {
     let [port_key, addresses, tokens_key] =
         [format!("ports.{name}"), format!("addresses.{name}"), format!("{name}.certificate_tokens")];
     let is_given = |key: &&str| read.merged.has(key);
@@ -48,11 +48,11 @@ pub(super) fn read(
         return Err(read.wrong(&tokens_key, "without access control every client may do everything: set acl.enabled"));
     }
     let certificate_tokens = tokens.into_iter().map(|(name, token)| (name, Secret(token))).collect();
-    Ok(Some(Listener { port, addresses: read.addrs(&addresses)?, tls, certificate_tokens }))
+    Ok(Some(ListenerConfig { port, addresses: read.addrs(&addresses)?, tls, certificate_tokens }))
 }
 
 /// TLS is on if the port has a certificate, its own or the default one.
-fn tls(read: &Read, name: &str) -> Result<Option<Certificates>> {
+fn tls(read: &SettingReader, name: &str) -> Result<Option<Certificates>> {
     let (certificates, flag, section) = (certificates::kind(read, name)?, format!("{name}.tls"), format!("tls.{name}"));
     let (has_certificate, has_section) = (certificates.cert_file.is_some(), read.merged.has(&section));
     match read.flag(&flag, has_certificate || has_section) {

@@ -13,7 +13,7 @@ const MAPS: [&str; 5] = ["config", "header", "meta", "sink", "taggedaddresses"];
 
 /// What the keys of an object are.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Scope {
+enum ObjectKind {
     /// Keys of the table.
     Section,
     /// Fields of a definition, such as a service.
@@ -22,31 +22,31 @@ enum Scope {
     Map,
 }
 
-impl Scope {
+impl ObjectKind {
     fn normalize(self, key: &str) -> String {
         match self {
-            Scope::Section => key.to_ascii_lowercase(),
-            Scope::Fields => key.to_ascii_lowercase().replace('_', ""),
-            Scope::Map => key.into(),
+            ObjectKind::Section => key.to_ascii_lowercase(),
+            ObjectKind::Fields => key.to_ascii_lowercase().replace('_', ""),
+            ObjectKind::Map => key.into(),
         }
     }
 }
 
 /// The tree of a source, and the paths of the scalars that it sets to different values.
 pub(super) fn combine(entries: &[HclEntry], json: bool) -> Result<(Value, Vec<String>), String> {
-    let mut combiner = Combiner { json, replaced: Vec::new() };
-    let tree = combiner.object("", &[entries], Scope::Section)?;
+    let mut combiner = RepeatedKeyMerger { json, replaced: Vec::new() };
+    let tree = combiner.object("", &[entries], ObjectKind::Section)?;
     Ok((tree, combiner.replaced))
 }
 
-struct Combiner {
+struct RepeatedKeyMerger {
     json: bool,
     replaced: Vec<String>,
 }
 
-impl Combiner {
+impl RepeatedKeyMerger {
     /// Merges blocks into one object.
-    fn object(&mut self, path: &str, blocks: &[&[HclEntry]], scope: Scope) -> Result<Value, String> {
+    fn object(&mut self, path: &str, blocks: &[&[HclEntry]], scope: ObjectKind) -> Result<Value, String> {
         let groups = hcl::group(blocks.iter().copied().flatten(), |key| scope.normalize(key));
         let combined = groups.into_iter().map(|(name, mut nodes)| {
             let path = if path.is_empty() { name.into() } else { format!("{path}.{name}") };
@@ -56,9 +56,11 @@ impl Combiner {
             }
             let value = match scope {
                 _ if nodes.is_empty() => Value::Null,
-                Scope::Section => self.setting(&path, &nodes)?,
-                Scope::Fields if MAPS.contains(&&*scope.normalize(name)) => self.field(&path, &nodes, Scope::Map)?,
-                Scope::Fields | Scope::Map => self.field(&path, &nodes, scope)?,
+                ObjectKind::Section => self.setting(&path, &nodes)?,
+                ObjectKind::Fields if MAPS.contains(&&*scope.normalize(name)) => {
+                    self.field(&path, &nodes, ObjectKind::Map)?
+                }
+                ObjectKind::Fields | ObjectKind::Map => self.field(&path, &nodes, scope)?,
             };
             Ok((name, value))
         });
@@ -73,18 +75,18 @@ impl Combiner {
         match (key.kind, blocks) {
             (Kind::Any, _) if key.fate != Fate::Used => Ok(HclNode::combine(nodes)),
             (Kind::Any, _) if key.path == super::zookeeper::USERS => {
-                elements().map(|node| self.field(path, &[node], Scope::Fields)).collect()
+                elements().map(|node| self.field(path, &[node], ObjectKind::Fields)).collect()
             }
-            (Kind::Section, Some(blocks)) => self.object(path, &blocks, Scope::Section),
-            (Kind::Any, Some(blocks)) => self.object(path, &blocks, Scope::Fields),
-            (Kind::Labels | Kind::Durations, Some(blocks)) => self.object(path, &blocks, Scope::Map),
+            (Kind::Section, Some(blocks)) => self.object(path, &blocks, ObjectKind::Section),
+            (Kind::Any, Some(blocks)) => self.object(path, &blocks, ObjectKind::Fields),
+            (Kind::Labels | Kind::Durations, Some(blocks)) => self.object(path, &blocks, ObjectKind::Map),
             (Kind::Texts, _) if nodes.len() > 1 => Ok(elements().map(HclNode::to_value).collect()),
-            _ => self.field(path, nodes, Scope::Fields),
+            _ => self.field(path, nodes, ObjectKind::Fields),
         }
     }
 
     /// Combines values by their shapes. `scope` is that of the objects among them.
-    fn field(&mut self, path: &str, nodes: &[&HclNode], scope: Scope) -> Result<Value, String> {
+    fn field(&mut self, path: &str, nodes: &[&HclNode], scope: ObjectKind) -> Result<Value, String> {
         let elements = || nodes.iter().flat_map(|node| node.elements());
         let scalars = nodes.iter().filter(|node| node.scalar().is_some()).count();
         if scalars == nodes.len() {

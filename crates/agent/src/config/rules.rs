@@ -18,7 +18,7 @@ use super::meant::{
     Autopilot, CheckRules, Checkpoints, Config, History, HttpRules, Join, Limits, LogLevel, Performance, Ports, Rates,
     Ui,
 };
-use super::merge::{Merged, Setting};
+use super::merge::{MergedLayers, MergedSetting};
 use super::{acl, address, audit, certificates, dns, listeners, telemetry, wan};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{ServiceDefinition, check_meta_keys};
@@ -40,8 +40,8 @@ const FEW: u32 = 3;
 const MAX_NODE_NAME: usize = 128;
 
 /// Creates the configuration.
-pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<String>) -> Result<Config> {
-    let read = Read::new(merged, net);
+pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings: Vec<String>) -> Result<Config> {
+    let read = SettingReader::new(merged, net);
     durations(&read)?;
     let server = read.flag("server", false);
     let read_replica = read.flag("read_replica", false);
@@ -160,7 +160,7 @@ pub fn config(merged: &Merged, dev: bool, net: &dyn Network, mut warnings: Vec<S
 }
 
 /// The web page. As in Consul, a directory for it also switches it on.
-fn ui(read: &Read) -> Result<Option<Ui>> {
+fn ui(read: &SettingReader) -> Result<Option<Ui>> {
     let dir = read.text("ui_config.dir").filter(|dir| !dir.is_empty()).map(PathBuf::from);
     let content_path = read.parsed("ui_config.content_path", content_path)?.unwrap_or_else(|| "/ui/".into());
     let on = read.flag("ui_config.enabled", false) || dir.is_some();
@@ -178,8 +178,12 @@ fn content_path(text: &str) -> Result<String, String> {
 }
 
 /// The services in all layers.
-pub fn services(merged: &Merged, net: &dyn Network, warnings: &mut Vec<String>) -> Result<Vec<ServiceDefinition>> {
-    let read = Read::new(merged, net);
+pub fn services(
+    merged: &MergedLayers,
+    net: &dyn Network,
+    warnings: &mut Vec<String>,
+) -> Result<Vec<ServiceDefinition>> {
+    let read = SettingReader::new(merged, net);
     let mut tolerated = Vec::new();
     let all = definitions::<Value>(&read, "services")?.into_iter();
     let all = all.map(|service| Registration::read_from_file(service, &mut tolerated));
@@ -189,12 +193,12 @@ pub fn services(merged: &Merged, net: &dyn Network, warnings: &mut Vec<String>) 
 }
 
 /// The definitions of a key. Their types have already been checked for each layer.
-fn definitions<T: DeserializeOwned>(read: &Read, key: &str) -> Result<Vec<T>> {
+fn definitions<T: DeserializeOwned>(read: &SettingReader, key: &str) -> Result<Vec<T>> {
     let list = read.value(key).cloned().unwrap_or_default();
     decode::from_value(list, Unknown::Refused).map_err(|reason| read.wrong(key, reason))
 }
 
-fn check_rules(read: &Read) -> Result<CheckRules> {
+fn check_rules(read: &SettingReader) -> Result<CheckRules> {
     // `enable_script_checks` allows all commands, `enable_local_script_checks` only those in configuration files.
     let remote_scripts = read.flag("enable_script_checks", false);
     let default = CheckRules::default();
@@ -213,8 +217,8 @@ fn check_rules(read: &Read) -> Result<CheckRules> {
 }
 
 /// Checks all durations, also those of keys without effect.
-fn durations(read: &Read) -> Result<()> {
-    for (key, Setting { value, .. }) in read.merged.settings() {
+fn durations(read: &SettingReader) -> Result<()> {
+    for (key, MergedSetting { value, .. }) in read.merged.settings() {
         let texts: Vec<&Value> = match (key.kind, value) {
             (Kind::Duration, text) => vec![text],
             (Kind::Durations, Value::Object(map)) => map.values().collect(),
@@ -235,7 +239,7 @@ fn cluster_key(text: &str) -> Result<Secret, String> {
     }
 }
 
-fn node_name(read: &Read, warnings: &mut Vec<String>) -> Result<String> {
+fn node_name(read: &SettingReader, warnings: &mut Vec<String>) -> Result<String> {
     let configured = read.text("node_name").filter(|name| !name.is_empty());
     let name = configured.map_or_else(|| read.net.host_name(), str::to_owned);
     let fine = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
@@ -255,7 +259,7 @@ fn node_name(read: &Read, warnings: &mut Vec<String>) -> Result<String> {
     })
 }
 
-fn datacenter(read: &Read) -> Result<String> {
+fn datacenter(read: &SettingReader) -> Result<String> {
     datacenter_name(read.text("datacenter").unwrap_or("dc1")).map_err(|reason| read.wrong("datacenter", reason))
 }
 
@@ -268,7 +272,7 @@ pub fn datacenter_name(text: &str) -> Result<String, String> {
     Ok(name)
 }
 
-fn data_dir(read: &Read, dev: bool) -> Result<Option<PathBuf>> {
+fn data_dir(read: &SettingReader, dev: bool) -> Result<Option<PathBuf>> {
     match read.text("data_dir") {
         // As in Consul, `-dev` stores nothing, even if a configuration file has a `data_dir`.
         _ if dev => Ok(None),
@@ -281,7 +285,7 @@ fn data_dir(read: &Read, dev: bool) -> Result<Option<PathBuf>> {
 
 /// Reads `bootstrap` and `bootstrap_expect`, which both decide how a cluster is bootstrapped.
 fn bootstrap(
-    read: &Read,
+    read: &SettingReader,
     dev: bool,
     (server, read_replica): (bool, bool),
     warnings: &mut Vec<String>,
@@ -332,7 +336,7 @@ fn bootstrap(
     Ok((written || expect == 1 || (dev && server && expect == 0), expect))
 }
 
-fn ports(read: &Read, warnings: &mut Vec<String>) -> Result<Ports> {
+fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
     let mut unserved = |key, what| -> Result<Option<u16>> {
         let port = read.port(key, None)?;
         if port.is_some() {
@@ -363,7 +367,7 @@ fn ports(read: &Read, warnings: &mut Vec<String>) -> Result<Ports> {
     })
 }
 
-fn client_limits(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Limits> {
+fn client_limits(read: &SettingReader, server: bool, warnings: &mut Vec<String>) -> Result<Limits> {
     let most = |bound: usize| i64::try_from(bound).expect("limits are far below 2^63");
     let size = |key, default| -> Result<usize> {
         let bytes = read.number(key, most(default), 1, most(limits::MAX_VALUE_CEILING))?;
@@ -394,7 +398,7 @@ fn client_limits(read: &Read, server: bool, warnings: &mut Vec<String>) -> Resul
 }
 
 /// `limits.request_limits`. Consul has one limit for all clients of a server. Here each client has its own.
-fn request_rates(read: &Read) -> Result<Rates> {
+fn request_rates(read: &SettingReader) -> Result<Rates> {
     let permissive = match read.text("limits.request_limits.mode") {
         None | Some("" | "disabled") => return Ok(Rates::default()),
         Some("permissive") => true,
@@ -416,7 +420,7 @@ fn request_rates(read: &Read) -> Result<Rates> {
     Ok(Rates { read: rate(reads)?, write: rate(writes)?, permissive })
 }
 
-fn http_rules(read: &Read) -> Result<HttpRules> {
+fn http_rules(read: &SettingReader) -> Result<HttpRules> {
     const CLOSED: &str = "http_config.block_endpoints";
     const WRITERS: &str = "http_config.allow_write_http_from";
     const HEADERS: &str = "http_config.response_headers";
@@ -443,7 +447,7 @@ fn http_rules(read: &Read) -> Result<HttpRules> {
 }
 
 /// Networks and single addresses.
-pub(super) fn networks(read: &Read, key: &str) -> Result<Vec<IpNet>> {
+pub(super) fn networks(read: &SettingReader, key: &str) -> Result<Vec<IpNet>> {
     let network = |text: String| {
         let single = text.parse().map(|address: IpAddr| address.into());
         text.parse().or(single).map_err(|_| read.wrong(key, format!("\"{text}\" is not a network, such as 10.0.0.0/8")))
@@ -451,14 +455,14 @@ pub(super) fn networks(read: &Read, key: &str) -> Result<Vec<IpNet>> {
     read.texts(key).into_iter().map(network).collect()
 }
 
-fn log_segment_bytes(read: &Read) -> Result<usize> {
+fn log_segment_bytes(read: &SettingReader) -> Result<usize> {
     let in_mib = |bytes: usize| (bytes / limits::MIB) as i64;
     let (least, most) = (in_mib(limits::MIN_SEGMENT_BYTES), in_mib(limits::MAX_SEGMENT_BYTES));
     let mib = read.number("raft_logstore.wal.segment_size_mb", in_mib(limits::SEGMENT_BYTES), least, most)?;
     Ok(mib.unsigned_abs() as usize * limits::MIB)
 }
 
-fn history(read: &Read) -> Result<History> {
+fn history(read: &SettingReader) -> Result<History> {
     let number = |key, default: u64, most: u64| -> Result<u64> {
         let signed = |bound: u64| i64::try_from(bound).expect("limits are far below 2^63");
         Ok(read.number(key, signed(default), 0, signed(most))?.unsigned_abs())
@@ -469,7 +473,7 @@ fn history(read: &Read) -> Result<History> {
     })
 }
 
-fn autopilot(read: &Read, bootstrap_expect: u32) -> Result<Autopilot> {
+fn autopilot(read: &SettingReader, bootstrap_expect: u32) -> Result<Autopilot> {
     // With three voters, a dead one stays: removing it would not help the others, and it may come back.
     let initial_servers = if bootstrap_expect >= FEW { i64::from(FEW) } else { 0 };
     let trailing = i64::try_from(limits::MAX_TRAILING_LOGS).unwrap_or(i64::MAX);
@@ -484,13 +488,13 @@ fn autopilot(read: &Read, bootstrap_expect: u32) -> Result<Autopilot> {
     })
 }
 
-fn worker_threads(read: &Read) -> Result<Option<usize>> {
+fn worker_threads(read: &SettingReader) -> Result<Option<usize>> {
     const KEY: &str = "performance.worker_threads";
     let threads = read.number(KEY, 0, 0, limits::MAX_WORKERS)?;
     Ok(read.value(KEY).map(|_| threads.unsigned_abs() as usize))
 }
 
-fn raft_multiplier(read: &Read) -> Result<u32> {
+fn raft_multiplier(read: &SettingReader) -> Result<u32> {
     let (least, most) = (*limits::RAFT_MULTIPLIER.start(), *limits::RAFT_MULTIPLIER.end());
     let value = read.number("performance.raft_multiplier", 1, i64::from(least), i64::from(most))?;
     Ok(value.unsigned_abs() as u32)
@@ -512,16 +516,16 @@ pub fn log_level(text: &str) -> Result<LogLevel, String> {
 }
 
 /// Reads single keys. Errors name the source and the key.
-pub(super) struct Read<'a> {
-    pub merged: &'a Merged,
+pub(super) struct SettingReader<'a> {
+    pub merged: &'a MergedLayers,
     pub net: &'a dyn Network,
     /// The keys that have been read, and only spell out their default.
     redundant: Mutex<BTreeSet<String>>,
 }
 
-impl<'a> Read<'a> {
-    pub fn new(merged: &'a Merged, net: &'a dyn Network) -> Self {
-        Read { merged, net, redundant: Mutex::default() }
+impl<'a> SettingReader<'a> {
+    pub fn new(merged: &'a MergedLayers, net: &'a dyn Network) -> Self {
+        SettingReader { merged, net, redundant: Mutex::default() }
     }
 
     /// The written values that differ from their defaults, as far as those have been asked for.
@@ -540,7 +544,7 @@ impl<'a> Read<'a> {
 
     /// The source of a key: `base.json: ports.http`.
     pub fn place(&self, key: &str) -> String {
-        let written = self.merged.get(key).map(|Setting { source, written, .. }| format!("{source}: {written}"));
+        let written = self.merged.get(key).map(|MergedSetting { source, written, .. }| format!("{source}: {written}"));
         written.unwrap_or_else(|| key.into())
     }
 

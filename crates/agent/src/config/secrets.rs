@@ -11,15 +11,15 @@ use std::path::Path;
 use serde_json::Value;
 
 use super::keys::{Fate, Key, Kind};
-use super::merge::Setting;
-use super::rules::Read;
+use super::merge::MergedSetting;
+use super::rules::SettingReader;
 use super::zookeeper;
 use crate::error::Result;
 use crate::world::World;
 
 /// What a secret is for, and so what its absence means.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
+pub(super) enum SecretPurpose {
     /// It turns on TLS and access control.
     Enrollment,
     GossipKey,
@@ -32,16 +32,16 @@ pub(super) enum Purpose {
 }
 
 /// `None` unless the key has a secret, or names a file with one. A new key of a known family is covered by itself.
-pub(super) fn purpose(key: &Key) -> Option<Purpose> {
+pub(super) fn purpose(key: &Key) -> Option<SecretPurpose> {
     Some(match key.path {
         _ if key.fate != Fate::Used => return None,
-        "join_token" | "join_token_file" | "init_file" | "init_from" => Purpose::Enrollment,
-        "encrypt" => Purpose::GossipKey,
-        "acl.tokens.initial_management" => Purpose::FirstToken,
-        path if path.ends_with(".key_file") => Purpose::TlsKey,
-        path if path.ends_with(".certificate_tokens") || path == zookeeper::USERS => Purpose::ClientToken,
-        path if path.starts_with("acl.tokens.") || path == "init_identity" => Purpose::OwnToken,
-        _ if matches!(key.kind, Kind::Services | Kind::Checks | Kind::Watches) => Purpose::OwnToken,
+        "join_token" | "join_token_file" | "init_file" | "init_from" => SecretPurpose::Enrollment,
+        "encrypt" => SecretPurpose::GossipKey,
+        "acl.tokens.initial_management" => SecretPurpose::FirstToken,
+        path if path.ends_with(".key_file") => SecretPurpose::TlsKey,
+        path if path.ends_with(".certificate_tokens") || path == zookeeper::USERS => SecretPurpose::ClientToken,
+        path if path.starts_with("acl.tokens.") || path == "init_identity" => SecretPurpose::OwnToken,
+        _ if matches!(key.kind, Kind::Services | Kind::Checks | Kind::Watches) => SecretPurpose::OwnToken,
         _ => return None,
     })
 }
@@ -108,7 +108,7 @@ pub(super) enum HostStage {
     New,
 }
 
-pub(super) async fn host_stage(world: &World, read: &Read<'_>, is_provided: bool) -> HostStage {
+pub(super) async fn host_stage(world: &World, read: &SettingReader<'_>, is_provided: bool) -> HostStage {
     match read.text("data_dir").map(Path::new) {
         _ if is_provided => HostStage::Provided,
         Some(dir) if has_been_member(world, dir).await => HostStage::Member,
@@ -120,7 +120,7 @@ pub(super) async fn host_stage(world: &World, read: &Read<'_>, is_provided: bool
 ///
 /// # Errors
 /// A new host would run without the protection that its operator has tried to turn on.
-pub(super) fn check(read: &Read, stage: HostStage) -> Result<Vec<String>> {
+pub(super) fn check(read: &SettingReader, stage: HostStage) -> Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (key, setting) in read.merged.settings() {
         let Some(purpose) = purpose(key) else { continue };
@@ -140,33 +140,39 @@ pub(super) fn check(read: &Read, stage: HostStage) -> Result<Vec<String>> {
     Ok(warnings)
 }
 
-fn is_set(read: &Read, key: &str) -> bool {
+fn is_set(read: &SettingReader, key: &str) -> bool {
     read.text(key).is_some_and(|text| !text.is_empty())
 }
 
 /// `None` if an empty secret weakens nothing.
-fn risk(read: &Read, purpose: Purpose, stage: HostStage) -> Option<&'static str> {
+fn risk(read: &SettingReader, purpose: SecretPurpose, stage: HostStage) -> Option<&'static str> {
     match purpose {
-        Purpose::ClientToken => Some("has an empty token, so that client gets the rights of clients without a token"),
+        SecretPurpose::ClientToken => {
+            Some("has an empty token, so that client gets the rights of clients without a token")
+        }
         _ if stage == HostStage::Provided => None,
-        Purpose::Enrollment => Some("is empty, so this host gets neither TLS nor access control from a join token"),
-        Purpose::GossipKey => Some("is empty, so it does not encrypt the traffic between agents"),
-        Purpose::TlsKey if !is_set(read, "tls.defaults.key_file") => Some("is empty, so it turns on no TLS"),
-        Purpose::FirstToken if read.flag("acl.enabled", false) && read.flag("server", false) => {
+        SecretPurpose::Enrollment => {
+            Some("is empty, so this host gets neither TLS nor access control from a join token")
+        }
+        SecretPurpose::GossipKey => Some("is empty, so it does not encrypt the traffic between agents"),
+        SecretPurpose::TlsKey if !is_set(read, "tls.defaults.key_file") => Some("is empty, so it turns on no TLS"),
+        SecretPurpose::FirstToken if read.flag("acl.enabled", false) && read.flag("server", false) => {
             Some("is empty, so a new cluster gives its first token to whoever asks first")
         }
-        Purpose::TlsKey | Purpose::FirstToken | Purpose::OwnToken => None,
+        SecretPurpose::TlsKey | SecretPurpose::FirstToken | SecretPurpose::OwnToken => None,
     }
 }
 
 /// Whether an empty secret is more than the way in which a template leaves a feature off.
-fn is_mistake(read: &Read, purpose: Purpose, setting: &Setting) -> bool {
+fn is_mistake(read: &SettingReader, purpose: SecretPurpose, setting: &MergedSetting) -> bool {
     let is_flag = setting.source.starts_with('-') && setting.source != "-hcl";
     match purpose {
         // No join token can be meant beside a key, which it would conflict with.
-        Purpose::Enrollment => !is_set(read, "encrypt"),
-        Purpose::GossipKey | Purpose::TlsKey | Purpose::FirstToken => is_flag || setting.has_replaced_text,
-        Purpose::ClientToken | Purpose::OwnToken => false,
+        SecretPurpose::Enrollment => !is_set(read, "encrypt"),
+        SecretPurpose::GossipKey | SecretPurpose::TlsKey | SecretPurpose::FirstToken => {
+            is_flag || setting.has_replaced_text
+        }
+        SecretPurpose::ClientToken | SecretPurpose::OwnToken => false,
     }
 }
 
@@ -179,7 +185,7 @@ mod tests {
     use crate::config::tests::{load, load_files, message, scalar};
     use crate::config::{Flags, raw::Layer};
 
-    fn secrets() -> impl Iterator<Item = (&'static Key, Purpose)> {
+    fn secrets() -> impl Iterator<Item = (&'static Key, SecretPurpose)> {
         keys::all().iter().filter_map(|key| Some((key, purpose(key)?)))
     }
 
@@ -223,14 +229,14 @@ mod tests {
                 };
                 let new = [base, ("/a.json", text.as_str())];
                 match purpose {
-                    Purpose::Enrollment => assert!(message(load_files(&new)).contains("is empty"), "{text}"),
-                    _ => assert_eq!(reports(&new), purpose != Purpose::OwnToken, "{text}"),
+                    SecretPurpose::Enrollment => assert!(message(load_files(&new)).contains("is empty"), "{text}"),
+                    _ => assert_eq!(reports(&new), purpose != SecretPurpose::OwnToken, "{text}"),
                 }
                 let paths = vec!["/base.json".into(), "/a.json".into()];
                 let flags = Flags { paths, hcl: vec!["data_dir = \"/d\"".into()], ..Flags::default() };
                 let member = load(&[new[0], new[1], ("/d/cluster-id", "")], &flags).unwrap();
                 assert!(
-                    purpose == Purpose::OwnToken || member.warnings.iter().any(|it| it.contains("empty")),
+                    purpose == SecretPurpose::OwnToken || member.warnings.iter().any(|it| it.contains("empty")),
                     "{text}"
                 );
             }
@@ -265,7 +271,7 @@ mod tests {
     fn white_space_around_a_secret_does_not_count() {
         for (key, _) in secrets() {
             let merged = |secret| {
-                let mut merged = crate::config::Merged::default();
+                let mut merged = crate::config::MergedLayers::default();
                 merged.add(Layer::new("", serde_json::from_str(&file(key, secret)).unwrap()));
                 merged.values()
             };

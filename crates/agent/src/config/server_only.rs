@@ -1,6 +1,6 @@
 //! Warns about settings of a client agent that do not apply to the requests that it forwards to a server.
 
-use super::rules::Read;
+use super::rules::SettingReader;
 
 const KEYS: [&str; 12] = [
     "acl.enable_key_list_policy",
@@ -18,7 +18,7 @@ const KEYS: [&str; 12] = [
 ];
 
 /// They are not errors, because servers and client agents often share a file.
-pub(super) fn warnings(read: &Read) -> Vec<String> {
+pub(super) fn warnings(read: &SettingReader) -> Vec<String> {
     let warning =
         |key| format!("{}: the servers' value counts for the requests that they answer: set it there", read.place(key));
     KEYS.into_iter().filter(|key| read.value(key).is_some()).map(warning).collect()

@@ -28,12 +28,12 @@ const RFCS: &[(&str, &str)] = &[
 ];
 
 #[derive(Clone)]
-enum Value {
+enum TemplateValue {
     Text(String),
     Links(Vec<Link>),
 }
 
-use Value::{Links, Text};
+use TemplateValue::{Links, Text};
 
 /// Replaces each `{{ … }}` in a text.
 ///
@@ -55,7 +55,7 @@ pub fn expand(mut rest: &str, links: &[Link]) -> Result<String, String> {
     Ok(expanded + rest)
 }
 
-fn pipeline(rest: &mut &str, links: &[Link], depth: usize) -> Result<Value, String> {
+fn pipeline(rest: &mut &str, links: &[Link], depth: usize) -> Result<TemplateValue, String> {
     let mut piped = None;
     loop {
         *rest = rest.trim_start();
@@ -79,7 +79,7 @@ fn word<'a>(rest: &mut &'a str) -> &'a str {
     word
 }
 
-fn argument(rest: &mut &str, links: &[Link], depth: usize) -> Result<Option<Value>, String> {
+fn argument(rest: &mut &str, links: &[Link], depth: usize) -> Result<Option<TemplateValue>, String> {
     *rest = rest.trim_start();
     if let Some(inside) = rest.strip_prefix('(') {
         *rest = inside;
@@ -106,7 +106,7 @@ fn argument(rest: &mut &str, links: &[Link], depth: usize) -> Result<Option<Valu
     }
 }
 
-fn call(name: &str, arguments: &[Value], all: &[Link]) -> Result<Value, String> {
+fn call(name: &str, arguments: &[TemplateValue], all: &[Link]) -> Result<TemplateValue, String> {
     let reachable = |private: bool| -> Result<Vec<Link>, String> {
         let usable = Vec::from_iter(all.iter().filter(|link| link.is_up && is_forwardable(link.addr)).cloned());
         sorted("default,type,size", &select("rfc", "6890", &usable, private)?)

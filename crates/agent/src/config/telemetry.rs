@@ -9,7 +9,7 @@ use serde_json::{Map, Value};
 use super::AuditLog;
 use super::keys::asks_for_nothing;
 use super::raw::parts;
-use super::rules::Read;
+use super::rules::SettingReader;
 use crate::api::decode::{self, Unknown};
 use crate::error::Result;
 
@@ -73,7 +73,7 @@ const OLD: [(&str, &str); 4] = [
 ];
 
 /// A mistake is a warning, because 0.5.0 starts with any value here.
-pub(super) fn metrics(read: &Read, warnings: &mut Vec<String>) -> Telemetry {
+pub(super) fn metrics(read: &SettingReader, warnings: &mut Vec<String>) -> Telemetry {
     let mut section: Map<String, Value> =
         OLD.iter().filter_map(|(old, key)| Some(((*key).into(), read.value(old)?.clone()))).collect();
     section.extend(read.value("telemetry").into_iter().flat_map(parts).flat_map(Map::clone));
@@ -108,7 +108,7 @@ pub struct LogTargets {
     pub syslog: Option<u8>,
 }
 
-pub(super) fn log_targets(read: &Read) -> Result<LogTargets> {
+pub(super) fn log_targets(read: &SettingReader) -> Result<LogTargets> {
     let file = |path: &str| -> Result<AuditLog> {
         let mut path = PathBuf::from(if path.ends_with(std::path::is_separator) {
             format!("{path}consul.log")

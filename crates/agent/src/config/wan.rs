@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ipnet::IpNet;
 
-use super::rules::{RETRY_INTERVAL, Read, networks};
+use super::rules::{RETRY_INTERVAL, SettingReader, networks};
 use super::{acl, address, gossip};
 use crate::error::Result;
 use crate::gossip::GossipLan;
@@ -45,7 +45,7 @@ pub struct Replication {
     pub overwrite: bool,
 }
 
-pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) -> Result<Wan> {
+pub(super) fn read(read: &SettingReader, takes_part: bool, warnings: &mut Vec<String>) -> Result<Wan> {
     let mut address = |key: &str, fits: fn(&IpAddr) -> bool| {
         let parsed = read.parsed(key, |text| {
             let address = address::one(text, read.net)?;
@@ -91,7 +91,7 @@ pub(super) fn read(read: &Read, takes_part: bool, warnings: &mut Vec<String>) ->
     })
 }
 
-pub(super) fn replication(read: &Read, datacenter: &str, is_excluded: bool) -> Result<Replication> {
+pub(super) fn replication(read: &SettingReader, datacenter: &str, is_excluded: bool) -> Result<Replication> {
     const KEY: &str = "replication.prefixes";
     let source = |name: String| Some(name.to_ascii_lowercase()).filter(|name| !name.is_empty() && name != datacenter);
     let prefixes: BTreeMap<_, _> = read.labels(KEY).into_iter().map(|(prefix, name)| (prefix, source(name))).collect();

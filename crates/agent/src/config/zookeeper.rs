@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::Certificates;
-use super::protocol::{self, Listener};
-use super::rules::Read;
+use super::protocol::{self, ListenerConfig};
+use super::rules::SettingReader;
 use crate::error::Result;
 use crate::limits;
 use crate::secret::Secret;
@@ -58,9 +58,9 @@ impl ZooKeeperUser {
 }
 
 /// `None` if the port is off.
-pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Result<Option<ZooKeeper>> {
+pub(super) fn read(read: &SettingReader, server: bool, warnings: &mut Vec<String>) -> Result<Option<ZooKeeper>> {
     let tls_port = read.port(TLS_PORT, None)?;
-    let Some(Listener { port, addresses, tls, certificate_tokens }) =
+    let Some(ListenerConfig { port, addresses, tls, certificate_tokens }) =
         protocol::read(read, ("zookeeper", "ZooKeeper"), server, warnings)?
     else {
         let alone = "is for TLS beside plain connections: set ports.zookeeper too, or only that for TLS alone";
@@ -101,7 +101,7 @@ pub(super) fn read(read: &Read, server: bool, warnings: &mut Vec<String>) -> Res
     }))
 }
 
-fn users(read: &Read) -> Result<BTreeMap<String, ZooKeeperUser>> {
+fn users(read: &SettingReader) -> Result<BTreeMap<String, ZooKeeperUser>> {
     let mut users = BTreeMap::new();
     let Some(written) = read.value(USERS) else { return Ok(users) };
     for (number, fields) in (1..).zip(written.as_array().map_or(std::slice::from_ref(written), Vec::as_slice)) {

@@ -1,15 +1,16 @@
 //! A host that gets a join token while it has the data of its cluster. It moves *in place*, and keeps its own settings.
 //!
-//! None of the defaults of `init` apply to it, now or later, so that its clients notice nothing. Start with `Stage::of`.
+//! None of the defaults of `init` apply to it, now or later, so that its clients notice nothing. Start with
+//! `InPlaceStage::of`.
 
 use std::path::Path;
 
 use serde::Deserialize;
 use serde_json::json;
 
-use super::Settings;
+use super::ImpliedSettings;
 use super::{HostIdentity, Managed};
-use crate::config::rules::Read;
+use crate::config::rules::SettingReader;
 use crate::config::secrets::has_met_others;
 use crate::error::{Error, Result};
 use crate::storage::small;
@@ -17,7 +18,7 @@ use crate::world::World;
 
 /// How far a host has moved in place.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Stage {
+pub(super) enum InPlaceStage {
     /// It is not managed, or has been so from its first start.
     Never,
     /// This is its first start with a join token.
@@ -30,24 +31,24 @@ pub(super) enum Stage {
 
 /// The part of the credentials that decides the stage.
 #[derive(Deserialize)]
-struct Stored {
+struct StoredInPlaceState {
     in_place: bool,
     ca: Option<String>,
 }
 
-impl Stage {
+impl InPlaceStage {
     /// `credentials` is the content of that file.
-    pub async fn of(world: &World, dir: &Path, credentials: Option<&[u8]>, has_token: bool) -> Stage {
+    pub async fn of(world: &World, dir: &Path, credentials: Option<&[u8]>, has_token: bool) -> InPlaceStage {
         match credentials.map(serde_json::from_slice) {
-            Some(Ok(Stored { in_place: true, ca: None })) if !has_token => Stage::Abandoned,
-            Some(Ok(Stored { in_place: true, .. })) => Stage::Begun,
-            None if has_token && is_unmanaged_member(world, dir).await => Stage::Beginning,
-            _ => Stage::Never,
+            Some(Ok(StoredInPlaceState { in_place: true, ca: None })) if !has_token => InPlaceStage::Abandoned,
+            Some(Ok(StoredInPlaceState { in_place: true, .. })) => InPlaceStage::Begun,
+            None if has_token && is_unmanaged_member(world, dir).await => InPlaceStage::Beginning,
+            _ => InPlaceStage::Never,
         }
     }
 
     pub fn is_in_place(self) -> bool {
-        matches!(self, Stage::Beginning | Stage::Begun)
+        matches!(self, InPlaceStage::Beginning | InPlaceStage::Begun)
     }
 }
 
@@ -79,11 +80,11 @@ pub fn has_token_file(settings: &Managed) -> bool {
 /// The host cannot move with these settings.
 pub(super) async fn required(
     world: &World,
-    read: &Read<'_>,
-    (dir, stage): (&Path, Stage),
+    read: &SettingReader<'_>,
+    (dir, stage): (&Path, InPlaceStage),
     identity: &HostIdentity,
     has_joined: bool,
-) -> Result<Settings> {
+) -> Result<ImpliedSettings> {
     let names = world.disk.list(dir).await.unwrap_or_default();
     let has_file = |wanted: &str| names.iter().any(|name| name == wanted);
     let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
@@ -105,7 +106,7 @@ pub(super) async fn required(
         "it could not store the keys that the cluster sends: remove disable_keyring_file"
     } else if ["ports.serf_lan", "ports.server"].iter().any(|key| read.value(key).is_some_and(|port| port == -1)) {
         "hosts need ports.serf_lan and ports.server"
-    } else if stage == Stage::Beginning && has_file("tls") {
+    } else if stage == InPlaceStage::Beginning && has_file("tls") {
         "it would overwrite files in the folder tls of that directory: move the folder elsewhere"
     } else {
         return Ok(vec![

@@ -14,11 +14,11 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use self::in_place::Stage;
+use self::in_place::InPlaceStage;
 use self::init_file::InitFile;
 use super::{AutoEncrypt, address, certificates};
-use crate::config::merge::Merged;
-use crate::config::rules::Read;
+use crate::config::merge::MergedLayers;
+use crate::config::rules::SettingReader;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::small;
@@ -73,21 +73,21 @@ pub struct HostIdentity {
 
 /// The part of the credentials that decides settings. They have no CA until the host has joined.
 #[derive(Deserialize)]
-struct Stored {
+struct StoredIdentity {
     identity: HostIdentity,
     ca: Option<String>,
 }
 
-type Settings = Vec<(&'static str, Value)>;
+type ImpliedSettings = Vec<(&'static str, Value)>;
 
 /// Adds the keys of a managed host. `None` for any other host.
 pub(super) async fn expand(
     world: &World,
-    merged: &mut Merged,
+    merged: &mut MergedLayers,
     dev: bool,
     warnings: &mut Vec<String>,
 ) -> Result<Option<Managed>> {
-    let read = Read::new(merged, &*world.net);
+    let read = SettingReader::new(merged, &*world.net);
     let path = |key| read.text(key).filter(|text| !text.is_empty()).map(PathBuf::from);
     let init_from = path("init_from");
     if init_from.is_some() && path(INIT_FILE).is_some() {
@@ -113,11 +113,11 @@ pub(super) async fn expand(
     let Some(dir) = path("data_dir").filter(|_| !dev) else { return unmanaged.map(|()| None) };
     // `validate` may lack the permission to read the file. The start of the node reports every error.
     let stored = small::read(world, &dir.join(Managed::CREDENTIALS)).await.ok().flatten();
-    let stage = Stage::of(world, &dir, stored.as_deref(), !init && !modes.is_empty()).await;
-    if modes.is_empty() && (stored.is_none() || stage == Stage::Abandoned) {
+    let stage = InPlaceStage::of(world, &dir, stored.as_deref(), !init && !modes.is_empty()).await;
+    if modes.is_empty() && (stored.is_none() || stage == InPlaceStage::Abandoned) {
         return unmanaged.map(|()| None);
     }
-    let stored = stored.and_then(|bytes| serde_json::from_slice::<Stored>(&bytes).ok());
+    let stored = stored.and_then(|bytes| serde_json::from_slice::<StoredIdentity>(&bytes).ok());
     let joined = stored.filter(|stored| stored.ca.is_some());
     let init_file: Option<InitFile> = match joined {
         Some(_) => None,
@@ -168,7 +168,7 @@ pub(super) async fn expand(
         }
     }
     let defaults = match in_place {
-        true => Settings::new(),
+        true => ImpliedSettings::new(),
         false => check_unsupported(&read, &identity, bootstraps)
             .and_then(|()| defaults(&read, &managed.dir, identity.server))?,
     };
@@ -179,7 +179,7 @@ pub(super) async fn expand(
     Ok(Some(managed))
 }
 
-async fn read_join_token(world: &World, read: &Read<'_>, has_joined: bool) -> Result<Option<JoinToken>> {
+async fn read_join_token(world: &World, read: &SettingReader<'_>, has_joined: bool) -> Result<Option<JoinToken>> {
     let of_file = secret_file(world, read, "join_token_file", has_joined).await?;
     Ok(of_file.or(read.parsed("join_token", |text| text.parse().map_err(String::from))?))
 }
@@ -187,7 +187,7 @@ async fn read_join_token(world: &World, read: &Read<'_>, has_joined: bool) -> Re
 /// Reads the file that a key names. An optional one may have been deleted or emptied.
 async fn secret_file<T: FromStr<Err = &'static str>>(
     world: &World,
-    read: &Read<'_>,
+    read: &SettingReader<'_>,
     key: &str,
     is_optional: bool,
 ) -> Result<Option<T>> {
@@ -208,10 +208,10 @@ async fn secret_file<T: FromStr<Err = &'static str>>(
 }
 
 /// The fingerprint is zero before `init` has created the CA.
-fn identity(read: &Read, managed: &Managed, joined: Option<Stored>) -> Result<HostIdentity> {
+fn identity(read: &SettingReader, managed: &Managed, joined: Option<StoredIdentity>) -> Result<HostIdentity> {
     let token = managed.join_token.as_ref();
     let server = token.map(|token| token.server).or(managed.init.then_some(true));
-    let Some(Stored { identity: joined, .. }) = joined else {
+    let Some(StoredIdentity { identity: joined, .. }) = joined else {
         let text = |key| read.text(key).filter(|text| !text.is_empty());
         return Ok(HostIdentity {
             name: text("node_name").map_or_else(|| read.net.host_name(), String::from),
@@ -236,7 +236,7 @@ fn file(dir: &Path, name: &str) -> Value {
 }
 
 /// The keys on which the cluster's security relies.
-fn required(dir: &Path, identity: &HostIdentity) -> Settings {
+fn required(dir: &Path, identity: &HostIdentity) -> ImpliedSettings {
     vec![
         ("server", json!(identity.server)),
         ("node_name", json!(identity.name)),
@@ -258,7 +258,7 @@ fn required(dir: &Path, identity: &HostIdentity) -> Settings {
     ]
 }
 
-fn check_unsupported(read: &Read, identity: &HostIdentity, bootstraps: bool) -> Result<()> {
+fn check_unsupported(read: &SettingReader, identity: &HostIdentity, bootstraps: bool) -> Result<()> {
     let is_set = |key| read.value(key).is_some_and(|value| value != "" && *value != json!([]));
     let is_off = |key| read.value(key).is_some_and(|port| port == -1);
     let is_secondary = crate::config::acl::other_primary(read, &identity.datacenter.to_ascii_lowercase()).is_some();
@@ -279,7 +279,7 @@ fn check_unsupported(read: &Read, identity: &HostIdentity, bootstraps: bool) -> 
 }
 
 /// The keys that the operator can override.
-fn defaults(read: &Read, dir: &Path, server: bool) -> Result<Settings> {
+fn defaults(read: &SettingReader, dir: &Path, server: bool) -> Result<ImpliedSettings> {
     let localhost = IpAddr::from(Ipv4Addr::LOCALHOST);
     let clients = read.addrs("client_addr")?;
     let encrypted = match address::bind_addr(read)? {
