@@ -105,9 +105,10 @@ impl HttpFlags {
     }
 
     async fn choose(&self, cx: &Context) -> anyhow::Result<Option<Box<Chosen>>> {
-        let (named, given) = (self.context.clone().or_else(|| (cx.var)(CONTEXT_VARIABLE)), self.given_address(cx)?);
+        let (named, explicit) =
+            (self.context.clone().or_else(|| (cx.var)(CONTEXT_VARIABLE)), self.explicit_address(cx)?);
         // A script with an address of its own does not depend on the file.
-        if named.is_none() && given.is_some() {
+        if named.is_none() && explicit.is_some() {
             return Ok(None);
         }
         if named.is_none() && cx.target.scope == Scope::Host {
@@ -122,7 +123,7 @@ impl HttpFlags {
         }
         let Some(chosen) = file::choose(cx, named).await? else { return Ok(None) };
         let name = chosen.name.escape_debug().to_string();
-        if let Some((source, address)) = given {
+        if let Some((source, address)) = explicit {
             let (address, own) =
                 (with_scheme(cx, address)?.variable(), with_scheme(cx, chosen.address.clone())?.variable());
             if address != own {
@@ -165,7 +166,7 @@ impl HttpFlags {
             "{BASIC_AUTH_VARIABLE} is not saved in a context: unset it now. Later commands take it if the \
              context is the current one, and ignore it with -context"
         );
-        let address = self.given_address(cx)?.map(|(_, address)| with_scheme(cx, address)).transpose()?;
+        let address = self.explicit_address(cx)?.map(|(_, address)| with_scheme(cx, address)).transpose()?;
         let Files { ca_file, ca_path, cert_file, key_file } = self.files(cx);
         let mut authorities = Vec::from_iter(ca_file);
         if let Some(dir) = ca_path {
@@ -184,7 +185,7 @@ impl HttpFlags {
         if let Some(path) = key_file {
             saved.client_key = Some(pem::encode_key(&tls::key(&cx.world, &path).await?));
         }
-        saved.token = self.given_token(cx).await?;
+        saved.token = self.explicit_token(cx).await?;
         ensure!(saved.token.is_some() || self.token_file.is_none(), "the token file is empty: put the token there");
         if let Some(text) = self.http_addr.as_ref().filter(|text| !text.contains("://")) {
             let has_tls = address.as_ref().is_some_and(|address| address.tls.is_some());
@@ -232,7 +233,7 @@ impl HttpFlags {
     /// If the address is invalid or not supported, or if its certificates cannot be used.
     pub async fn address(&self, cx: &Context) -> anyhow::Result<Address> {
         let chosen = self.chosen(cx).await?;
-        let (source, address) = match (self.given_address(cx)?, chosen) {
+        let (source, address) = match (self.explicit_address(cx)?, chosen) {
             (_, Some(chosen)) => (format!("context {}", chosen.name), chosen.address.clone()),
             (Some((source, address)), None) => (format!("from {source}"), address),
             (None, None) => ("the default address".into(), DEFAULT_ADDRESS.parse()?),
@@ -281,15 +282,15 @@ impl HttpFlags {
     }
 
     /// The address of the flag or of a variable, after the name of its source.
-    fn given_address(&self, cx: &Context) -> anyhow::Result<Option<(&'static str, Address)>> {
+    fn explicit_address(&self, cx: &Context) -> anyhow::Result<Option<(&'static str, Address)>> {
         for name in ["CONSUL_NAMESPACE", "CONSUL_PARTITION"] {
             if let Some(tenant) = (cx.var)(name).filter(|tenant| !matches!(&**tenant, "" | "default")) {
                 bail!("{name} selects {tenant:?}, but namespaces and partitions belong to Consul Enterprise: unset it");
             }
         }
         let of_variable = || ADDRESS_VARIABLES.into_iter().find_map(|name| Some((name, (cx.var)(name)?)));
-        let given = self.http_addr.clone().map(|text| ("-http-addr", text)).or_else(of_variable);
-        let Some((source, text)) = given else { return Ok(None) };
+        let explicit = self.http_addr.clone().map(|text| ("-http-addr", text)).or_else(of_variable);
+        let Some((source, text)) = explicit else { return Ok(None) };
         Ok(Some((source, text.parse::<Address>().context(source)?)))
     }
 
@@ -311,7 +312,7 @@ impl HttpFlags {
         all.extend(self.tls_server_name.clone().map(|name| ("CONSUL_TLS_SERVER_NAME", name)));
         let chosen = self.chosen.get().and_then(|chosen| chosen.as_deref());
         all.extend(chosen.map(|chosen| (CONTEXT_VARIABLE, chosen.name.clone())));
-        let address = match self.given_address(cx)? {
+        let address = match self.explicit_address(cx)? {
             Some((_, address)) => self.http_addr.is_some().then_some(address),
             None => {
                 // The child would have inherited a context that the variable names, so there it means the host too.
@@ -339,8 +340,8 @@ impl HttpFlags {
     /// # Errors
     /// If a file cannot be read.
     pub async fn token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
-        let given = self.given_token(cx).await?;
-        Ok(given.or(self.saved_token(cx).await?))
+        let explicit = self.explicit_token(cx).await?;
+        Ok(explicit.or(self.saved_token(cx).await?))
     }
 
     /// The token of the context, unless a flag or a variable names another, even an empty one.
@@ -352,7 +353,7 @@ impl HttpFlags {
     }
 
     /// The token from the flags or the environment. Flags come first, and the environment's file last.
-    pub(super) async fn given_token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
+    pub(super) async fn explicit_token(&self, cx: &Context) -> anyhow::Result<Option<String>> {
         if self.token.is_some() && self.token_file.is_some() {
             bail!("use -token or -token-file, not both");
         }

@@ -74,7 +74,7 @@ pub async fn login(cx: &mut Context, login: Login) -> anyhow::Result<ExitCode> {
     ensure!(context.is_some() || !wants_context, "the token needs a place: give -token-sink-file or -context");
     // A login needs no token. Its file may not exist yet, and that of a context may have expired.
     let is_sink = sink.is_some() && http.token_file(cx).as_ref() == sink;
-    let token = if is_sink { None } else { http.given_token(cx).await? };
+    let token = if is_sink { None } else { http.explicit_token(cx).await? };
     let acl = |client| Client::new(client, http.datacenter.clone(), false);
     let client = acl(http.client_with(cx, token.as_deref()).await?);
     let (method, meta) = (&login.method, BTreeMap::from_iter(login.meta));

@@ -21,7 +21,7 @@ pub(crate) enum Source {
     /// The id of a registration. The proxy follows its changes.
     Registered(String),
     /// As a registration would say it. Without a port, the proxy has only upstreams.
-    Given(Box<Service>),
+    FromFlags(Box<Service>),
 }
 
 #[derive(Clone, PartialEq)]
@@ -127,7 +127,7 @@ impl Source {
     pub(super) async fn follow(self, client: &Http) -> Result<Receiver<Settings>> {
         let is_registered = matches!(self, Source::Registered(_));
         let (first, mut service) = match self {
-            Source::Given(service) => ((*service).clone(), Sender::new(Some(*service)).subscribe()),
+            Source::FromFlags(service) => ((*service).clone(), Sender::new(Some(*service)).subscribe()),
             Source::Registered(id) => {
                 let path = Path::named("/v1/agent/service/", &id);
                 (watch::get(client, path.clone()).await?, watch::follow(client, path, watch::json::<Service>))

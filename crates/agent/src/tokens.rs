@@ -30,16 +30,16 @@ struct Parts {
     /// From the enrollment of this host. The others override them.
     issued: TokensByPurpose,
     configured: TokensByPurpose,
-    given: TokensByPurpose,
+    stored: TokensByPurpose,
     /// See [`Tokens::prefer_own`].
     prefers_own: bool,
 }
 
 /// The content of the file.
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct Given(TokensByPurpose);
+struct StoredTokens(TokensByPurpose);
 
-stored!(Given, "tokens of the agent", version 1);
+stored!(StoredTokens, "tokens of the agent", version 1);
 
 impl Tokens {
     /// Takes the tokens of the configuration, and loads the file.
@@ -53,16 +53,16 @@ impl Tokens {
             }
             None => None,
         };
-        let given = match (kept, &file) {
-            (Some(bytes), Some(path)) => codec::decode::<Given>(&bytes).map_err(|error| {
+        let stored = match (kept, &file) {
+            (Some(bytes), Some(path)) => codec::decode::<StoredTokens>(&bytes).map_err(|error| {
                 Error::Operator(format!(
                     "{} holds no tokens: {error}. Remove it, and give the agent its tokens again",
                     path.display()
                 ))
             })?,
-            _ => Given::default(),
+            _ => StoredTokens::default(),
         };
-        let parts = Parts { issued: TokensByPurpose::default(), configured, given: given.0, prefers_own: false };
+        let parts = Parts { issued: TokensByPurpose::default(), configured, stored: stored.0, prefers_own: false };
         let now = ArcSwap::from_pointee(parts.together());
         Ok(Arc::new(Tokens {
             world: world.clone(),
@@ -75,7 +75,7 @@ impl Tokens {
 
     /// Writes the file, as if these tokens had come from the API.
     pub async fn import(world: &World, tokens: TokensByPurpose, path: &Path) -> Result<()> {
-        let bytes = codec::encode(&Given(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
+        let bytes = codec::encode(&StoredTokens(tokens)).map_err(|error| Error::Operator(error.to_string()))?;
         small::replace(world, path, |_| bytes)
             .await
             .map_err(|e| Error::io(format!("cannot write {}", path.display()), &e))
@@ -127,11 +127,11 @@ impl Tokens {
             Some(file) => Some(file.clone().lock_owned().await),
             None => None,
         };
-        let given = self.change(|parts| {
-            parts.given.insert(purpose, secret);
+        let stored = self.change(|parts| {
+            parts.stored.insert(purpose, secret);
         });
         let Some(path) = path else { return Ok(()) };
-        let bytes = codec::encode(&Given(given)).map_err(|error| Error::Request(error.to_string()))?;
+        let bytes = codec::encode(&StoredTokens(stored)).map_err(|error| Error::Request(error.to_string()))?;
         // A client that goes away must not free the file in the middle of a write.
         let world = self.world.clone();
         let written = self.world.spawn(async move { small::replace(&world, &path, |_| bytes).await }).await;
@@ -145,7 +145,7 @@ impl Tokens {
         change(&mut parts);
         self.now.store(Arc::new(parts.together()));
         self.changes.send_replace(());
-        parts.given.clone()
+        parts.stored.clone()
     }
 
     /// Keeps the issued token from replacing the default token, and from showing more names in DNS.
@@ -157,7 +157,7 @@ impl Tokens {
 impl Parts {
     fn together(&self) -> TokensByPurpose {
         let mut own = self.configured.clone();
-        own.extend(self.given.clone());
+        own.extend(self.stored.clone());
         let mut together = self.issued.clone();
         if self.prefers_own {
             let has_default = own.get(&AgentTokenPurpose::Default).is_some_and(|secret| !secret.0.is_empty());

@@ -75,21 +75,22 @@ pub async fn run(cx: &mut Context, flags: Proxy) -> anyhow::Result<ExitCode> {
     // With two processors, a second thread costs more than it gives.
     let threads = Some(cx.world.spawn.processors()).filter(|processors| *processors > 2).unwrap_or(0);
     cx.world = cx.world.pool(Pool::Workers, threads.min(limits::PROXY_THREADS)).context("cannot start threads")?;
-    let (client, given) = (flags.http.agent_client(cx).await?, flags.service.as_deref().map(|name| flags.given(name)));
-    let given = given.transpose()?;
+    let (client, from_flags) =
+        (flags.http.agent_client(cx).await?, flags.service.as_deref().map(|name| flags.service_from_flags(name)));
+    let from_flags = from_flags.transpose()?;
     let by_flag = flags.sidecar_for.is_some() || flags.proxy_id.is_some();
     let variable = |flag: &Option<String>, name| if by_flag { flag.clone() } else { (cx.var)(name) };
     let source = match (
-        &given,
+        &from_flags,
         variable(&flags.proxy_id, "CONNECT_PROXY_ID"),
         variable(&flags.sidecar_for, "CONNECT_SIDECAR_FOR"),
     ) {
-        (Some(given), ..) => Source::Given(given.clone().into()),
+        (Some(from_flags), ..) => Source::FromFlags(from_flags.clone().into()),
         (_, Some(id), _) => Source::Registered(id),
         (_, _, Some(service)) => Source::Registered(proxy::find_sidecar(&client.another(), &service).await?),
         _ => bail!("say which proxy this is: -sidecar-for, -proxy-id or -service"),
     };
-    let registration = given.filter(|_| flags.register).map(registration);
+    let registration = from_flags.filter(|_| flags.register).map(registration);
     let ((ready, listening), mut registered) = (tokio::sync::oneshot::channel(), None);
     // Its check would fail before its port is open.
     let register = async {
@@ -131,7 +132,7 @@ async fn stay_registered(client: &Http, registration: &ServiceDefinition) {
 
 impl Proxy {
     /// The registration that the flags stand for.
-    fn given(&self, service: &str) -> anyhow::Result<Service> {
+    fn service_from_flags(&self, service: &str) -> anyhow::Result<Service> {
         let suffix = self.register_id.as_ref().map(|id| format!("-{id}")).unwrap_or_default();
         let (id, name) = (format!("{service}-proxy{suffix}"), format!("{service}-proxy"));
         let mut own = Service { kind: PROXY.into(), id, service: name, ..Service::default() };

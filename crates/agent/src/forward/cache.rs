@@ -187,7 +187,7 @@ impl ResponseCache {
             let good = old().filter(|old| failed && age.without_server.is_some_and(|most| *old <= most));
             probe!(good.is_some(), "stale-if-error answers from the cache");
             return match (&there, good) {
-                (Some((response, _)), Some(age)) => Ok(response.given(Some(age))),
+                (Some((response, _)), Some(age)) => Ok(response.to_response(Some(age))),
                 _ => fresh.map(missed),
             };
         }
@@ -211,8 +211,10 @@ impl ResponseCache {
         }
         let cached = known.borrow().clone();
         match cached {
-            Known::Cached(response, lost) => Ok(response.given(there.is_some().then(|| response.age(lost, forwarder)))),
-            Known::Failed(refusal) => refusal.map(|refusal| refusal.given(None)),
+            Known::Cached(response, lost) => {
+                Ok(response.to_response(there.is_some().then(|| response.age(lost, forwarder))))
+            }
+            Known::Failed(refusal) => refusal.map(|refusal| refusal.to_response(None)),
             Known::Nothing | Known::TooLarge => forwarder.send(head.clone(), Content::nothing()).await.map(missed),
         }
     }
@@ -392,7 +394,7 @@ impl CachedResponse {
     }
 
     /// A copy for a client. `age` is `None` if the response was not in the cache.
-    fn given(&self, age: Option<Duration>) -> Response<Body> {
+    fn to_response(&self, age: Option<Duration>) -> Response<Body> {
         debug_assert!(age.is_none() || self.head.status.is_success(), "a refusal was cached");
         let mut response = Response::from_parts(self.head.clone(), Body::from(self.body.clone()));
         match age {

@@ -146,8 +146,8 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
 fn ends_early_without_change(poll: &Poll<Parts>, response: &Response<Body>, took: Duration) -> bool {
     let is_early = poll.wait.is_some_and(|wait| wait.saturating_sub(took) > wait / 100 + limits::EARLY_RESPONSE);
     let asked = poll.request.uri.query().and_then(|query| query.split('&').find_map(|it| it.strip_prefix("index=")));
-    let given = index_of(response.headers());
-    is_early && given.is_some() && given <= asked.and_then(|index| index.parse().ok())
+    let returned_index = index_of(response.headers());
+    is_early && returned_index.is_some() && returned_index <= asked.and_then(|index| index.parse().ok())
 }
 
 /// One response for each query, or none at all if the response is too large to be copied.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use super::{AccessLevel, AclResource, PermissionDenied, Permissions, TokenBearer};
 use crate::state::acl::ANONYMOUS;
 use crate::state::catalog::{CheckRow, ServiceRow};
-use crate::state::txn::{Given, Operation};
+use crate::state::txn::{Operation, OperationResult};
 use crate::state::{SessionRow, State};
 
 /// A permission, by its kind. The name of the key or the node is in the request.
@@ -207,18 +207,18 @@ impl Authorizer {
     }
 
     /// Whether the client may see this result of a transaction.
-    pub fn given(&self, given: &Given) -> bool {
-        match given {
-            Given::Kv(key, _) => self.key(key.as_bytes()),
-            Given::Node(row) => self.node(&row.node.name),
-            Given::Service(row) => self.instance(row),
-            Given::Check(row) => self.check(row),
+    pub fn shows_result(&self, result: &OperationResult) -> bool {
+        match result {
+            OperationResult::Kv(key, _) => self.key(key.as_bytes()),
+            OperationResult::Node(row) => self.node(&row.node.name),
+            OperationResult::Service(row) => self.instance(row),
+            OperationResult::Check(row) => self.check(row),
         }
     }
 
     /// [`State::returned_bytes`] without the rows of the catalog that the client may not see.
     pub fn returned_bytes(&self, state: &State, operations: &[Operation], most: usize) -> usize {
-        state.visible_bytes(operations, most, &|given| self.given(given))
+        state.visible_bytes(operations, most, &|result| self.shows_result(result))
     }
 
     /// Checks a permission.

@@ -63,7 +63,7 @@ mod tests {
 
     use super::*;
     use crate::acl::{AccessLevel, AclRules, TokenBearer};
-    use crate::state::txn::Given;
+    use crate::state::txn::OperationResult;
     use crate::state::{Command, Entry, LogTime, State};
 
     proptest! {
@@ -86,7 +86,7 @@ mod tests {
             }
             let tree = vec![Operation::Kv { key: prefix.as_str().into(), verb: KvVerb::GetTree }];
             let mut expected = state.read_transaction(&tree).unwrap();
-            expected.retain(|it| matches!(it, Given::Kv(key, _) if permissions.allows(AclResource::Key, key.as_bytes(), Read)));
+            expected.retain(|it| matches!(it, OperationResult::Kv(key, _) if permissions.allows(AclResource::Key, key.as_bytes(), Read)));
             prop_assert_eq!(state.read_transaction(&restricted_reads(&permissions, &tree).unwrap_or(tree)), Ok(expected));
         }
     }

@@ -23,7 +23,7 @@ use super::refusal::Refusal;
 use super::replica::{Dataset, ReplicaChange};
 use super::restore::Stage;
 use super::session::Session;
-use super::txn::{Given, KvVerb, Operation};
+use super::txn::{KvVerb, Operation, OperationResult};
 use super::{Fence, Guard, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
@@ -320,7 +320,7 @@ pub enum Reply {
     /// The session was created.
     Session(Uuid),
     /// A transaction was applied. These are the results of its operations.
-    Committed(Vec<Given>),
+    Committed(Vec<OperationResult>),
     /// The lock is not held with the given fence. Nothing was changed.
     FencedOff {
         /// The current fence, if the lock is held.

@@ -164,7 +164,7 @@ impl KvVerb {
 
 /// The result of an operation. Deletions have none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Given {
+pub enum OperationResult {
     /// The row is empty if the key does not exist.
     Kv(Key, KvRow),
     Node(NodeRow),
@@ -182,25 +182,25 @@ pub struct Failure {
 
 /// Collects the results of a transaction. Above a size, it only counts them, because the transaction will be refused.
 struct Results {
-    given: Vec<Given>,
+    list: Vec<OperationResult>,
     size: usize,
     most: usize,
 }
 
 impl Results {
     fn up_to(most: usize) -> Results {
-        Results { given: Vec::new(), size: 0, most }
+        Results { list: Vec::new(), size: 0, most }
     }
 
-    fn push(&mut self, given: Given) {
-        self.size += size(&given);
+    fn push(&mut self, result: OperationResult) {
+        self.size += size(&result);
         if self.size <= self.most {
-            self.given.push(given);
+            self.list.push(result);
         }
     }
 
-    fn extend(&mut self, given: impl IntoIterator<Item = Given>) {
-        given.into_iter().for_each(|given| self.push(given));
+    fn extend(&mut self, results: impl IntoIterator<Item = OperationResult>) {
+        results.into_iter().for_each(|result| self.push(result));
     }
 }
 
@@ -211,12 +211,12 @@ impl State {
             return Err(Refusal::TooManyOperations { found: operations.len() });
         }
         self.all_or_nothing(step, |state, step| {
-            let Results { given, size, .. } =
+            let Results { list, size, .. } =
                 state.attempt(operations, MAX_TXN_RESULTS, step).map_err(Refusal::RolledBack)?;
             if size > MAX_TXN_RESULTS {
                 return Err(Refusal::TxnReadsTooMuch { size });
             }
-            Ok(Reply::Committed(given))
+            Ok(Reply::Committed(list))
         })
     }
 
@@ -224,10 +224,10 @@ impl State {
     ///
     /// # Errors
     /// The operations that failed.
-    pub fn read_transaction(&self, operations: &[Operation]) -> Result<Vec<Given>, Vec<Failure>> {
+    pub fn read_transaction(&self, operations: &[Operation]) -> Result<Vec<OperationResult>, Vec<Failure>> {
         let mut copy = self.clone();
         copy.attempt(operations, usize::MAX, &mut Step::new(self.revision + 1, 0, self.log_time, &mut Vec::new()))
-            .map(|results| results.given)
+            .map(|results| results.list)
             .map_err(|failed| failed.iter().map(Failure::from).collect())
     }
 
@@ -237,7 +237,12 @@ impl State {
     }
 
     /// The same with a filter for the rows of the catalog.
-    pub(crate) fn visible_bytes(&self, operations: &[Operation], most: usize, shows: &dyn Fn(&Given) -> bool) -> usize {
+    pub(crate) fn visible_bytes(
+        &self,
+        operations: &[Operation],
+        most: usize,
+        shows: &dyn Fn(&OperationResult) -> bool,
+    ) -> usize {
         let mut bytes = 0;
         for size in operations.iter().flat_map(|operation| self.result_sizes(operation, shows)) {
             bytes += size;
@@ -251,7 +256,7 @@ impl State {
     fn result_sizes<'a>(
         &'a self,
         operation: &'a Operation,
-        shows: &dyn Fn(&Given) -> bool,
+        shows: &dyn Fn(&OperationResult) -> bool,
     ) -> Box<dyn Iterator<Item = usize> + 'a> {
         let size = |(key, row): (&Key, &Arc<KvRow>)| key.as_bytes().len() + row.value.len() + size_of::<KvRow>();
         let catalog = &self.catalog;
@@ -266,15 +271,16 @@ impl State {
             _ if operation.deletes() => None,
             Operation::Node { node, .. } => {
                 let row = node.id.and_then(|id| catalog.node_by_id(id)).or_else(|| catalog.node(&node.name));
-                row.filter(|row| shows(&Given::Node(NodeRow::clone(row)))).map(|row| codec::encode(&**row))
+                row.filter(|row| shows(&OperationResult::Node(NodeRow::clone(row)))).map(|row| codec::encode(&**row))
             }
             Operation::Service { node, service, .. } => {
                 let row = catalog.service(node, &service.id);
-                row.filter(|row| shows(&Given::Service(ServiceRow::clone(row)))).map(|row| codec::encode(&**row))
+                row.filter(|row| shows(&OperationResult::Service(ServiceRow::clone(row))))
+                    .map(|row| codec::encode(&**row))
             }
             Operation::Check { node, check, .. } => {
                 let row = catalog.check(node, &check.id);
-                row.filter(|row| shows(&Given::Check(CheckRow::clone(row)))).map(|row| codec::encode(&**row))
+                row.filter(|row| shows(&OperationResult::Check(CheckRow::clone(row)))).map(|row| codec::encode(&**row))
             }
         };
         Box::new(encoded.into_iter().flatten().map(|row| row.len()))
@@ -292,14 +298,14 @@ impl State {
         most_bytes: usize,
         step: &mut Step<'_>,
     ) -> Result<Results, Vec<FailedOperation>> {
-        let (mut given, mut failures) = (Results::up_to(most_bytes), Vec::new());
+        let (mut results, mut failures) = (Results::up_to(most_bytes), Vec::new());
         // Locks pass on at once, so that the next operation finds them held. But they wait for the last deletion, which
         // could take a lock from its next holder before that one has heard of it (G6).
         let last_deletion = operations.iter().rposition(Operation::deletes);
         let first_hand_over =
             if self.semantics().hands_over_after_deletions() { last_deletion.unwrap_or(0) } else { 0 };
         for (number, operation) in operations.iter().enumerate() {
-            let mut done = self.operate(operation, &mut given, step);
+            let mut done = self.operate(operation, &mut results, step);
             self.revoke_broken(step);
             if number >= first_hand_over {
                 done = done.and_then(|()| self.hand_over_freed(step));
@@ -308,14 +314,15 @@ impl State {
                 failures.push(FailedOperation { operation: number as u32, refusal });
             }
         }
-        if failures.is_empty() { Ok(given) } else { Err(failures) }
+        if failures.is_empty() { Ok(results) } else { Err(failures) }
     }
 
-    fn operate(&mut self, operation: &Operation, given: &mut Results, step: &mut Step<'_>) -> Result<()> {
+    fn operate(&mut self, operation: &Operation, results: &mut Results, step: &mut Step<'_>) -> Result<()> {
         match operation {
-            Operation::Kv { key, verb } => self.operate_key(key, verb, given, step),
+            Operation::Kv { key, verb } => self.operate_key(key, verb, results, step),
             Operation::GetRanges(ranges) => {
-                given.extend(self.keys_in(ranges).map(|(key, row)| Given::Kv(key.clone(), KvRow::clone(row))));
+                results
+                    .extend(self.keys_in(ranges).map(|(key, row)| OperationResult::Kv(key.clone(), KvRow::clone(row))));
                 Ok(())
             }
             Operation::SessionDelete(id) => self.destroy_session(*id, step).map(drop),
@@ -325,9 +332,9 @@ impl State {
                     _ => node.name.clone(),
                 };
                 let lookup = |state: &State| {
-                    state.catalog.node(&name).map(|row| (row.modify_index, Given::Node(NodeRow::clone(row))))
+                    state.catalog.node(&name).map(|row| (row.modify_index, OperationResult::Node(NodeRow::clone(row))))
                 };
-                self.operate_catalog(*verb, (Entity::Node, &name), given, lookup, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Node, &name), results, lookup, |state, write| match write {
                     Write::Put => state.put_node(node, step),
                     Write::Remove => {
                         state.remove_node(&name, step);
@@ -340,9 +347,10 @@ impl State {
                     state
                         .catalog
                         .service(node, &service.id)
-                        .map(|row| (row.modify_index, Given::Service(ServiceRow::clone(row))))
+                        .map(|row| (row.modify_index, OperationResult::Service(ServiceRow::clone(row))))
                 };
-                self.operate_catalog(*verb, (Entity::Service, &service.id), given, lookup, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Service, &service.id), results, lookup, |state, write| match write
+                {
                     Write::Put => state.put_service(node, service, step),
                     Write::Remove => {
                         state.remove_service(node, &service.id, step);
@@ -355,9 +363,9 @@ impl State {
                     state
                         .catalog
                         .check(node, &check.id)
-                        .map(|row| (row.modify_index, Given::Check(CheckRow::clone(row))))
+                        .map(|row| (row.modify_index, OperationResult::Check(CheckRow::clone(row))))
                 };
-                self.operate_catalog(*verb, (Entity::Check, &check.id), given, lookup, |state, write| match write {
+                self.operate_catalog(*verb, (Entity::Check, &check.id), results, lookup, |state, write| match write {
                     Write::Put => state.put_check(node, check, step),
                     Write::Remove => {
                         state.remove_check(node, &check.id, step);
@@ -368,12 +376,12 @@ impl State {
         }
     }
 
-    fn operate_key(&mut self, key: &Key, verb: &KvVerb, given: &mut Results, step: &mut Step<'_>) -> Result<()> {
+    fn operate_key(&mut self, key: &Key, verb: &KvVerb, results: &mut Results, step: &mut Step<'_>) -> Result<()> {
         let row = self.kv.get(key.as_bytes());
         match verb {
             KvVerb::Set { .. } | KvVerb::Cas { .. } => {
                 holds(self.write_key(key, verb, step)?, || Refusal::StaleSet { key: key.clone() })?;
-                given.extend(self.without_value(key));
+                results.extend(self.without_value(key));
             }
             KvVerb::Lock { value, flags, session } => {
                 if self.sessions.get(*session).is_none() {
@@ -385,24 +393,28 @@ impl State {
                 }
                 let granted = matches!(self.acquire(key, value, *flags, *session, step)?, Reply::Granted { .. });
                 holds(granted, || Refusal::LockHeld { key: key.clone() })?;
-                given.extend(self.without_value(key));
+                results.extend(self.without_value(key));
             }
             KvVerb::Unlock { value, flags, session, fence } => {
                 holds(self.kv.release(key, value, *flags, (*session, *fence), step)?, || Refusal::LockNotHeld {
                     key: key.clone(),
                 })?;
-                given.extend(self.without_value(key));
+                results.extend(self.without_value(key));
             }
             KvVerb::Get => {
                 let row = row.ok_or_else(|| Refusal::KeyNotFound { key: key.clone() })?;
-                given.push(Given::Kv(key.clone(), KvRow::clone(row)));
+                results.push(OperationResult::Kv(key.clone(), KvRow::clone(row)));
             }
             KvVerb::GetOrEmpty => {
-                given.push(Given::Kv(key.clone(), row.map_or_else(KvRow::default, |row| KvRow::clone(row))));
+                results
+                    .push(OperationResult::Kv(key.clone(), row.map_or_else(KvRow::default, |row| KvRow::clone(row))));
             }
             KvVerb::GetTree => {
-                let rows = self.kv.prefix(key.as_bytes()).map(|(key, row)| Given::Kv(key.clone(), KvRow::clone(row)));
-                given.extend(rows);
+                let rows = self
+                    .kv
+                    .prefix(key.as_bytes())
+                    .map(|(key, row)| OperationResult::Kv(key.clone(), KvRow::clone(row)));
+                results.extend(rows);
             }
             KvVerb::Delete | KvVerb::DeleteCas(_) | KvVerb::DeleteTree => {
                 holds(self.write_key(key, verb, step)?, || Refusal::StaleDelete { key: key.clone() })?;
@@ -410,7 +422,7 @@ impl State {
             KvVerb::CheckSession(..) | KvVerb::CheckIndex(_) | KvVerb::CheckNotExists | KvVerb::CheckFence(_) => {
                 check_key(key, row.map(|row| &**row), verb)?;
                 if *verb != KvVerb::CheckNotExists {
-                    given.extend(self.without_value(key));
+                    results.extend(self.without_value(key));
                 }
             }
         }
@@ -418,9 +430,9 @@ impl State {
     }
 
     /// A key without its value, which is the result of a write.
-    fn without_value(&self, key: &Key) -> Option<Given> {
+    fn without_value(&self, key: &Key) -> Option<OperationResult> {
         let row = self.kv.get(key.as_bytes())?;
-        Some(Given::Kv(key.clone(), KvRow { value: Bytes::new(), ..KvRow::clone(row) }))
+        Some(OperationResult::Kv(key.clone(), KvRow { value: Bytes::new(), ..KvRow::clone(row) }))
     }
 
     /// The common part of the operations on nodes, services and checks.
@@ -428,8 +440,8 @@ impl State {
         &mut self,
         verb: CatalogVerb,
         (kind, name): (Entity, &str),
-        given: &mut Results,
-        lookup: impl Fn(&State) -> Option<(u64, Given)>,
+        results: &mut Results,
+        lookup: impl Fn(&State) -> Option<(u64, OperationResult)>,
         write: impl FnOnce(&mut State, Write) -> Result<()>,
     ) -> Result<()> {
         let there = lookup(self);
@@ -448,7 +460,7 @@ impl State {
             CatalogVerb::Get => {}
         }
         let (_, row) = lookup(self).ok_or_else(|| Refusal::CatalogRowNotFound { kind, name: name.into() })?;
-        given.push(row);
+        results.push(row);
         Ok(())
     }
 }
@@ -495,10 +507,10 @@ fn holds(condition: bool, reason: impl FnOnce() -> Refusal) -> Result<()> {
 }
 
 /// The approximate size of a result.
-fn size(given: &Given) -> usize {
-    match given {
-        Given::Kv(key, row) => key.as_bytes().len() + row.value.len() + 64,
+fn size(result: &OperationResult) -> usize {
+    match result {
+        OperationResult::Kv(key, row) => key.as_bytes().len() + row.value.len() + 64,
         // The body of a registration is at most this large.
-        Given::Node(_) | Given::Service(_) | Given::Check(_) => crate::limits::KIB,
+        OperationResult::Node(_) | OperationResult::Service(_) | OperationResult::Check(_) => crate::limits::KIB,
     }
 }

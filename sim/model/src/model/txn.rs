@@ -82,10 +82,10 @@ pub fn write(model: &mut Model, request: &Request) -> Refusable<Outcome> {
 }
 
 /// A result, with the node that it belongs to.
-type Given = (Value, String);
+type OperationResult = (Value, String);
 
-fn to_api(results: &[Given], permissions: Option<&Permissions>) -> Expected {
-    let is_seen = |(result, node): &&Given| {
+fn to_api(results: &[OperationResult], permissions: Option<&Permissions>) -> Expected {
+    let is_seen = |(result, node): &&OperationResult| {
         let (kind, _, row) = parts(result);
         permissions.is_some_and(|permissions| match kind {
             "KV" => permissions.sees("key", text(&row["Key"])),
@@ -99,7 +99,7 @@ fn to_api(results: &[Given], permissions: Option<&Permissions>) -> Expected {
 }
 
 /// With `permissions`, a read of what they hide finds nothing, and does not fail.
-fn execute(model: &mut Model, request: &Request, permissions: Option<&Permissions>) -> Refusable<Vec<Given>> {
+fn execute(model: &mut Model, request: &Request, permissions: Option<&Permissions>) -> Refusable<Vec<OperationResult>> {
     let mut results = Vec::new();
     // Freed locks wait for the last deletion.
     let mut deletions = list(&request.body).iter().filter(|operation| parts(operation).1.starts_with("delete")).count();

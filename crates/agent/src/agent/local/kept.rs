@@ -16,7 +16,7 @@ impl Local {
     /// The changed definitions of programs. Each comes with its new definition, or `None` if it was removed, and with
     /// the number of the change for [`Local::kept`].
     pub fn unkept(&self) -> Vec<(Item, Option<Kept>, u64)> {
-        self.unkept.iter().map(|(item, change)| (item.clone(), self.given(item), *change)).collect()
+        self.unkept.iter().map(|(item, change)| (item.clone(), self.definition_of(item), *change)).collect()
     }
 
     /// Notes that a definition is stored as it was after this change.
@@ -31,7 +31,7 @@ impl Local {
         let services = self.services.keys().cloned().map(Item::Service);
         let items = Vec::from_iter(services.chain(self.checks.keys().cloned().map(Item::Check)));
         let local = self.clone();
-        items.into_iter().filter_map(move |item| local.given(&item).map(|kept| (item, kept)))
+        items.into_iter().filter_map(move |item| local.definition_of(&item).map(|kept| (item, kept)))
     }
 
     /// The status and output of all checks, to store them, with a bound on all outputs together.
@@ -46,7 +46,7 @@ impl Local {
     }
 
     /// The definition of a program. For a check with a TTL, it has the last reported status.
-    fn given(&self, item: &Item) -> Option<Kept> {
+    fn definition_of(&self, item: &Item) -> Option<Kept> {
         match item {
             Item::Node => None,
             Item::Service(id) => {

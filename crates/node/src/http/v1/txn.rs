@@ -30,7 +30,7 @@ use crate::http::{Call, Outcome, ServerCall};
 use crate::limits::{self, MAX_TXN_OPERATIONS};
 use crate::state::etcd::KeyRange;
 use crate::state::refusal::{FailedOperation, Refusal};
-use crate::state::txn::{self, CatalogVerb, Given, KvVerb, Operation};
+use crate::state::txn::{self, CatalogVerb, KvVerb, Operation, OperationResult};
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State};
 use crate::store::authorized::DenialReporter;
 use crate::store::{AccessError, Consistency, ReadOptions, WriteError};
@@ -125,13 +125,13 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             Ok(respond(&call, Err(failed.iter().map(worded).collect())))
         }
         // The transaction is done. An error because other clients read slowly would be wrong.
-        Ok(Reply::Committed(mut given)) => {
+        Ok(Reply::Committed(mut operation_results)) => {
             match call.store.authorizer_here(&call.caller) {
-                Ok(authorizer) => given.retain(|given| authorizer.given(given)),
+                Ok(authorizer) => operation_results.retain(|result| authorizer.shows_result(result)),
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
-                Err(_) => given.clear(),
+                Err(_) => operation_results.clear(),
             }
-            Ok(respond(&call, Ok(given)))
+            Ok(respond(&call, Ok(operation_results)))
         }
         reply => super::kv::done(reply?),
     }
@@ -194,7 +194,7 @@ fn worded(failed: &FailedOperation) -> txn::Failure {
 }
 
 /// The whole response, if it is small: that of a write, or the operations that have failed.
-fn respond(call: &Call, outcome: Result<Vec<Given>, Vec<txn::Failure>>) -> reply::Response {
+fn respond(call: &Call, outcome: Result<Vec<OperationResult>, Vec<txn::Failure>>) -> reply::Response {
     let (status, body) = match outcome {
         Ok(given) => (StatusCode::OK, committed(Document::list(given, result), None)),
         Err(failures) => (StatusCode::CONFLICT, Document::value(&rolled_back(failures, None))),
@@ -216,7 +216,7 @@ fn committed(results: Document, filtered: Option<bool>) -> Document {
 
 /// Some consecutive results of a transaction that only reads.
 enum Batch {
-    Given(Document),
+    Results(Document),
     /// The first key, and the number of keys.
     Keys(Key, usize),
 }
@@ -238,13 +238,13 @@ fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::F
             }
         } else {
             match state.read_transaction(run) {
-                Ok(mut given) => {
-                    given.retain(|given| authorizer.given(given));
+                Ok(mut operation_results) => {
+                    operation_results.retain(|result| authorizer.shows_result(result));
                     // Values are shared with the state, and the rows of the catalog are copies.
                     let copies = Vec::from_iter(run.iter().filter(|it| !matches!(it, Operation::Kv { .. })).cloned());
-                    let list = Document::list(given, result);
+                    let list = Document::list(operation_results, result);
                     memory += list.memory() + state.returned_bytes(&copies, limits::MAX_TXN_ANSWER);
-                    batches.push(Batch::Given(list));
+                    batches.push(Batch::Results(list));
                 }
                 Err(failed) => failures
                     .extend(failed.into_iter().map(|it| txn::Failure { operation: position + it.operation, ..it })),
@@ -257,7 +257,7 @@ fn results(seen: &Seen, operations: &[Operation]) -> Result<Document, Vec<txn::F
     }
     let (table, authorizer) = (state.kv().clone(), authorizer.clone());
     let list = move |batch: &Batch| match batch {
-        Batch::Given(list) => list.clone(),
+        Batch::Results(list) => list.clone(),
         Batch::Keys(first, count) => {
             let rows = keys_from(&table, first).take(*count).filter(|(key, _)| authorizer.key(key.as_bytes()));
             let rows = rows.map(|(key, row)| (key.clone(), row.clone()));
@@ -281,12 +281,12 @@ fn keys_from<'a>(table: &'a KvTable, first: &'a Key) -> impl Iterator<Item = (&'
     own.into_iter().chain(table.prefix_after(b"", first.as_bytes()))
 }
 
-fn result(given: &Given) -> TxnResult {
-    match given {
-        Given::Kv(key, row) => TxnResult::Kv(entry(key, row)),
-        Given::Node(row) => TxnResult::Node(to_api::node(row)),
-        Given::Service(row) => TxnResult::Service(to_api::service(row).into()),
-        Given::Check(row) => TxnResult::Check(to_api::check(row).into()),
+fn result(operation_result: &OperationResult) -> TxnResult {
+    match operation_result {
+        OperationResult::Kv(key, row) => TxnResult::Kv(entry(key, row)),
+        OperationResult::Node(row) => TxnResult::Node(to_api::node(row)),
+        OperationResult::Service(row) => TxnResult::Service(to_api::service(row).into()),
+        OperationResult::Check(row) => TxnResult::Check(to_api::check(row).into()),
     }
 }
 

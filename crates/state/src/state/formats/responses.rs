@@ -11,7 +11,7 @@ use super::{GROWN, Semantics};
 use crate::codec::{self, Grown, Stored, stored};
 use crate::state::refusal::{Entity, FailedOperation, Refusal};
 use crate::state::replica::Dataset;
-use crate::state::txn::Given;
+use crate::state::txn::OperationResult;
 use crate::state::{Reply, Response, etcd, folder, zookeeper};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,7 +39,7 @@ enum StoredReply {
     Refused(String),
     Granted(u64),
     Session(Uuid),
-    Committed(Vec<Given>),
+    Committed(Vec<OperationResult>),
     /// The number and the sentence of each operation that has failed.
     RolledBack(Vec<(u32, String)>),
     FencedOff(Option<u64>),
@@ -115,7 +115,7 @@ impl From<Reply> for StoredReply {
             Reply::Forgotten => StoredReply::Forgotten,
             Reply::Granted { fence } => StoredReply::Granted(fence),
             Reply::Session(id) => StoredReply::Session(id),
-            Reply::Committed(given) => StoredReply::Committed(given),
+            Reply::Committed(results) => StoredReply::Committed(results),
             Reply::FencedOff { current } => StoredReply::FencedOff(current),
             Reply::Queued { place } => StoredReply::Queued(place),
             Reply::Query(id) => StoredReply::Query(id),
@@ -149,7 +149,7 @@ impl StoredReply {
             StoredReply::Forgotten => Ok(Reply::Forgotten),
             StoredReply::Granted(fence) => Ok(Reply::Granted { fence }),
             StoredReply::Session(id) => Ok(Reply::Session(id)),
-            StoredReply::Committed(given) => Ok(Reply::Committed(given)),
+            StoredReply::Committed(results) => Ok(Reply::Committed(results)),
             StoredReply::FencedOff(current) => Ok(Reply::FencedOff { current }),
             StoredReply::Queued(place) => Ok(Reply::Queued { place }),
             StoredReply::Query(id) => Ok(Reply::Query(id)),

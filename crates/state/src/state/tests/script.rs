@@ -116,7 +116,7 @@ impl goldenscript::Runner for Runner {
             "read-txn" => {
                 let operations = operations(&mut args)?;
                 match self.state.read_transaction(&operations) {
-                    Ok(given) => show_given(&given),
+                    Ok(results) => show_results(&results),
                     Err(failures) => show_failures(&failures),
                 }
             }
@@ -285,7 +285,7 @@ impl Runner {
             Ok(Reply::PermissionsChanged) => "rights changed".into(),
             Ok(Reply::Session(_) | Reply::Query(_)) => "true".into(),
             Ok(Reply::Granted { fence }) => format!("granted under fence {fence}"),
-            Ok(Reply::Committed(given)) => format!("{}committed", show_given(&given)),
+            Ok(Reply::Committed(results)) => format!("{}committed", show_results(&results)),
             Ok(Reply::Done(done)) => done.to_string(),
             Ok(Reply::FencedOff { current: Some(fence) }) => format!("fenced off (held under {fence})"),
             Ok(Reply::FencedOff { current: None }) => "fenced off (not held)".into(),
@@ -559,14 +559,14 @@ fn operation(text: &str) -> Parsed<txn::Operation> {
     })
 }
 
-fn show_given(given: &[txn::Given]) -> String {
-    let show = |given: &txn::Given| match given {
-        txn::Given::Kv(key, row) => format!("  {key} = {}\n", show(row)),
-        txn::Given::Node(row) => format!("  node {} modified {}\n", row.node.name, row.modify_index),
-        txn::Given::Service(row) => format!("  service {} modified {}\n", row.service.id, row.modify_index),
-        txn::Given::Check(row) => format!("  check {} modified {}\n", row.check.id, row.modify_index),
+fn show_results(results: &[txn::OperationResult]) -> String {
+    let show = |result: &txn::OperationResult| match result {
+        txn::OperationResult::Kv(key, row) => format!("  {key} = {}\n", show(row)),
+        txn::OperationResult::Node(row) => format!("  node {} modified {}\n", row.node.name, row.modify_index),
+        txn::OperationResult::Service(row) => format!("  service {} modified {}\n", row.service.id, row.modify_index),
+        txn::OperationResult::Check(row) => format!("  check {} modified {}\n", row.check.id, row.modify_index),
     };
-    given.iter().map(show).collect()
+    results.iter().map(show).collect()
 }
 
 fn show_failures(failures: &[txn::Failure]) -> String {
