@@ -21,7 +21,7 @@ fn now() -> u64 {
 /// Adds two management tokens to a backup, and returns when the short one ends. The API would let it live for a minute.
 fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
     let BackupArchive { meta, mut state, .. } = archive::read(&mut &backup[..]).unwrap();
-    let (root, created, short) = (state.acl().borne(ROOT).unwrap().1.token.clone(), now(), 5_000);
+    let (root, created, short) = (state.acl().by_secret(ROOT).unwrap().1.token.clone(), now(), 5_000);
     for (number, secret, millis) in [(1 << 100, SHORT, short), (1 << 101, LONG, 3_600_000)] {
         let mut token = Token { created, ends: Some(created + millis), ..root.clone() };
         token.secret.0 = secret.into();
@@ -29,7 +29,7 @@ fn with_tokens(backup: &[u8]) -> (Vec<u8>, u64) {
         let change = Change::SetToken { accessor: Uuid::from_u128(number), new: true, token, life };
         let command = Command::Acl(Box::new(change));
         state.apply(meta.term, &Entry::new(state.log_time(), command), &mut Vec::new());
-        assert!(state.acl().borne(secret).is_some());
+        assert!(state.acl().by_secret(secret).is_some());
     }
     let origin = BackupOrigin { cluster: meta.own.cluster, index: meta.index, term: meta.term, servers: Vec::new() };
     let mut file = Vec::new();

@@ -84,7 +84,7 @@ impl Restores {
     /// Whether a restore may have given a revoked token its permissions back.
     pub fn may_revive(&self, secret: &str) -> bool {
         let undoing = self.after(Duration::ZERO).filter(|attempt| !attempt.keeps_access);
-        undoing.filter_map(|attempt| attempt.backup.as_ref()).any(|backup| backup.acl().borne(secret).is_some())
+        undoing.filter_map(|attempt| attempt.backup.as_ref()).any(|backup| backup.acl().by_secret(secret).is_some())
     }
 
     fn after(&self, moment: Duration) -> impl Iterator<Item = &Attempt> {

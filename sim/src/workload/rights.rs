@@ -109,7 +109,7 @@ async fn follow(admin: &mut Client, grant: &Grant) -> Option<()> {
     for is_revoked in [false, true] {
         let node = *admin.rng.pick(&admin.nodes);
         let is_undone =
-            || shared.restore_explains(Duration::ZERO, |backup| backup.acl().borne(&grant.secret).is_none());
+            || shared.restore_explains(Duration::ZERO, |backup| backup.acl().by_secret(&grant.secret).is_none());
         let (http, opened) = (node.to_string().parse::<Address>().ok()?, trace::now());
         let http = Http::new(world.clone(), http, Some(&grant.secret)).ok()?;
         let mut stream = match world.timeout(TIMEOUT, http.watch(&options)).await? {

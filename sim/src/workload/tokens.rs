@@ -150,7 +150,7 @@ async fn use_expiring_token(mut client: Client) {
     // Log time can run fast.
     let (valid_until, expired_from) = (born + life.mul_f64(0.98) - SKEW, trace::now() + life + SKEW);
     client.http.token = secret.clone();
-    let is_undone = || shared.restore_explains(born, |backup| backup.acl().borne(&secret).is_none());
+    let is_undone = || shared.restore_explains(born, |backup| backup.acl().by_secret(&secret).is_none());
     loop {
         client.pause(300, 2_000).await;
         client.turn();

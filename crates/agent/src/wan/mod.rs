@@ -194,7 +194,8 @@ impl Wan {
 
     /// Whether a secret must stay in this datacenter. A request with a local token goes to another one without it.
     pub fn is_local_token(&self, access: &AccessControl, secret: &str) -> bool {
-        access.is_on() && self.0.store.here(|state| state.acl().borne(secret).is_some_and(|(_, row)| row.token.local))
+        access.is_on()
+            && self.0.store.here(|state| state.acl().by_secret(secret).is_some_and(|(_, row)| row.token.local))
     }
 
     /// Waits until this server gives up joining (`retry_max_wan`), and returns the reason.

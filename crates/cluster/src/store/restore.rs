@@ -296,10 +296,10 @@ fn compare(
     now: u64,
 ) -> RestoreReport {
     let caller = caller.and_then(|accessor| before.token(accessor));
-    let caller_deleted = caller.is_some_and(|row| after.borne(&row.token.secret.0).is_none());
+    let caller_deleted = caller.is_some_and(|row| after.by_secret(&row.token.secret.0).is_none());
     let mut report = RestoreReport { caller_deleted, ..RestoreReport::default() };
     for (accessor_id, row) in after.all_tokens().take_while(|_| is_related) {
-        if before.borne(&row.token.secret.0).is_some() || row.token.ends.is_some_and(|ends| ends <= now) {
+        if before.by_secret(&row.token.secret.0).is_some() || row.token.ends.is_some_and(|ends| ends <= now) {
             continue;
         }
         report.revived_count += 1;

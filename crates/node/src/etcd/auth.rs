@@ -55,7 +55,7 @@ pub(super) async fn authenticate(call: &Call, request: AuthenticateRequest) -> R
     if service.context.diversion().is_some() {
         return Err(status::LAGGING);
     }
-    let find = |state: &State| (state.users().user(&name).cloned(), state.acl().borne(&password).is_some());
+    let find = |state: &State| (state.users().user(&name).cloned(), state.acl().by_secret(&password).is_some());
     let (user, is_stored) = service.store().glance(&ReadOptions::default(), find).await?.value.unwrap_or_default();
     // Another datacenter is not asked about the password of a user.
     let token = if (user.is_none() || is_stored) && is_token(call, &password).await? {

@@ -84,7 +84,8 @@ impl std::error::Error for UnknownToken {}
 /// The token with this secret, and its accessor id. An empty secret means the anonymous token.
 pub(super) fn token<'a>(state: &'a State, secret: &str) -> Option<(Uuid, &'a TokenRow)> {
     let acl = state.acl();
-    let found = if secret.is_empty() { acl.token(ANONYMOUS).map(|row| (ANONYMOUS, row)) } else { acl.borne(secret) };
+    let found =
+        if secret.is_empty() { acl.token(ANONYMOUS).map(|row| (ANONYMOUS, row)) } else { acl.by_secret(secret) };
     found.map(|(accessor, row)| (accessor, &**row))
 }
 
@@ -230,11 +231,13 @@ impl AccessControl {
         {
             return permissions.map(|permissions| permissions.with_default(otherwise)).ok_or(UnknownToken);
         }
-        let borne = token(state, secret);
-        if let Some(permissions) = self.secondary.get().and_then(|secondary| secondary.down_permissions(state, borne)) {
+        let presented = token(state, secret);
+        if let Some(permissions) =
+            self.secondary.get().and_then(|secondary| secondary.down_permissions(state, presented))
+        {
             return Ok(permissions);
         }
-        let Some((accessor, row)) = borne else {
+        let Some((accessor, row)) = presented else {
             let anonymous =
                 secret.is_empty().then(|| Permissions::new(TokenBearer::Anonymous, AclRules::default(), otherwise));
             return anonymous.ok_or(UnknownToken);

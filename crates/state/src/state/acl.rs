@@ -291,7 +291,7 @@ impl Change {
         let (Change::Initialize { policies, tokens }, None) = (self, state.replicas.acl()) else { return false };
         let acl = &state.acl;
         policies.iter().any(|(id, _)| acl.policy(*id).is_none())
-            || tokens.iter().any(|(id, token)| acl.token(*id).is_none() && acl.borne(&token.secret.0).is_none())
+            || tokens.iter().any(|(id, token)| acl.token(*id).is_none() && acl.by_secret(&token.secret.0).is_none())
     }
 }
 
@@ -320,7 +320,7 @@ impl Acl {
     }
 
     /// The token with this secret, and its accessor id.
-    pub fn borne(&self, secret: &str) -> Option<(Uuid, &Arc<TokenRow>)> {
+    pub fn by_secret(&self, secret: &str) -> Option<(Uuid, &Arc<TokenRow>)> {
         let accessor = self.accessor_of(secret)?;
         Some((accessor, self.token(accessor)?))
     }
@@ -496,7 +496,7 @@ impl State {
                     }
                 }
                 for (accessor, token) in tokens {
-                    if self.acl.token(*accessor).is_none() && self.acl.borne(&token.secret.0).is_none() {
+                    if self.acl.token(*accessor).is_none() && self.acl.by_secret(&token.secret.0).is_none() {
                         self.set_token(*accessor, true, token, None, step)?;
                         if token.grants.policies.contains(&MANAGEMENT) {
                             step.touch(Subject::Bootstrap, key_of(*accessor));
@@ -580,7 +580,7 @@ impl State {
                 if secret.is_empty() || secret.len() > MAX_SECRET {
                     return Err(Refusal::InvalidSecretLength);
                 }
-                if self.acl.borne(secret).is_some() {
+                if self.acl.by_secret(secret).is_some() {
                     return Err(Refusal::SecretTaken);
                 }
                 let until = life.map(|life| step.time + life);

@@ -175,7 +175,7 @@ pub(super) async fn run(cx: &mut Context, restore: &Restore) -> anyhow::Result<(
     let keeps_access = is_own && !restore.undo_revocations && now.cluster_version() >= KEEPS_ACCESS_SINCE;
     let keeps_token = keeps_access || restore.keep_token || now.cluster_ca().is_some();
     let mut untouched = untouched_tokens(now, &backup.state);
-    let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().borne(secret));
+    let caller = token.as_deref().filter(|_| keeps_token).and_then(|secret| now.acl().by_secret(secret));
     untouched.extend(caller.map(|(accessor, _)| accessor));
     let deleted =
         if cluster.is_some() { revived(now, &backup.state, &untouched, cx.world.clock.wall().0) } else { Vec::new() };
@@ -247,14 +247,14 @@ fn origin(cluster: Option<&BackupArchive>, backup: &BackupArchive) -> Origin {
 /// A backup without any tokens leaves those of the cluster.
 fn loses_token(now: &State, backup: &State, secret: &str) -> bool {
     let has_tokens = backup.acl().all_tokens().next().is_some();
-    has_tokens && now.acl().borne(secret).is_some() && backup.acl().borne(secret).is_none()
+    has_tokens && now.acl().by_secret(secret).is_some() && backup.acl().by_secret(secret).is_none()
 }
 
 fn revived(now: &State, backup: &State, untouched: &BTreeSet<Uuid>, time: u64) -> Vec<RevivedToken> {
     let mut revived = Vec::new();
     for (accessor_id, row) in backup.acl().all_tokens() {
         let is_valid = row.token.ends.is_none_or(|ends| time < ends) && accessor_id != ANONYMOUS;
-        if is_valid && !untouched.contains(&accessor_id) && now.acl().borne(&row.token.secret.0).is_none() {
+        if is_valid && !untouched.contains(&accessor_id) && now.acl().by_secret(&row.token.secret.0).is_none() {
             revived.push(RevivedToken { accessor_id, description: row.token.description.clone() });
         }
     }

@@ -134,7 +134,7 @@ impl AuthorizedStore {
             if let Some(user) = self.user(caller, state) {
                 return Some(user.id);
             }
-            let (accessor, row) = state.acl().borne(caller.token())?;
+            let (accessor, row) = state.acl().by_secret(caller.token())?;
             (accessor != ANONYMOUS && !row.has_expired(state, || self.0.access.time())).then_some(accessor)
         };
         match self.0.store.here(accessor) {

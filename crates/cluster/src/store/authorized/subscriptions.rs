@@ -94,7 +94,7 @@ impl AuthorizedStore {
         self.0.store.here(|state| {
             let token = match caller.token() {
                 "" => Some(ANONYMOUS),
-                secret => state.acl().borne(secret).map(|(accessor, _)| accessor),
+                secret => state.acl().by_secret(secret).map(|(accessor, _)| accessor),
             };
             Subscriber { all, token, receiver: Some(locked.subscribe(state.acl(), token)) }
         })

@@ -168,7 +168,7 @@ fn caller(
 pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
     // Also without access control: a wait, a stream or a registration can last until it is turned on.
     let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
-    match asked.or_else(|| borne(headers)) {
+    match asked.or_else(|| bearer_token(headers)) {
         Some(token) => token,
         None if headers.contains_key(forward::AGENT) => String::new(),
         None => edge.tokens.get(AgentTokenPurpose::Default),
@@ -176,7 +176,7 @@ pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
 }
 
 /// The token in the headers. Any bytes are a token: otherwise a damaged one would get the default token's permissions.
-fn borne(headers: &HeaderMap) -> Option<String> {
+fn bearer_token(headers: &HeaderMap) -> Option<String> {
     let bytes = |name: HeaderName| headers.get(name).map(HeaderValue::as_bytes);
     let bearer = || {
         let (scheme, token) = bytes(AUTHORIZATION)?.split_at_checked("bearer".len())?;
@@ -220,7 +220,7 @@ pub fn add_default_token(edge: &Edge, head: &mut Parts) {
     let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
     if !named
         && !head.headers.contains_key(forward::AGENT)
-        && borne(&head.headers).is_none()
+        && bearer_token(&head.headers).is_none()
         && let Ok(token) = HeaderValue::from_bytes(edge.tokens.get(AgentTokenPurpose::Default).as_bytes())
     {
         head.headers.insert(TOKEN, token);

@@ -321,7 +321,7 @@ pub async fn own_token(call: ServerCall) -> Outcome {
     let wants_subject = call.query.switch("subject")?;
     let look = |state: &State, _: &Authorizer| {
         let acl = state.acl();
-        let (id, row) = acl.borne(call.caller.token()).ok_or_else(no_token)?;
+        let (id, row) = acl.by_secret(call.caller.token()).ok_or_else(no_token)?;
         let mut token = token_of(acl, id, row, false);
         token.secret_id = call.caller.token().into();
         let body = if wants_subject { bodies::with_subject(acl, id, &token) } else { json_of(&token) };
@@ -417,7 +417,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
 
 fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
     let is_accessor = Uuid::try_parse(secret).is_ok_and(|id| id == accessor || acl.token(id).is_some());
-    is_accessor || acl.borne(&accessor.to_string()).is_some()
+    is_accessor || acl.by_secret(&accessor.to_string()).is_some()
 }
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
@@ -454,7 +454,8 @@ pub async fn delete_token(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
-    if call.store.unchecked().here(|state| state.acl().borne(call.caller.token()).is_some_and(|(own, _)| own == id)) {
+    if call.store.unchecked().here(|state| state.acl().by_secret(call.caller.token()).is_some_and(|(own, _)| own == id))
+    {
         return Err(Failure::internal("A token cannot delete itself: use another token with the right acl:write"));
     }
     delete(&call, Change::DropToken(id), "token").await

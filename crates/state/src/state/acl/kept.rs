@@ -21,7 +21,7 @@ impl Acl {
     pub(in crate::state) fn keep_token(&mut self, before: &Acl, accessor: Uuid, revision: u64) {
         let Some(row) = before.token(accessor) else { return };
         let grants = RowCarrier { before, after: self, revision }.grants(&row.token.grants);
-        if let Some((same_secret, _)) = self.borne(&row.token.secret.0) {
+        if let Some((same_secret, _)) = self.by_secret(&row.token.secret.0) {
             self.drop_token(same_secret);
         }
         self.drop_token(accessor);

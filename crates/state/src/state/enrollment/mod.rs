@@ -330,7 +330,7 @@ impl State {
 
     fn carry_over_token(&mut self, accessor: Uuid, at: &Restoring<'_>) {
         let Some(row) = at.own.acl.token(accessor).and_then(|row| row.restored(at)) else { return };
-        if let Some((same_secret, _)) = self.acl.borne(&row.token.secret.0) {
+        if let Some((same_secret, _)) = self.acl.by_secret(&row.token.secret.0) {
             self.acl.drop_token(same_secret);
         }
         let owner = acl::Owner::Token(accessor);

@@ -74,7 +74,7 @@ impl<'a> EnrollmentView<'a> {
 
     /// Whether this is the present or the previous such token of any host.
     pub fn is_host_token(self, secret: &str) -> bool {
-        let Some((accessor, row)) = self.0.acl.borne(secret) else { return false };
+        let Some((accessor, row)) = self.0.acl.by_secret(secret) else { return false };
         let Some(host) = row.token.grants.nodes.first().and_then(|node| self.host_row(&node.name)) else {
             return false;
         };

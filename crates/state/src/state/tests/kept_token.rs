@@ -100,7 +100,7 @@ fn it_shares_what_is_equal_and_replaces_a_token_with_its_secret() {
     restore(&mut state, &saved.backup());
     let acl = state.acl();
     assert_eq!(acl.sources_of(ADMIN), [ADMIN, SHARED, TEAM].into());
-    assert_eq!((acl.borne("admin").unwrap().0, acl.token(LATER)), (ADMIN, None));
+    assert_eq!((acl.by_secret("admin").unwrap().0, acl.token(LATER)), (ADMIN, None));
 }
 
 #[test]

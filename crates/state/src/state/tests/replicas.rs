@@ -197,8 +197,8 @@ fn a_copy_of_tokens_follows_each_change_and_a_digest_is_no_secret() {
     let acl = copy.acl();
     assert_eq!(["a", "b", "c"].map(|name| acl.policy_named(name)), [Some(id(21)), Some(id(20)), None]);
     let stored = &acl.token(id(10)).unwrap().token.secret.0;
-    let borne = ["one", "two", "local", stored].map(|secret| acl.borne(secret).map(|(accessor, _)| accessor));
-    assert_eq!((borne, stored.contains("one")), ([Some(id(10)), Some(id(9)), None, None], false));
+    let accessors = ["one", "two", "local", stored].map(|secret| acl.by_secret(secret).map(|(accessor, _)| accessor));
+    assert_eq!((accessors, stored.contains("one")), ([Some(id(10)), Some(id(9)), None, None], false));
     assert!(copy.bootstrapped() > 0, "nobody may create a first token after a promotion");
     assert!(apply(&mut copy, Command::Acl(AclChange::DropToken(id(10)).into())).is_err());
 }

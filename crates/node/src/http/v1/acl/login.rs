@@ -220,7 +220,7 @@ async fn try_issue_token(
 
 async fn logout(call: ServerCall) -> Outcome {
     is_on(&call)?;
-    let find = |acl: &Acl| acl.borne(call.caller.token()).map(|(id, _)| (id, acl.auth_method_of(id).is_some()));
+    let find = |acl: &Acl| acl.by_secret(call.caller.token()).map(|(id, _)| (id, acl.auth_method_of(id).is_some()));
     match stored(&call, find).await?.ok_or_else(no_token)? {
         (id, true) => write_unchecked(&call, Change::DropToken(id)).await,
         (_, false) => Err(Failure::new(StatusCode::FORBIDDEN, "Permission denied: token wasn't created via login")),

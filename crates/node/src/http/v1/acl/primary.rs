@@ -39,7 +39,7 @@ pub(in crate::http) fn own_token(request: &InSecondary<'_>) -> Result<Owner, Fai
 }
 
 pub(in crate::http) fn logout(request: &InSecondary<'_>) -> Result<Owner, Failure> {
-    decide(request, |state, _| Ok(state.acl().borne(&request.token()).is_none_or(|(_, row)| !row.token.local)))
+    decide(request, |state, _| Ok(state.acl().by_secret(&request.token()).is_none_or(|(_, row)| !row.token.local)))
 }
 
 /// `is_for_primary` learns whether this datacenter has only digests of the secrets.
