@@ -9,7 +9,7 @@ use bytes::Bytes;
 use criterion::{Criterion, Throughput, criterion_group};
 use quorate::world::real;
 use quorate_cluster::storage::Wal;
-use quorate_cluster::storage::wal::{EntryKind, LogEntry, Position};
+use quorate_cluster::storage::wal::{EntryKind, LogEntry, LogPosition};
 use tokio::sync::oneshot;
 
 /// The size of an entry with a key and a value of 256 bytes.
@@ -17,7 +17,7 @@ const ENTRY: usize = 300;
 
 fn entries(from: u64, count: u64, bytes: &Bytes) -> Vec<LogEntry> {
     let entry = |index| {
-        let at = Position { term: 1, index };
+        let at = LogPosition { term: 1, index };
         LogEntry { at, kind: EntryKind::Command, bytes: bytes.clone() }
     };
     (from..from + count).map(entry).collect()
@@ -50,7 +50,7 @@ fn append_and_sync(c: &mut Criterion) {
                         next += count;
                         // Purges like a server does, so that segments are reused and the memory does not grow.
                         if wal.bytes() > 16 << 20 {
-                            let upto = Position { term: 1, index: next - 1 };
+                            let upto = LogPosition { term: 1, index: next - 1 };
                             wal.purge(upto, Box::new(|_| ()));
                         }
                     }

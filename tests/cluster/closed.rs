@@ -10,7 +10,7 @@ use std::time::Duration;
 use base64::Engine;
 use bytes::Bytes;
 use quorate::world::{World, real};
-use quorate_cluster::rpc::{Client, Identity, Own};
+use quorate_cluster::rpc::{Own, RpcClient, RpcIdentity};
 use quorate_world::tls::{Credential, Files};
 use uuid::Uuid;
 
@@ -37,19 +37,19 @@ fn seen(cluster: &Cluster) -> (Vec<String>, usize, Vec<String>) {
 /// Sends all kinds of calls and streams to each port, with this key or none.
 fn say_everything(ports: &[SocketAddr], key: Option<&[u8]>) {
     let talk = |world: World| async move {
-        let identity = Identity::new(Uuid::from_u128(7));
+        let identity = RpcIdentity::new(Uuid::from_u128(7));
         if let Some(key) = key {
             identity.guard.change(&world, |rules| rules.keys = vec![Credential::of_secret(key)]).unwrap();
         }
         for &port in ports {
             for kind in 0..=u8::MAX {
                 // After an error, a client pauses before its next attempt. So each call gets a new client.
-                let client = Client::new(&world, &identity, port, None);
+                let client = RpcClient::new(&world, &identity, port, None);
                 let body = Bytes::from(vec![1; usize::from(kind)]);
                 let refused = client.call(kind, body, Duration::from_secs(60)).await.unwrap_err();
                 assert!(refused.nothing_was_done(), "{port} {kind}: {refused}");
                 if kind % 16 == 0 {
-                    assert!(Client::new(&world, &identity, port, None).stream(kind).await.is_err(), "{port} {kind}");
+                    assert!(RpcClient::new(&world, &identity, port, None).stream(kind).await.is_err(), "{port} {kind}");
                 }
             }
         }
@@ -199,13 +199,13 @@ fn with_certificates_of_ones_own_only_servers_act_as_servers() {
         ..Files::default()
     };
     let talk = |world: World| async move {
-        let identity = Identity::new(Uuid::from_u128(7));
+        let identity = RpcIdentity::new(Uuid::from_u128(7));
         let certificates = files.read(&world).await.unwrap();
         let own =
             Own { certificates, verify_incoming: true, verify_outgoing: true, server_name: None, keyed_clients: false };
         identity.guard.change(&world, |rules| rules.own = Some(own)).unwrap();
         for kind in 0..64 {
-            let client = Client::new(&world, &identity, port, None);
+            let client = RpcClient::new(&world, &identity, port, None);
             let refused = client.call(kind, Bytes::new(), Duration::from_secs(60)).await.unwrap_err();
             assert!(refused.to_string().contains("only a peer with the certificate of a server"), "{kind}: {refused}");
         }

@@ -67,10 +67,10 @@ fn whoever_takes_all_connections_leaves_the_log_its_files() {
     real::block_on(|world| async move {
         let nodes = (0..600).map(|number| {
             let port = if number % 2 == 0 { server } else { gossip };
-            let identity = rpc::Identity::new(Uuid::from_u128(number));
-            rpc::Client::new(&world, &identity, SocketAddr::from(([127, 0, 0, 1], port)), None)
+            let identity = rpc::RpcIdentity::new(Uuid::from_u128(number));
+            rpc::RpcClient::new(&world, &identity, SocketAddr::from(([127, 0, 0, 1], port)), None)
         });
-        let nodes: Vec<rpc::Client> = nodes.collect();
+        let nodes: Vec<rpc::RpcClient> = nodes.collect();
         // Nodes respond to this unknown call with an error, and the connections stay open.
         join_all(nodes.iter().map(|node| node.call(200, Bytes::new(), Duration::from_secs(30)))).await;
         let writing = thread::spawn(writes);

@@ -217,7 +217,7 @@ async fn launch(
         let host = Host::open(&world, &mut config, &mut id, advertise).await?;
         config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
         address::store(&world, &config, advertise).await;
-        let (identity, known_as) = (own(&config, id, 0), rpc::Identity::new(id));
+        let (identity, known_as) = (own(&config, id, 0), rpc::RpcIdentity::new(id));
         let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
         host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
@@ -258,7 +258,7 @@ async fn launch(
     let bound = server::bind(&world, &workers, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
-    let in_wan = rpc::Identity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
+    let in_wan = rpc::RpcIdentity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
     gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
     let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
@@ -316,7 +316,7 @@ async fn gossip(
     world: &World,
     config: &Config,
     identity: &Identity,
-    (known_as, keyring): (&rpc::Identity, Keyring),
+    (known_as, keyring): (&rpc::RpcIdentity, Keyring),
 ) -> Result<Option<Gossip>> {
     let Some(port) = config.ports.serf_lan else { return Ok(None) };
     let join = &config.join;

@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use quorate::error::{Error, Result};
 use quorate_cluster::raft::checkpoint_index;
 use quorate_cluster::storage::CheckpointStore;
-use quorate_cluster::storage::checkpoint::{CheckpointRow, Rows};
+use quorate_cluster::storage::checkpoint::{CheckpointRow, CheckpointRowSource};
 use quorate_testkit::hold;
 use quorate_testkit::rng::Rng;
 use quorate_testkit::time::Time;
@@ -142,7 +142,7 @@ impl SimCheckpoint {
         self.powered().map(drop)
     }
 
-    async fn replace(&self, mut next: Checkpoint, meta: Vec<u8>, rows: &dyn Rows) -> Result<()> {
+    async fn replace(&self, mut next: Checkpoint, meta: Vec<u8>, rows: &dyn CheckpointRowSource) -> Result<()> {
         rows.each(&mut |row| next.apply(row));
         next.meta = meta;
         // Nothing of `next` is kept until the last step: that is the unsynced part.
@@ -181,13 +181,13 @@ impl CheckpointStore for SimCheckpoint {
         Ok(Some(meta))
     }
 
-    async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
+    async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()> {
         let _turn = self.turn.lock().await;
         let current = self.powered()?.synced.clone().unwrap_or_default();
         self.replace(current, meta, changes.as_ref()).await
     }
 
-    async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
+    async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()> {
         let _turn = self.turn.lock().await;
         (self.platter.on_step)(Step::Installing);
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await

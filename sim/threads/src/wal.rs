@@ -7,11 +7,11 @@ use bytes::Bytes;
 use shuttle::future::block_on;
 use shuttle::thread;
 
-use self::record::Record;
-use self::shared::Shared;
-use self::tail::Tail;
+use self::record::WalRecord;
+use self::shared::SharedWalState;
+use self::tail::InMemoryLog;
 
-pub use quorate_cluster::storage::wal::{Done, Durable, EntryKind, LogEntry, Position, Vote};
+pub use quorate_cluster::storage::wal::{DurableLogState, EntryKind, LogEntry, LogPosition, WalVote, WalWriteCallback};
 
 #[path = "../../../crates/cluster/src/storage/wal/record.rs"]
 pub mod record;
@@ -24,7 +24,7 @@ pub mod tail;
 mod extents {
     #[derive(Default)]
     pub struct Extents {
-        pub written: Option<super::Position>,
+        pub written: Option<super::LogPosition>,
     }
 
     impl Extents {
@@ -34,14 +34,14 @@ mod extents {
     }
 }
 
-fn entry(index: u64) -> Record {
-    Record::Entry(LogEntry { at: Position { term: 1, index }, kind: EntryKind::Command, bytes: Bytes::new() })
+fn entry(index: u64) -> WalRecord {
+    WalRecord::Entry(LogEntry { at: LogPosition { term: 1, index }, kind: EntryKind::Command, bytes: Bytes::new() })
 }
 
 /// Callers change the log while its writer takes batches, until it is closed or its disk fails: each caller is told exactly
 /// once, and the writer ends.
 pub fn against_writer(fails: bool) {
-    let shared = Arc::new(Shared::new(Tail::default(), extents::Extents::default()));
+    let shared = Arc::new(SharedWalState::new(InMemoryLog::default(), extents::Extents::default()));
     let (told, written) = (Arc::new(AtomicU64::new(0)), Arc::new(AtomicU64::new(0)));
     let writer = {
         let (shared, written) = (shared.clone(), written.clone());

@@ -10,7 +10,7 @@ use super::suspects::Risk;
 use super::{Forwarder, Server};
 use crate::error::{Error, Result};
 use crate::rpc::call::TypedCall;
-use crate::rpc::{Repeat, RpcError};
+use crate::rpc::{RetrySafety, RpcError};
 use crate::state::RequestId;
 
 /// Whether an encoded response is a success.
@@ -32,7 +32,7 @@ impl Forwarder {
         timeout: Duration,
         retry: Retry,
     ) -> Result<C::Response> {
-        let rule = self.rule(C::TYPE.repeat() == Repeat::Always, retry);
+        let rule = self.rule(C::TYPE.repeat() == RetrySafety::Always, retry);
         C::decode_response(
             &self.forward(C::TYPE.number(), C::encode_request(request)?, timeout, rule, &|_| true).await?,
         )
@@ -51,7 +51,7 @@ impl Forwarder {
         is_done: fn(&C::Response) -> bool,
         timeout: Duration,
     ) -> Result<C::Response> {
-        const { assert!(matches!(C::TYPE.repeat(), Repeat::WithId)) };
+        const { assert!(matches!(C::TYPE.repeat(), RetrySafety::WithId)) };
         let write = self.inner.open_write();
         let body = C::encode_request(&request(write.as_ref().map(|write| write.id)))?;
         let rule = Rule { has_id: write.is_some(), ..self.rule(false, Retry::UntilLeaderWait) };

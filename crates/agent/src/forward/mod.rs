@@ -63,7 +63,7 @@ use crate::gossip::{Gossip, Members};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::table::StreamType;
-use crate::rpc::{self, Pool};
+use crate::rpc::{self, RpcClientPool};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{CallFault, FaultPoint, Instant, Task, World};
@@ -172,11 +172,11 @@ impl Servers {
 
 struct Inner {
     world: World,
-    identity: rpc::Identity,
+    identity: rpc::RpcIdentity,
     node: String,
     /// The name of the node, as a header can carry it.
     name: HeaderValue,
-    pool: Pool,
+    pool: RpcClientPool,
     members: Servers,
     links: Mutex<BTreeMap<Server, Link>>,
     health: Health,
@@ -239,13 +239,13 @@ struct Lost {
 
 impl Forwarder {
     /// Creates the way from this node to the servers among the members.
-    pub fn new(world: &World, identity: &rpc::Identity, name: &str, gossip: &Gossip, witness: Witness) -> Forwarder {
+    pub fn new(world: &World, identity: &rpc::RpcIdentity, name: &str, gossip: &Gossip, witness: Witness) -> Forwarder {
         Forwarder::start(world, identity, name, Servers::Gossip(gossip.follow()), None, Some(witness))
     }
 
     fn start(
         world: &World,
-        identity: &rpc::Identity,
+        identity: &rpc::RpcIdentity,
         name: &str,
         members: Servers,
         remote: Option<Remote>,
@@ -256,7 +256,7 @@ impl Forwarder {
             identity: identity.clone(),
             node: name.into(),
             name: HeaderValue::from_bytes(name.as_bytes()).unwrap_or_else(|_| HeaderValue::from_static("agent")),
-            pool: Pool::new(world, identity),
+            pool: RpcClientPool::new(world, identity),
             members,
             links: Mutex::default(),
             health: Health::default(),

@@ -14,7 +14,7 @@ use crate::budget::Client;
 use crate::error::{Error, Result};
 use crate::gossip::Datacenter;
 use crate::rpc::table::StreamType;
-use crate::rpc::{Receiver, Sender};
+use crate::rpc::{StreamReceiver, StreamSender};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{ProblemKind, World};
 use crate::{busy, limits};
@@ -132,7 +132,7 @@ impl Forwarder {
     ///
     /// # Errors
     /// [`Error::Retry`] if none can be reached.
-    pub(crate) async fn open_stream(&self, kind: StreamType) -> Result<(Sender, Receiver)> {
+    pub(crate) async fn open_stream(&self, kind: StreamType) -> Result<(StreamSender, StreamReceiver)> {
         let inner = &self.inner;
         inner.obstacle().map_or(Ok(()), Err)?;
         let (address, id) = inner.servers().into_iter().next().ok_or_else(super::retry::nobody)?;

@@ -15,7 +15,7 @@ use super::evictable::{Evictable, tracked};
 use super::pipe;
 use crate::budget::{Memory, Resource};
 use crate::limits;
-use crate::rpc::{self, Receiver, Sender};
+use crate::rpc::{self, StreamReceiver, StreamSender};
 use crate::world::World;
 
 /// The streams of client agents to this server. Clones share them.
@@ -27,7 +27,7 @@ pub struct Streams {
 
 impl Streams {
     /// Handles the requests of a stream until it ends, or until the server stops.
-    pub async fn serve<A, F>(&self, world: &World, mut incoming: Receiver, outgoing: Sender, handler: A)
+    pub async fn serve<A, F>(&self, world: &World, mut incoming: StreamReceiver, outgoing: StreamSender, handler: A)
     where
         A: Fn(Request<Body>) -> F + Clone + Send + 'static,
         F: Future<Output = Response<Body>> + Send + 'static,
@@ -76,7 +76,7 @@ impl Streams {
 
     /// Stops listening, and finishes the requests of client agents. They send their next requests to another server.
     /// Otherwise the outcome of a write that is on its way would be unknown.
-    pub async fn finish(&self, rpc: &mut rpc::Server) {
+    pub async fn finish(&self, rpc: &mut rpc::RpcServer) {
         rpc.close().await;
         self.stopping.send_replace(true);
         self.stopping.closed().await;

@@ -14,7 +14,7 @@ use crate::codec::stored;
 use crate::gossip::{Life, Member};
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
-use crate::rpc::{Peer, Receiver, Sender};
+use crate::rpc::{RpcPeer, StreamReceiver, StreamSender};
 use crate::state::RequestId;
 use crate::world::real;
 
@@ -27,12 +27,12 @@ struct Counting {
 }
 
 #[async_trait]
-impl rpc::Service for Counting {
-    async fn call(&self, _: Peer, _: u8, _: Bytes) -> Result<Bytes> {
+impl rpc::RpcService for Counting {
+    async fn call(&self, _: RpcPeer, _: u8, _: Bytes) -> Result<Bytes> {
         Err(Error::Request("there are no calls".into()))
     }
 
-    async fn stream(&self, _: Peer, _: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, _: RpcPeer, _: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         let (world, done) = (self.world.clone(), self.done.clone());
         let handler = move |request: Request<Body>| {
             let writes = usize::from(request.method() == Method::PUT);
@@ -47,7 +47,7 @@ impl rpc::Service for Counting {
     }
 }
 
-fn member(id: Uuid, server: &rpc::Server) -> Member {
+fn member(id: Uuid, server: &rpc::RpcServer) -> Member {
     Member {
         id,
         name: id.to_string(),
@@ -68,11 +68,12 @@ fn a_write_is_done_once_although_its_server_stops() {
         for id in (1..=5).map(Uuid::from_u128) {
             let counting = Counting { world: world.clone(), streams: Streams::default(), done: done.clone() };
             let listen = "127.0.0.1:0".parse().unwrap();
-            let server = rpc::serve(&world, listen, &rpc::Identity::new(id), Arc::new(counting.clone())).await.unwrap();
+            let server =
+                rpc::serve(&world, listen, &rpc::RpcIdentity::new(id), Arc::new(counting.clone())).await.unwrap();
             servers.insert(id, (server, counting.streams));
         }
         let members: Members = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
-        let identity = rpc::Identity::new(Uuid::from_u128(9));
+        let identity = rpc::RpcIdentity::new(Uuid::from_u128(9));
         let forwarder =
             Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
         let write = async || {
@@ -118,8 +119,8 @@ struct Scripted {
 }
 
 #[async_trait]
-impl rpc::Service for Scripted {
-    async fn call(&self, _: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+impl rpc::RpcService for Scripted {
+    async fn call(&self, _: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         let (mut head, ()) = Request::new(()).into_parts();
         if kind != Write::TYPE.number() {
             self.status(head).await;
@@ -135,7 +136,7 @@ impl rpc::Service for Scripted {
         }
     }
 
-    async fn stream(&self, _: Peer, _: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, _: RpcPeer, _: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         let server = self.clone();
         Streams::default().serve(&self.world, incoming, outgoing, move |request| server.clone().respond(request)).await;
     }
@@ -165,7 +166,7 @@ struct Script {
     has_leader: Arc<AtomicBool>,
     probes: watch::Receiver<u32>,
     requests: mpsc::Receiver<(Parts, oneshot::Sender<u16>)>,
-    server: rpc::Server,
+    server: rpc::RpcServer,
 }
 
 /// Runs a test with two servers, the agent's first choice first.
@@ -187,11 +188,11 @@ fn with_servers<const N: usize>(omits_entries: bool, test: impl AsyncFnOnce(&For
                 requests: send,
             };
             let listen = "127.0.0.1:0".parse().unwrap();
-            let server = rpc::serve(&world, listen, &rpc::Identity::new(id), Arc::new(service)).await.unwrap();
+            let server = rpc::serve(&world, listen, &rpc::RpcIdentity::new(id), Arc::new(service)).await.unwrap();
             scripts.insert(id, Script { has_leader, probes, requests, server });
         }
         let members: Members = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
-        let identity = rpc::Identity::new(Uuid::from_u128(9));
+        let identity = rpc::RpcIdentity::new(Uuid::from_u128(9));
         let forwarder =
             Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
         let known = forwarder.inner.known();

@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
-use crate::rpc::{Receiver, Sender};
+use crate::rpc::{StreamReceiver, StreamSender};
 use crate::secret::Secret;
 use crate::state::replica::{Dataset, Lineage, Position, Update};
 
@@ -92,12 +92,12 @@ stored!(SubscribeResponse, "message to a replica", version 1);
 
 stored!(SourcePositionResponse, "position of the source of a replica", version 1);
 
-pub(super) async fn send(stream: &Sender, message: &impl Stored) -> Result<()> {
+pub(super) async fn send(stream: &StreamSender, message: &impl Stored) -> Result<()> {
     let bytes = codec::encode(message).map_err(|error| Error::TooLarge(error.to_string()))?;
     Ok(stream.send(bytes.into()).await?)
 }
 
-pub(super) async fn receive<T: Stored>(stream: &mut Receiver) -> Result<T> {
+pub(super) async fn receive<T: Stored>(stream: &mut StreamReceiver) -> Result<T> {
     let bytes =
         stream.receive().await?.ok_or_else(|| Error::Retry("the other datacenter has ended the stream".into()))?;
     codec::decode(&bytes)

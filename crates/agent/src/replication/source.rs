@@ -19,7 +19,7 @@ use crate::acl::{AccessControl, AccessLevel, AclResource};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::call::TypedCall;
-use crate::rpc::{self, Receiver, Sender};
+use crate::rpc::{self, StreamReceiver, StreamSender};
 use crate::state::acl::ANONYMOUS;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::folder::Protection;
@@ -32,7 +32,7 @@ pub struct Source {
     pub store: Store,
     pub access: Arc<AccessControl>,
     /// Has the id of this cluster.
-    pub identity: rpc::Identity,
+    pub identity: rpc::RpcIdentity,
 }
 
 type Table<T> = (fn(&State) -> &T, fn(&State, &T) -> Vec<Update>);
@@ -94,7 +94,7 @@ impl Source {
     }
 
     /// Handles the stream `Replica`.
-    pub async fn serve(&self, mut incoming: Receiver, outgoing: Sender) {
+    pub async fn serve(&self, mut incoming: StreamReceiver, outgoing: StreamSender) {
         let served = async {
             let subscription: SubscribeRequest = receive(&mut incoming).await?;
             let sent = async {
@@ -186,7 +186,7 @@ impl Source {
     async fn send_table<T: Clone>(
         &self,
         subscription: &SubscribeRequest,
-        stream: &Sender,
+        stream: &StreamSender,
         subject: Subject,
         (of, updates): Table<T>,
     ) -> Result<()> {
@@ -210,7 +210,7 @@ impl Source {
     }
 
     /// Follows the event stream, and begins with a copy whenever the history does not reach back far enough.
-    async fn send_keys(&self, subscription: &SubscribeRequest, prefix: &Key, stream: &Sender) -> Result<()> {
+    async fn send_keys(&self, subscription: &SubscribeRequest, prefix: &Key, stream: &StreamSender) -> Result<()> {
         let own = self.at(0)?.cluster;
         let mut sent = subscription.position.filter(|position| position.cluster == own).map(|position| position.index);
         let mut protected = None::<Protected>;
@@ -247,7 +247,7 @@ impl Source {
         &self,
         subscription: &SubscribeRequest,
         prefix: &Key,
-        stream: &Sender,
+        stream: &StreamSender,
         protected: &mut Protected,
         mut sent: u64,
     ) -> Result<u64> {
@@ -293,7 +293,7 @@ impl Source {
     async fn send_copy(
         &self,
         subscription: &SubscribeRequest,
-        stream: &Sender,
+        stream: &StreamSender,
         state: &State,
         at: Position,
     ) -> Result<()> {
@@ -306,7 +306,7 @@ impl Source {
     async fn send_batch(
         &self,
         subscription: &SubscribeRequest,
-        stream: &Sender,
+        stream: &StreamSender,
         updates: impl IntoIterator<Item = Update, IntoIter: Send> + Send,
         position: Position,
         complete: bool,

@@ -34,12 +34,12 @@ pub const NO_PATH: &str = crate::api::datacenter::NO_PATH;
 /// What the pool is started with.
 pub struct Setup {
     /// With the guard for the port.
-    pub identity: rpc::Identity,
+    pub identity: rpc::RpcIdentity,
     pub keyring: Keyring,
     pub settings: gossip::Settings,
     pub timing: GossipLan,
     /// Serves other datacenters.
-    pub service: Arc<dyn rpc::Service>,
+    pub service: Arc<dyn rpc::RpcService>,
 }
 
 /// Cloning it returns another handle.

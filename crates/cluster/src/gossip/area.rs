@@ -15,7 +15,7 @@ pub(super) enum Area {
     /// The servers of all datacenters.
     Wan {
         /// Handles the other calls and the streams on its port.
-        service: Arc<dyn rpc::Service>,
+        service: Arc<dyn rpc::RpcService>,
         directory: Directory,
     },
 }

@@ -20,7 +20,7 @@ use super::{Gossip, Inner, Life, Member, Members};
 use crate::coordinate::Coordinate;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::rpc::{self, Admission, Pool};
+use crate::rpc::{self, PeerAdmission, RpcClientPool};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Another datacenter.
@@ -30,7 +30,7 @@ pub struct Datacenter {
     /// Its servers that have not left. [`Member::server`] is the address where they take requests from here.
     pub servers: watch::Receiver<Members>,
     /// For connections to them.
-    pub identity: rpc::Identity,
+    pub identity: rpc::RpcIdentity,
     /// The round-trip time to the nearest of them that has responded.
     pub round_trip: Option<Duration>,
 }
@@ -54,7 +54,7 @@ struct Known {
 
 struct Entry {
     servers: watch::Sender<Members>,
-    identity: rpc::Identity,
+    identity: rpc::RpcIdentity,
     /// The servers that were last seen in the chosen cluster.
     chosen: BTreeSet<Uuid>,
     /// Other clusters with its name that are in the log.
@@ -67,7 +67,7 @@ impl Directory {
     }
 
     /// Follows a change of the members.
-    pub(super) fn regroup(&self, members: &[Member], own: &str, identity: &rpc::Identity) {
+    pub(super) fn regroup(&self, members: &[Member], own: &str, identity: &rpc::RpcIdentity) {
         let mut groups: BTreeMap<&str, Vec<Member>> = BTreeMap::new();
         for member in members.iter().filter(|member| member.datacenter != own && member.life != Life::Left) {
             let server = Member { server_port: Some(member.address.port()), ..member.clone() };
@@ -79,7 +79,7 @@ impl Directory {
         for (name, servers) in groups {
             let new = || Entry {
                 servers: watch::Sender::default(),
-                identity: identity.in_cluster(None).with_admission(Admission::default()),
+                identity: identity.in_cluster(None).with_admission(PeerAdmission::default()),
                 chosen: BTreeSet::new(),
                 reported: BTreeSet::new(),
             };
@@ -151,7 +151,7 @@ fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
 /// time.
 pub(super) async fn survey(inner: Opaque<Inner>) {
     let Area::Wan { directory, .. } = &inner.area else { return };
-    let (pool, mut members) = (Pool::new(&inner.world, &inner.identity), inner.members.subscribe());
+    let (pool, mut members) = (RpcClientPool::new(&inner.world, &inner.identity), inner.members.subscribe());
     loop {
         let all = members.borrow_and_update().clone();
         let others = all.iter().filter(|member| member.life == Life::Alive && member.id != inner.identity.node);
@@ -162,7 +162,7 @@ pub(super) async fn survey(inner: Opaque<Inner>) {
 }
 
 impl Inner {
-    async fn describe(&self, pool: &Pool, member: &Member) -> Option<(Uuid, DescribeResponse, Duration)> {
+    async fn describe(&self, pool: &RpcClientPool, member: &Member) -> Option<(Uuid, DescribeResponse, Duration)> {
         let (client, kind) = (pool.get(member.address, Some(member.id)), self.area.number(DESCRIBE));
         // The first call may have to connect.
         client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;

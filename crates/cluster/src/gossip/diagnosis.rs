@@ -13,7 +13,7 @@ use crate::api::problem::{Diagnosis, NodeDetails, Problem};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::rpc::{Client, Peer};
+use crate::rpc::{RpcClient, RpcPeer};
 use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind, World};
 
@@ -177,7 +177,7 @@ impl Inner {
 
     async fn report_of(&self, member: &Member, with_details: bool) -> Result<Diagnosis> {
         let _permit = self.diagnoses.acquire().await;
-        let client = Client::new(&self.world, &self.identity, member.address, Some(member.id));
+        let client = RpcClient::new(&self.world, &self.identity, member.address, Some(member.id));
         let request = if with_details { Bytes::from_static(DETAILS) } else { Bytes::new() };
         let body = client.call(self.area.number(PROBLEMS), request, limits::EXCHANGE_WAIT).await?;
         if body.len() > limits::DIAGNOSIS_BYTES {
@@ -192,7 +192,7 @@ impl Inner {
     }
 
     /// The response to [`PROBLEMS`]. It is JSON, so that later releases can add fields.
-    pub(super) fn problems_response(&self, peer: &Peer, request: &[u8]) -> Result<Bytes> {
+    pub(super) fn problems_response(&self, peer: &RpcPeer, request: &[u8]) -> Result<Bytes> {
         if self.area.is_wan() || self.core().held(peer.node).is_none() {
             return Err(Error::Request("it does not know the caller as a member of its datacenter".into()));
         }

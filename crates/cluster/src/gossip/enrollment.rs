@@ -13,7 +13,7 @@ use super::{Gossip, Inner, Member};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
-use crate::rpc::{Client, Peer, RpcError};
+use crate::rpc::{RpcClient, RpcError, RpcPeer};
 
 impl Gossip {
     /// Uses a key and removes the `others`, whether this node knows them or not. [`Gossip::keys`] tells the members.
@@ -51,7 +51,7 @@ impl Gossip {
             if member.id == inner.identity.node {
                 return inner.hear_notice(Notice { version, sender: member.address.ip() }).await.map(|()| true);
             }
-            let client = Client::new(&inner.world, &inner.identity, member.address, Some(member.id));
+            let client = RpcClient::new(&inner.world, &inner.identity, member.address, Some(member.id));
             match client.call(NOTICE, write(&version), limits::NOTICE_WAIT + limits::RPC_CONNECT).await {
                 Err(RpcError::Remote(error)) if error == unknown_exchange(NOTICE) => Ok(false),
                 response => Ok(response.map(|_| true)?),
@@ -67,7 +67,7 @@ impl Inner {
     }
 
     /// A notice proves nothing. It only makes this host ask a server that it trusts.
-    pub(super) async fn notice_response(&self, peer: &Peer, body: &[u8]) -> Result<Bytes> {
+    pub(super) async fn notice_response(&self, peer: &RpcPeer, body: &[u8]) -> Result<Bytes> {
         if self.area.is_wan() || !peer.server {
             return Err(Error::Request("only a server of this datacenter can send a notice".into()));
         }

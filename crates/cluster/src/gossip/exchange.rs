@@ -25,7 +25,7 @@ use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
-use crate::rpc::{self, Client, Peer, Receiver, RpcError, Sender};
+use crate::rpc::{self, RpcClient, RpcError, RpcPeer, StreamReceiver, StreamSender};
 use crate::world::{ProblemKind, World};
 
 /// The kinds of calls: exchange everything, exchange only the keys, probe, or describe a server of the WAN pool.
@@ -227,7 +227,7 @@ impl Inner {
         let own = self.core().swim.identity().clone();
         let (members, events, departed) = Default::default();
         let request = PushPullMessage { own, cluster: None, members, events, keys: None, departed, is_declared: false };
-        let client = Client::new(&self.world, &self.identity.in_cluster(cluster), at, None);
+        let client = RpcClient::new(&self.world, &self.identity.in_cluster(cluster), at, None);
         let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
         PushPullMessage::decode(&response).map_err(RpcError::Remote)
     }
@@ -248,7 +248,7 @@ impl Inner {
         for _ in 0..2 {
             let request = self.knowledge(|info| info.address == with);
             // The connection is not kept, because a node talks to too many others.
-            let client = Client::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
+            let client = RpcClient::new(&self.world, &self.identity.in_cluster(request.cluster), with, None);
             let response = client.call(self.area.number(EXCHANGE), write(&request), limits::EXCHANGE_WAIT).await?;
             let response = PushPullMessage::decode(&response).map_err(RpcError::Remote)?;
             self.learn(response).await.map_err(RpcError::Remote)?;
@@ -264,7 +264,7 @@ impl Inner {
     /// Sends the keys to a member, and returns the keys that it has then.
     pub(super) async fn tell_keys(&self, member: &Member) -> Result<Ring> {
         let keys = self.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?;
-        let client = Client::new(&self.world, &self.identity, member.address, Some(member.id));
+        let client = RpcClient::new(&self.world, &self.identity, member.address, Some(member.id));
         read(&client.call(self.area.number(KEYS), write(&keys), limits::EXCHANGE_WAIT).await?)
     }
 }
@@ -280,7 +280,7 @@ fn withdrawn() -> Error {
 pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<WeakOpaque<Inner>>>);
 
 #[async_trait]
-impl rpc::Service for Service {
+impl rpc::RpcService for Service {
     fn call_world(&self, kind: u8) -> Option<World> {
         let Area::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
         service.call_world(kind)
@@ -291,13 +291,13 @@ impl rpc::Service for Service {
         service.stream_world(kind)
     }
 
-    fn superseded(&self, peer: &Peer) {
+    fn superseded(&self, peer: &RpcPeer) {
         if let Some(inner) = self.0.get().and_then(WeakOpaque::upgrade).filter(|inner| inner.hears(peer.address.ip())) {
             inner.call_back_fork(peer);
         }
     }
 
-    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+    async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         let inner = self.admit(&peer)?;
         let call = match (&inner.area, inner.area.call(kind)) {
             (_, Some(call)) => call,
@@ -339,7 +339,7 @@ impl rpc::Service for Service {
         }
     }
 
-    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         if let Ok(Area::Wan { service, .. }) = self.admit(&peer).as_ref().map(|inner| &inner.area) {
             service.stream(peer, kind, incoming, outgoing).await;
         }
@@ -347,7 +347,7 @@ impl rpc::Service for Service {
 }
 
 impl Service {
-    fn admit(&self, peer: &Peer) -> Result<Opaque<Inner>> {
+    fn admit(&self, peer: &RpcPeer) -> Result<Opaque<Inner>> {
         let inner = self.0.get().and_then(WeakOpaque::upgrade);
         let inner = inner.ok_or_else(|| Error::Retry("this node is starting or stopping".into()))?;
         if !inner.hears(peer.address.ip()) {

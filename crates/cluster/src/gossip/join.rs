@@ -15,7 +15,7 @@ use super::{Inner, Life, Member, discover, known};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
-use crate::rpc::{self, Client, Refusal, RpcError};
+use crate::rpc::{self, ConnectionRefusal, RpcClient, RpcError};
 use crate::world::problems::Cures;
 use crate::world::{Instant, ProblemKind};
 use crate::{identity, limits};
@@ -266,7 +266,7 @@ impl Inner {
         let (mut joined, mut failed) = (0, Vec::new());
         // Refusals are handled after all attempts, because one of those may find a server of this node's cluster.
         for (address, mut exchanged) in join_all(attempts).await {
-            if let Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) = exchanged
+            if let Err(RpcError::Refused { reason: ConnectionRefusal::WrongCluster { server, .. }, .. }) = exchanged
                 && self.follow_cluster(address, server, configured).await
             {
                 exchanged = self.exchange(address).await;
@@ -343,15 +343,15 @@ impl Inner {
         Ok(read::<Option<SocketAddr>>(&response?).map_err(RpcError::Remote)?.unwrap_or(address))
     }
 
-    async fn call_locate(&self, identity: &rpc::Identity, address: SocketAddr) -> Result<Bytes, RpcError> {
+    async fn call_locate(&self, identity: &rpc::RpcIdentity, address: SocketAddr) -> Result<Bytes, RpcError> {
         self.call_locate_with(&self.locating_client(identity, address)).await
     }
 
-    fn locating_client(&self, identity: &rpc::Identity, address: SocketAddr) -> Client {
-        Client::new(&self.world, &identity.in_cluster(None), address, None)
+    fn locating_client(&self, identity: &rpc::RpcIdentity, address: SocketAddr) -> RpcClient {
+        RpcClient::new(&self.world, &identity.in_cluster(None), address, None)
     }
 
-    async fn call_locate_with(&self, client: &Client) -> Result<Bytes, RpcError> {
+    async fn call_locate_with(&self, client: &RpcClient) -> Result<Bytes, RpcError> {
         let kind = if self.area.is_wan() { LOCATE_WAN } else { LOCATE };
         client.call(kind, Bytes::new(), limits::EXCHANGE_WAIT).await
     }

@@ -157,7 +157,7 @@ pub struct Settings {
 pub struct Gossip {
     inner: Opaque<Inner>,
     tasks: Arc<Vec<Task<()>>>,
-    server: Arc<rpc::Server>,
+    server: Arc<rpc::RpcServer>,
 }
 
 /// Lets the leader mark failed nodes as left. It does not keep gossip running.
@@ -227,9 +227,9 @@ struct Inner {
     details: OnceLock<Weak<diagnosis::DetailSource>>,
     world: World,
     area: Area,
-    identity: rpc::Identity,
+    identity: rpc::RpcIdentity,
     /// The same with the guard of the port for servers.
-    rpc_identity: rpc::Identity,
+    rpc_identity: rpc::RpcIdentity,
     /// Whether this node is a server.
     server: bool,
     /// The cluster of a client agent before its restart.
@@ -297,7 +297,7 @@ impl Gossip {
     pub async fn start(
         world: &World,
         own: &Identity,
-        identity: &rpc::Identity,
+        identity: &rpc::RpcIdentity,
         keyring: Keyring,
         settings: Settings,
     ) -> Result<Gossip> {
@@ -308,12 +308,12 @@ impl Gossip {
     pub fn start_with<'a>(
         world: &'a World,
         own: &'a Identity,
-        identity: &'a rpc::Identity,
+        identity: &'a rpc::RpcIdentity,
         keyring: Keyring,
         settings: Settings,
         timing: GossipLan,
     ) -> BoxFuture<'a, Result<Gossip>> {
-        let own_guard = rpc::Identity { guard: keyring.guard(), ..identity.clone() };
+        let own_guard = rpc::RpcIdentity { guard: keyring.guard(), ..identity.clone() };
         let identities = (own_guard.with_admission(identity.admission()), identity.clone());
         Box::pin(Self::launch(world, Area::Lan, own, identities, keyring, settings, timing))
     }
@@ -323,13 +323,13 @@ impl Gossip {
     pub fn start_wan<'a>(
         world: &'a World,
         own: &Identity,
-        identity: &rpc::Identity,
+        identity: &rpc::RpcIdentity,
         keyring: Keyring,
         (settings, timing): (Settings, GossipLan),
-        service: Arc<dyn rpc::Service>,
+        service: Arc<dyn rpc::RpcService>,
     ) -> BoxFuture<'a, Result<Gossip>> {
         let own = Identity { name: format!("{}.{}", own.name, own.datacenter), ..own.clone() };
-        let identity = identity.clone().with_admission(rpc::Admission::ALL);
+        let identity = identity.clone().with_admission(rpc::PeerAdmission::ALL);
         let (area, identities) = (Area::Wan { service, directory: Default::default() }, (identity.clone(), identity));
         Box::pin(async move { Self::launch(world, area, &own, identities, keyring, settings, timing).await })
     }
@@ -338,7 +338,7 @@ impl Gossip {
         world: &World,
         area: Area,
         own: &Identity,
-        (identity, rpc_identity): (rpc::Identity, rpc::Identity),
+        (identity, rpc_identity): (rpc::RpcIdentity, rpc::RpcIdentity),
         keyring: Keyring,
         settings: Settings,
         timing: GossipLan,
@@ -539,9 +539,9 @@ async fn listen(
     world: &World,
     addr: SocketAddr,
     area: &Area,
-    identity: &rpc::Identity,
+    identity: &rpc::RpcIdentity,
     handle: &Arc<OnceLock<WeakOpaque<Inner>>>,
-) -> Result<(rpc::Server, Arc<dyn Socket>)> {
+) -> Result<(rpc::RpcServer, Arc<dyn Socket>)> {
     let mut tries = if addr.port() == 0 { limits::DNS_PORT_TRIES } else { 1 };
     loop {
         let service = Arc::new(exchange::Service(handle.clone()));

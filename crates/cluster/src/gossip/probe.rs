@@ -21,7 +21,7 @@ use super::swim::Known;
 use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::rpc::{Client, Refusal, RpcError};
+use crate::rpc::{ConnectionRefusal, RpcClient, RpcError};
 use crate::world::ProblemKind;
 
 /// The response is the [`Claim`] of the receiver.
@@ -143,15 +143,17 @@ impl Inner {
     }
 
     pub(super) async fn probe(&self, info: &MemberInfo, request: &ProbeRequest, timeout: Duration) -> Outcome {
-        let client = Client::new(&self.world, &self.identity, info.address, Some(info.id));
+        let client = RpcClient::new(&self.world, &self.identity, info.address, Some(info.id));
         match client.call(self.area.number(PROBE), write(request), timeout).await {
             Ok(response) => Outcome::Responded(read(&response).ok()),
             Err(RpcError::Remote(_)) if Box::pin(self.has_no_gossip(info)).await => Outcome::Silent,
             // The handshake has checked the id. So even an error is a sign of life.
-            Err(RpcError::Remote(_) | RpcError::Refused { reason: Refusal::TooManyConnections, .. }) => {
+            Err(RpcError::Remote(_) | RpcError::Refused { reason: ConnectionRefusal::TooManyConnections, .. }) => {
                 Outcome::Responded(None)
             }
-            Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => Outcome::Foreign(server),
+            Err(RpcError::Refused { reason: ConnectionRefusal::WrongCluster { server, .. }, .. }) => {
+                Outcome::Foreign(server)
+            }
             Err(_) => Outcome::Silent,
         }
     }

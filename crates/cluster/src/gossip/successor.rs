@@ -61,7 +61,7 @@ pub fn set_declared(gossip: &Gossip) {
 
 impl Inner {
     /// A fork has called this agent, from an address that only its connection shows. The agent asks it whether it is declared.
-    pub(super) fn call_back_fork(&self, peer: &rpc::Peer) {
+    pub(super) fn call_back_fork(&self, peer: &rpc::RpcPeer) {
         if self.server {
             return;
         }
@@ -149,7 +149,7 @@ impl Inner {
 
     /// Whether a peer belongs to a fork that this host does not follow. The handshake admits such a peer to
     /// the WAN pool, and to an agent that has just started.
-    pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::Peer) -> bool {
+    pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::RpcPeer) -> bool {
         peer.cluster.is_some_and(|theirs| match &self.area {
             Area::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
             Area::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),

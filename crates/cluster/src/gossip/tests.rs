@@ -54,7 +54,7 @@ async fn start_with(world: &World, number: usize, datacenter: &str, settings: Se
         server_port: 8300,
         version: "1.0.0",
     };
-    let identity = rpc::Identity::new(id);
+    let identity = rpc::RpcIdentity::new(id);
     let encrypt = Encrypt { key: key.map(|key| Secret(key.into())), ..Encrypt::default() };
     let keyring = Keyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
@@ -257,7 +257,7 @@ async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u
     let (id, settings) = (Uuid::from_u128(id), Settings { listen, ..settings(Vec::new(), None) });
     let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
     let own = Identity { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
-    let identity = rpc::Identity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
+    let identity = rpc::RpcIdentity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
     let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
@@ -342,7 +342,7 @@ async fn start_release(world: &World, number: usize, version: &'static str, join
     let (id, settings) = (Uuid::from_u128(number as u128 + 1), settings(addresses(join), None));
     let (name, datacenter, advertise) = (NAMES[number].into(), "dc1".into(), settings.advertise);
     let own = Identity { id, name, datacenter, server: number < 2, advertise, server_port: 8300, version };
-    let identity = rpc::Identity::new(id);
+    let identity = rpc::RpcIdentity::new(id);
     if own.server {
         identity.cluster.set(Uuid::from_u128(77)).unwrap();
     }

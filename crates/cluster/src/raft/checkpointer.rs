@@ -29,7 +29,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::state::{Loader, State, StoredRow};
-use crate::storage::checkpoint::{CheckpointRow, CheckpointStore, Rows};
+use crate::storage::checkpoint::{CheckpointRow, CheckpointRowSource, CheckpointStore};
 use crate::storage::{CURE, Wal};
 use crate::world::{ProblemKind, World};
 
@@ -332,7 +332,7 @@ struct Changes {
     newer: State,
 }
 
-impl Rows for Changes {
+impl CheckpointRowSource for Changes {
     fn each(&self, visit: &mut dyn FnMut(CheckpointRow)) {
         self.newer.changes_since(&self.older, &mut |row| visit(checkpoint_row(row)));
     }
@@ -341,7 +341,7 @@ impl Rows for Changes {
 #[derive(Clone)]
 struct Everything(State);
 
-impl Rows for Everything {
+impl CheckpointRowSource for Everything {
     fn each(&self, visit: &mut dyn FnMut(CheckpointRow)) {
         self.0.rows(&mut |row| visit(checkpoint_row(row)));
     }

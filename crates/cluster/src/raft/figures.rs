@@ -10,7 +10,7 @@ use openraft::async_runtime::WatchReceiver;
 use super::Raft;
 use super::types::{LogId, to_position};
 use crate::meter::{LatencyMeter, MeterSummary};
-use crate::storage::wal::Position;
+use crate::storage::wal::LogPosition;
 
 /// For a missing entry, term and index are 0.
 #[derive(Debug, Clone, PartialEq)]
@@ -27,13 +27,13 @@ pub struct Figures {
     /// The number of voting servers.
     pub voters: usize,
     /// The last entry that a majority has.
-    pub committed: Position,
+    pub committed: LogPosition,
     /// The last entry in the state.
-    pub applied: Position,
+    pub applied: LogPosition,
     /// The last entry in the log.
-    pub last: Position,
+    pub last: LogPosition,
     /// The last entry in the checkpoint.
-    pub checkpoint: Position,
+    pub checkpoint: LogPosition,
     /// The size of all entries in the log.
     pub log_bytes: u64,
     /// The size of all entries since the node started.

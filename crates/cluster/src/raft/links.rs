@@ -24,7 +24,7 @@ use super::spare::Rounds;
 use super::types::{Member, Membership};
 use super::view::Published;
 use crate::error::{Error, Result};
-use crate::rpc::{CallError, CallType, Client, Pool, RpcError, TypedCall};
+use crate::rpc::{CallError, CallType, RpcClient, RpcClientPool, RpcError, TypedCall};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
@@ -32,9 +32,9 @@ pub(super) struct Links {
     pub(super) world: World,
     pub(super) cluster: Cluster,
     pub(super) terms: Terms,
-    pool: Pool,
+    pool: RpcClientPool,
     /// Forwarded writes have connections of their own, so that no read and no renewal waits behind their megabytes.
-    writes: Pool,
+    writes: RpcClientPool,
     /// The members in the newest membership of this server's log.
     members: ArcSwap<BTreeMap<Uuid, Member>>,
     /// The members that have announced another address.
@@ -112,7 +112,7 @@ impl From<Error> for Failed {
 
 impl Links {
     pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
-        let [pool, writes] = [(); 2].map(|()| Pool::new(world, cluster.identity()));
+        let [pool, writes] = [(); 2].map(|()| RpcClientPool::new(world, cluster.identity()));
         let (members, moved, last_responses, campaign, deferrals, rounds) = Default::default();
         let (contact, retention) = (Contact::new(world, cluster.identity().node, published), Retention::new(world));
         Links {
@@ -178,11 +178,11 @@ impl Links {
 
     /// The client for a server. It uses the address in the newest membership, or else `last_known`. While it cannot
     /// connect, it also tries the announced address.
-    pub(super) fn client(&self, id: Uuid, last_known: &Member) -> Result<Arc<Client>> {
+    pub(super) fn client(&self, id: Uuid, last_known: &Member) -> Result<Arc<RpcClient>> {
         self.client_of(&self.pool, id, last_known)
     }
 
-    fn client_of(&self, pool: &Pool, id: Uuid, last_known: &Member) -> Result<Arc<Client>> {
+    fn client_of(&self, pool: &RpcClientPool, id: Uuid, last_known: &Member) -> Result<Arc<RpcClient>> {
         let client = |member: &Member| address(member).map(|at| pool.get(at, Some(id)));
         let known = client(self.members.load().get(&id).unwrap_or(last_known))?;
         match self.moved.load().get(&id).map(client) {

@@ -24,7 +24,7 @@ use super::types::{
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::Wal;
-use crate::storage::wal::{Done, EntryKind, LogEntry};
+use crate::storage::wal::{EntryKind, LogEntry, WalWriteCallback};
 
 #[derive(Clone)]
 pub(super) struct LogStore {
@@ -117,7 +117,7 @@ impl LogStore {
     }
 
     /// Runs an operation, and waits until it is on disk.
-    async fn synced(&self, start: impl FnOnce(&Wal, Done)) -> io::Result<()> {
+    async fn synced(&self, start: impl FnOnce(&Wal, WalWriteCallback)) -> io::Result<()> {
         let (send, durable) = oneshot::channel();
         start(&self.wal, Box::new(move |result| drop(send.send(result))));
         match durable.await {
@@ -241,7 +241,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::storage::wal::{EntryKind, Position};
+    use crate::storage::wal::{EntryKind, LogPosition};
     use crate::world::{MemoryDisk, real};
 
     /// The simulator found this bug. openraft applied entries that a failed log had refused, and found none.
@@ -252,8 +252,11 @@ mod tests {
             let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
             let mut log =
                 LogStore::new(wal.clone(), Unreadable::default(), limits::APPEND_BYTES, Retention::new(&world).into());
-            let entry =
-                |index| LogEntry { at: Position { term: 1, index }, kind: EntryKind::Blank, bytes: Vec::new().into() };
+            let entry = |index| LogEntry {
+                at: LogPosition { term: 1, index },
+                kind: EntryKind::Blank,
+                bytes: Vec::new().into(),
+            };
             log.synced(|wal, done| wal.append(vec![entry(1)], done)).await.unwrap();
             log.synced(|wal, done| wal.append(vec![entry(7)], done)).await.expect_err("a gap ends the log");
             log.synced(|wal, done| wal.append(vec![entry(2)], done)).await.expect_err("it takes no more");

@@ -22,7 +22,7 @@ use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::{Command, Guard, RequestId};
-use crate::storage::wal::{EntryKind, LogEntry, Position};
+use crate::storage::wal::{EntryKind, LogEntry, LogPosition};
 
 /// Raft's rows of the table of calls, with their messages.
 pub(super) mod call {
@@ -89,7 +89,7 @@ fn wire_log_id(log_id: &LogId) -> WireLogId {
 }
 
 pub(super) fn log_id((term, index): WireLogId) -> LogId {
-    to_log_id(Position { term, index })
+    to_log_id(LogPosition { term, index })
 }
 
 fn refused(reason: impl std::fmt::Display) -> Error {
@@ -219,7 +219,7 @@ impl AppendRequest {
                 return Err(refused(format!("term {} after term {term}", entry.term)));
             }
             term = entry.term;
-            let entry = LogEntry { at: Position { term, index }, kind, bytes: entry.bytes };
+            let entry = LogEntry { at: LogPosition { term, index }, kind, bytes: entry.bytes };
             entries.push(to_raft_entry(entry).map_err(refused)?);
         }
         Ok(AppendEntriesRequest {

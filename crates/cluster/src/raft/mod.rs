@@ -419,7 +419,7 @@ impl Raft {
     }
 
     /// How this server introduces itself to the others.
-    pub fn rpc_identity(&self) -> &crate::rpc::Identity {
+    pub fn rpc_identity(&self) -> &crate::rpc::RpcIdentity {
         self.inner.links.cluster.identity()
     }
 

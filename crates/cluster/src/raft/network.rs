@@ -38,7 +38,7 @@ use super::spare::{Heartbeats, Sent};
 use super::types::{LogId, Member, TypeConfig};
 use super::{campaign, snapshot};
 use crate::limits;
-use crate::rpc::{Receiver, RpcError, Sender, StreamType, TypedCall, Watchdog};
+use crate::rpc::{ReusableTimeout, RpcError, StreamReceiver, StreamSender, StreamType, TypedCall};
 use crate::state::State;
 use crate::world::{Instant, World};
 
@@ -171,7 +171,7 @@ impl Connection {
         Ok(response)
     }
 
-    async fn open_stream(&self, kind: StreamType) -> Result<(Sender, Receiver), Fault> {
+    async fn open_stream(&self, kind: StreamType) -> Result<(StreamSender, StreamReceiver), Fault> {
         self.introduce().await?;
         let client = self.links.client(self.target, &self.member).map_err(fault)?;
         client.stream(kind.number()).await.map_err(fault)
@@ -332,8 +332,8 @@ async fn pipeline(
     world: &World,
     contact: &Contact,
     defers_commit: watch::Sender<bool>,
-    sender: Sender,
-    mut receiver: Receiver,
+    sender: StreamSender,
+    mut receiver: StreamReceiver,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
     responses: mpsc::Sender<AppendResult<TypeConfig>>,
 ) -> Result<(), Fault> {
@@ -355,7 +355,7 @@ async fn pipeline(
         sender.end().await.map_err(fault)
     };
     let receiving = async move {
-        let mut silence = Watchdog::new(limits::APPEND_WAIT);
+        let mut silence = ReusableTimeout::new(limits::APPEND_WAIT);
         loop {
             let Some(((prev, last), sent)) = pending.recv().await else { return Ok(()) };
             let response = silence.guard(world, receiver.receive()).await;

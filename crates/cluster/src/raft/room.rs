@@ -18,7 +18,7 @@ use super::types::to_position;
 use super::{Inner, Raft};
 use crate::error::{Error, Result};
 use crate::state::Command;
-use crate::storage::wal::Usage;
+use crate::storage::wal::WalUsage;
 use crate::sync::{Mutex, MutexExt, Notify};
 use crate::world::{ProblemKind, World};
 use crate::{busy, limits};
@@ -146,7 +146,7 @@ impl Room {
 
 impl Inner {
     /// The sizes of the log without the applied entries that need not stay in memory, and the disk's bound for `recent`.
-    fn log_usage(&self) -> (Usage, Option<u64>) {
+    fn log_usage(&self) -> (WalUsage, Option<u64>) {
         let (checkpoint, disk) = {
             let disk = self.room.disk.locked();
             (disk.checkpoint, disk.log)

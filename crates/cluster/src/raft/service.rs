@@ -26,7 +26,7 @@ use super::types::{Member, TypeConfig, Vote, to_vote};
 use super::{Inner, Raft, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
-use crate::rpc::{self, CallType, Peer, Receiver, Sender, StreamType, TypedCall, unknown_call};
+use crate::rpc::{self, CallType, RpcPeer, StreamReceiver, StreamSender, StreamType, TypedCall, unknown_call};
 use crate::state::Origin;
 use crate::sync::{Mutex, MutexExt};
 
@@ -46,7 +46,7 @@ impl Service {
     }
 
     /// Returns the leader for a request after which a client of the peer reads the peer's state.
-    fn leader_for(&self, peer: &Peer) -> Result<&Raft> {
+    fn leader_for(&self, peer: &RpcPeer) -> Result<&Raft> {
         let raft = self.raft()?.lead()?;
         raft.inner.links.deferrals.end(peer.node);
         Ok(raft)
@@ -54,7 +54,7 @@ impl Service {
 
     /// Returns the server for messages from members. The peer must belong to the same cluster. A server without a
     /// cluster joins that of the first member that sends it a message, because this member had to know its id.
-    async fn among_members(&self, peer: &Peer) -> Result<&Raft> {
+    async fn among_members(&self, peer: &RpcPeer) -> Result<&Raft> {
         let raft = self.raft()?;
         let cluster = peer.cluster.ok_or_else(|| Error::Request("only members of the cluster can send this".into()))?;
         raft.inner.links.cluster.adopt(cluster).await?;
@@ -62,7 +62,7 @@ impl Service {
     }
 
     /// Returns the server for messages of raft. First, the peer must have told this server what it knows of it.
-    async fn in_agreement(&self, peer: &Peer) -> Result<&Raft> {
+    async fn in_agreement(&self, peer: &RpcPeer) -> Result<&Raft> {
         let raft = self.among_members(peer).await?;
         if raft.inner.is_halted() {
             probe!("a server whose disk stands still takes no part in Raft");
@@ -80,18 +80,18 @@ fn stopped(error: impl std::fmt::Display) -> Error {
 }
 
 #[async_trait]
-impl rpc::Service for Service {
-    fn is_member(&self, peer: &Peer) -> bool {
+impl rpc::RpcService for Service {
+    fn is_member(&self, peer: &RpcPeer) -> bool {
         self.raft.get().is_some_and(|raft| raft.inner.links.knows(peer.node, peer.address.ip()))
     }
 
-    fn disconnected(&self, peer: &Peer) {
+    fn disconnected(&self, peer: &RpcPeer) {
         if let Some(raft) = self.raft.get() {
             raft.inner.disconnected(peer.node);
         }
     }
 
-    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+    async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::from_number(kind) {
             Some(CallType::Append) => self.in_agreement(&peer).await?.handle_append(peer.node, &body).await,
             Some(CallType::Vote) => {
@@ -196,7 +196,7 @@ impl rpc::Service for Service {
         }
     }
 
-    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         let served = async {
             let raft = self.in_agreement(&peer).await?;
             match StreamType::from_number(kind) {
@@ -235,7 +235,7 @@ impl Raft {
     }
 
     /// Receives a leader's entries until the stream ends, and responds to each message in order.
-    async fn follow(&self, peer: Uuid, incoming: Receiver, outgoing: Sender) -> Result<()> {
+    async fn follow(&self, peer: Uuid, incoming: StreamReceiver, outgoing: StreamSender) -> Result<()> {
         // openraft responds to each message in order. So the first one in the queue belongs to the next response.
         let pending = Arc::<Mutex<VecDeque<PendingAppend>>>::default();
         let requests = requests(peer, self.clone(), incoming, pending.clone());
@@ -284,7 +284,7 @@ struct PendingAppend {
 fn requests(
     peer: Uuid,
     raft: Raft,
-    incoming: Receiver,
+    incoming: StreamReceiver,
     pending: Arc<Mutex<VecDeque<PendingAppend>>>,
 ) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + 'static {
     futures_util::stream::unfold((incoming, raft, pending), move |(mut incoming, raft, pending)| async move {

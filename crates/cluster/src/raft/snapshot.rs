@@ -19,7 +19,7 @@ use super::types::{TypeConfig, Vote};
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{Receiver, Sender};
+use crate::rpc::{StreamReceiver, StreamSender};
 use crate::state::memory_plan::MemoryPlan;
 use crate::state::{State, StoredRow};
 use crate::world::{FaultPoint, World};
@@ -35,8 +35,8 @@ pub(super) async fn send(
     world: &World,
     vote: Vote,
     snapshot: Snapshot,
-    sender: Sender,
-    mut receiver: Receiver,
+    sender: StreamSender,
+    mut receiver: StreamReceiver,
 ) -> Result<Vote> {
     // Declared first, so that it is the last owner.
     let _state = Large::new(world, snapshot.snapshot.clone());
@@ -157,14 +157,19 @@ impl Filling {
 }
 
 /// Receives a snapshot from `peer`, has openraft install it, and sends the response.
-pub(super) async fn receive(server: &Inner, peer: Uuid, mut incoming: Receiver, outgoing: Sender) -> Result<()> {
+pub(super) async fn receive(
+    server: &Inner,
+    peer: Uuid,
+    mut incoming: StreamReceiver,
+    outgoing: StreamSender,
+) -> Result<()> {
     let (Inner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
     // A disk that is full or stuck can take days. Meanwhile no further state must pile up in memory.
     while installing.try_lock().is_err() || wal.stall() >= limits::DISK_STALL {
         probe!("a snapshot waits for an earlier one, or for the disk");
         world.sleep(limits::FULL_DISK_RETRY).await;
     }
-    let next = async |incoming: &mut Receiver| {
+    let next = async |incoming: &mut StreamReceiver| {
         let item = world.timeout(limits::SNAPSHOT_WAIT, incoming.receive()).await;
         item.ok_or_else(|| Error::Retry("the leader stopped sending its snapshot".into()))?.map_err(Error::from)
     };

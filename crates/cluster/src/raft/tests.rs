@@ -14,7 +14,7 @@ use std::time::Duration;
 use super::message::JoinRequest;
 use super::*;
 use crate::state::{Key, Reply, RequestId, Touched};
-use crate::storage::checkpoint::{CheckpointRow, MemoryCheckpoint, Rows};
+use crate::storage::checkpoint::{CheckpointRow, CheckpointRowSource, MemoryCheckpoint};
 use crate::world::{Clock, MemoryDisk, Sleep, WallTime, real};
 
 /// Runs a test with the real clock and an empty disk.
@@ -386,7 +386,7 @@ impl CheckpointStore for Refuses {
     async fn load(&self, sink: Box<dyn FnMut(CheckpointRow) + Send>) -> Result<Option<Vec<u8>>> {
         self.store.load(sink).await
     }
-    async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
+    async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()> {
         {
             let mut left = self.left.lock().unwrap();
             if *left > 0 {
@@ -396,7 +396,7 @@ impl CheckpointStore for Refuses {
         }
         self.store.write(meta, changes).await
     }
-    async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
+    async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()> {
         self.store.install(meta, rows).await
     }
 }
@@ -543,7 +543,7 @@ fn a_vote_in_the_last_term_of_all_does_not_make_a_server_useless() {
         let raft = machine.start().await.unwrap();
         raft.submit(None, set("a", "1")).await.unwrap();
         let (send, saved) = tokio::sync::oneshot::channel();
-        let vote = crate::storage::wal::Vote { term: u64::MAX, candidate: 666, committed: false };
+        let vote = crate::storage::wal::WalVote { term: u64::MAX, candidate: 666, committed: false };
         raft.inner.wal.save_vote(vote, Box::new(|result| drop(send.send(result))));
         saved.await.unwrap().unwrap();
         raft.shutdown().await;

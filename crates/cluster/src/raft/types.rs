@@ -171,19 +171,19 @@ pub fn checkpoint_index(meta: &[u8]) -> Result<u64, CodecError> {
     Ok(decode_kept(meta)?.0.last_log_id.map_or(0, |log_id| log_id.index))
 }
 
-pub(super) fn to_position(log_id: &LogId) -> wal::Position {
-    wal::Position { term: log_id.committed_leader_id().term, index: log_id.index }
+pub(super) fn to_position(log_id: &LogId) -> wal::LogPosition {
+    wal::LogPosition { term: log_id.committed_leader_id().term, index: log_id.index }
 }
 
-pub(super) fn to_log_id(position: wal::Position) -> LogId {
+pub(super) fn to_log_id(position: wal::LogPosition) -> LogId {
     LogId::new_term_index(position.term, position.index)
 }
 
-pub(super) fn to_stored_vote(vote: &Vote) -> wal::Vote {
-    wal::Vote { term: vote.leader_id.term, candidate: vote.leader_id.voted_for.as_u128(), committed: vote.committed }
+pub(super) fn to_stored_vote(vote: &Vote) -> wal::WalVote {
+    wal::WalVote { term: vote.leader_id.term, candidate: vote.leader_id.voted_for.as_u128(), committed: vote.committed }
 }
 
-pub(super) fn to_vote(vote: wal::Vote) -> Vote {
+pub(super) fn to_vote(vote: wal::WalVote) -> Vote {
     let candidate = Uuid::from_u128(vote.candidate);
     if vote.committed { Vote::new_committed(vote.term, candidate) } else { Vote::new(vote.term, candidate) }
 }

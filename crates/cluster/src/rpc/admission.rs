@@ -4,16 +4,16 @@ use uuid::Uuid;
 
 /// Which peers a pool admits. By default only those of its own cluster and datacenter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Admission {
+pub struct PeerAdmission {
     /// Whether the handshake accepts another cluster id. Both sides must do so.
     pub other_clusters: bool,
     /// Whether gossip accepts members of another datacenter.
     pub other_datacenters: bool,
 }
 
-impl Admission {
+impl PeerAdmission {
     /// The WAN pool.
-    pub(crate) const ALL: Admission = Admission { other_clusters: true, other_datacenters: true };
+    pub(crate) const ALL: PeerAdmission = PeerAdmission { other_clusters: true, other_datacenters: true };
 
     /// A node without a cluster can talk to all.
     pub(crate) fn admits_cluster(self, own: Option<Uuid>, peer: Option<Uuid>) -> bool {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::{CallType, Client, RpcError};
+use super::{CallType, RpcClient, RpcError};
 use crate::codec::{self, Stored};
 use crate::error::{Error, Result};
 
@@ -70,8 +70,8 @@ impl From<CallError> for Error {
     }
 }
 
-impl Client {
-    /// [`Client::call`] with the messages of a row.
+impl RpcClient {
+    /// [`RpcClient::call`] with the messages of a row.
     pub(crate) async fn request<C: TypedCall>(
         &self,
         request: &C::Request,

@@ -12,50 +12,50 @@ use tokio::sync::{Semaphore, oneshot, watch};
 use uuid::Uuid;
 
 use super::connection::{split, write_queue};
-use super::dial::Dialer;
-use super::error::{Lost, RpcError, decode};
-use super::frame::{ECHO, Frame, What};
-use super::handshake::Lane;
-use super::queue::{Pop, Push, Room, queue};
-use super::stream::{Receiver, Sender, pair};
-use super::{Identity, hold};
+use super::dial::PeerDialer;
+use super::error::{DisconnectReason, RpcError, decode};
+use super::frame::{ECHO, FrameType, RpcFrame};
+use super::handshake::ConnectionPurpose;
+use super::queue::{FrameReceiver, FrameSender, Room, queue};
+use super::stream::{StreamReceiver, StreamSender, pair};
+use super::{RpcIdentity, hold};
 use crate::error::Error;
 use crate::limits;
 use crate::world::{BoxStream, CallFault, Instant, World};
 
 /// The client of one peer. It connects when it is first used, and again after a lost connection. When it is dropped,
 /// its connection closes after the running calls.
-pub struct Client {
-    dialer: Arc<Dialer>,
+pub struct RpcClient {
+    dialer: Arc<PeerDialer>,
     slots: Semaphore,
-    calls: Mutex<Option<Attempt>>,
+    calls: Mutex<Option<ConnectAttempt>>,
 }
 
 /// A connection that is being opened, is open, or has failed.
-type Attempt = watch::Receiver<Option<Result<Arc<Calls>, RpcError>>>;
+type ConnectAttempt = watch::Receiver<Option<Result<Arc<CallConnection>, RpcError>>>;
 
-impl Client {
+impl RpcClient {
     /// Creates a client for the node at an address. With a node id, it talks only to that node.
-    pub fn new(world: &World, identity: &Identity, address: SocketAddr, node: Option<Uuid>) -> Self {
-        Client::with_slots(world, identity, address, node, limits::RPC_IN_FLIGHT)
+    pub fn new(world: &World, identity: &RpcIdentity, address: SocketAddr, node: Option<Uuid>) -> Self {
+        RpcClient::with_slots(world, identity, address, node, limits::RPC_IN_FLIGHT)
     }
 
     /// The same for a server that this node needs. It reports when it cannot connect.
-    pub(super) fn of_server(world: &World, identity: &Identity, address: SocketAddr, node: Option<Uuid>) -> Self {
-        let mut dialer = Dialer::new(world.clone(), identity.clone(), address, node);
+    pub(super) fn of_server(world: &World, identity: &RpcIdentity, address: SocketAddr, node: Option<Uuid>) -> Self {
+        let mut dialer = PeerDialer::new(world.clone(), identity.clone(), address, node);
         dialer.is_needed = true;
-        Client { dialer: dialer.into(), slots: Semaphore::new(limits::RPC_IN_FLIGHT), calls: Mutex::default() }
+        RpcClient { dialer: dialer.into(), slots: Semaphore::new(limits::RPC_IN_FLIGHT), calls: Mutex::default() }
     }
 
     pub(super) fn with_slots(
         world: &World,
-        identity: &Identity,
+        identity: &RpcIdentity,
         address: SocketAddr,
         node: Option<Uuid>,
         slots: usize,
     ) -> Self {
-        let dialer = Arc::new(Dialer::new(world.clone(), identity.clone(), address, node));
-        Client { dialer, slots: Semaphore::new(slots), calls: Mutex::default() }
+        let dialer = Arc::new(PeerDialer::new(world.clone(), identity.clone(), address, node));
+        RpcClient { dialer, slots: Semaphore::new(slots), calls: Mutex::default() }
     }
 
     /// When the last attempt to connect failed. `None` if it succeeded, or if there was none.
@@ -84,16 +84,16 @@ impl Client {
     }
 
     async fn ask(&self, kind: u8, body: Bytes, sent: &mut bool) -> Result<Bytes, RpcError> {
-        let not_sent = |lost: Lost| self.dialer.not_sent(lost.to_string());
+        let not_sent = |lost: DisconnectReason| self.dialer.not_sent(lost.to_string());
         let fault = self.dialer.world.entropy.call_fault(kind);
         if fault == Some(CallFault::RequestLost) {
-            return Err(not_sent(Lost::Closed));
+            return Err(not_sent(DisconnectReason::Closed));
         }
-        let _slot = self.slots.acquire().await.map_err(|_| not_sent(Lost::Left))?;
+        let _slot = self.slots.acquire().await.map_err(|_| not_sent(DisconnectReason::Left))?;
         let calls = self.connection().await?;
         let (id, response) = calls.begin().map_err(not_sent)?;
-        let mut waiting = Waiting { calls: &calls, id, sent: false };
-        let request = Frame { what: What::Request, kind, id, body };
+        let mut waiting = PendingCallGuard { calls: &calls, id, sent: false };
+        let request = RpcFrame { what: FrameType::Request, kind, id, body };
         calls.queue.push(request).await.map_err(|_| not_sent(calls.close_reason()))?;
         // From here on, the call may have been executed. If the connection is lost, it may still have been in the
         // queue, but nobody can know.
@@ -113,22 +113,22 @@ impl Client {
     ///
     /// # Errors
     /// [`RpcError::NotSent`] or [`RpcError::Refused`]. In both cases nothing was done.
-    pub async fn stream(&self, kind: u8) -> Result<(Sender, Receiver), RpcError> {
+    pub async fn stream(&self, kind: u8) -> Result<(StreamSender, StreamReceiver), RpcError> {
         self.dialer.gate()?;
-        let stream = self.dialer.dial(&self.dialer.hello(Lane::Stream(kind))).await?;
+        let stream = self.dialer.dial(&self.dialer.hello(ConnectionPurpose::Stream(kind))).await?;
         let (sender, receiver, wire) = pair(&self.dialer.world, stream, self.dialer.peer, [Room::new(), Room::new()]);
         self.dialer.world.spawn(wire.run_client());
         Ok((sender, receiver))
     }
 
     /// The open connection for calls, or a new one.
-    async fn connection(&self) -> Result<Arc<Calls>, RpcError> {
+    async fn connection(&self) -> Result<Arc<CallConnection>, RpcError> {
         let mut attempt = self.attempt()?;
         let made = attempt.wait_for(Option::is_some).await.ok().and_then(|made| made.clone());
-        made.unwrap_or_else(|| Err(self.dialer.not_sent(Lost::Left.to_string())))
+        made.unwrap_or_else(|| Err(self.dialer.not_sent(DisconnectReason::Left.to_string())))
     }
 
-    fn attempt(&self) -> Result<Attempt, RpcError> {
+    fn attempt(&self) -> Result<ConnectAttempt, RpcError> {
         let mut current = hold(&self.calls);
         if let Some(attempt) = current.as_ref() {
             let usable = match &*attempt.borrow() {
@@ -155,18 +155,19 @@ impl Client {
 
 /// Exchanges the next pings now, if there is a connection for calls. A caller that wakes the peer anyway saves it the two
 /// wake-ups for them.
-pub fn ping_now(client: &Client) {
+pub fn ping_now(client: &RpcClient) {
     if let Some(Ok(calls)) = hold(&client.calls).as_ref().and_then(|attempt| attempt.borrow().clone()) {
-        calls.queue.try_push(Frame { kind: ECHO, ..Frame::empty(What::Ping, 0) });
+        calls.queue.try_push(RpcFrame { kind: ECHO, ..RpcFrame::empty(FrameType::Ping, 0) });
     }
 }
 
-async fn connect(dialer: Arc<Dialer>) -> Result<Arc<Calls>, RpcError> {
-    let (hello, credentials_version) = (dialer.hello(Lane::Calls), dialer.identity.guard.credentials_version());
+async fn connect(dialer: Arc<PeerDialer>) -> Result<Arc<CallConnection>, RpcError> {
+    let (hello, credentials_version) =
+        (dialer.hello(ConnectionPurpose::Calls), dialer.identity.guard.credentials_version());
     let stream = dialer.dial(&hello).await?;
     let (push, pop) = queue(Room::new());
-    let pending = Arc::new(Pending { responses: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
-    let calls = Calls {
+    let pending = Arc::new(PendingCalls { responses: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
+    let calls = CallConnection {
         queue: push,
         pending: pending.clone(),
         cluster: hello.cluster,
@@ -179,7 +180,7 @@ async fn connect(dialer: Arc<Dialer>) -> Result<Arc<Calls>, RpcError> {
         let lost = pending.run(&dialer.world, stream, pop).await;
         tracing::debug!(peer = %dialer.peer, %lost, "a connection to a node ended");
         // A peer that accepts and then closes the connection counts as dead, like one that does not accept.
-        if lost != Lost::Left && dialer.world.clock.now().since(begun) < limits::RPC_BACKOFF_CAP {
+        if lost != DisconnectReason::Left && dialer.world.clock.now().since(begun) < limits::RPC_BACKOFF_CAP {
             probe!("a peer closes a connection soon after it has accepted it");
             dialer.failed(dialer.not_sent(lost.to_string()));
         }
@@ -189,9 +190,9 @@ async fn connect(dialer: Arc<Dialer>) -> Result<Arc<Calls>, RpcError> {
 }
 
 /// A connection for calls. It ends when its last pointer is dropped.
-struct Calls {
-    queue: Push,
-    pending: Arc<Pending>,
+struct CallConnection {
+    queue: FrameSender,
+    pending: Arc<PendingCalls>,
     /// The cluster id that this node sent in the handshake.
     cluster: Option<Uuid>,
     /// See [`Guard::credentials_version`](super::Guard::shown).
@@ -203,23 +204,23 @@ type CallResult = Result<Bytes, Error>;
 
 /// The callers that wait for responses. The connection's task holds this, but not the queue, which would keep the
 /// connection alive.
-struct Pending {
+struct PendingCalls {
     /// By the id of the call. `None` after the connection has ended.
     responses: Mutex<Option<BTreeMap<u32, oneshot::Sender<CallResult>>>>,
-    lost: OnceLock<Lost>,
+    lost: OnceLock<DisconnectReason>,
 }
 
-impl Calls {
+impl CallConnection {
     /// Whether new calls can use this connection. If this node has learned its cluster id or uses another key, it needs
     /// a new one.
-    fn usable(&self, identity: &Identity) -> bool {
+    fn usable(&self, identity: &RpcIdentity) -> bool {
         !self.queue.is_gone()
             && self.cluster == identity.cluster()
             && self.credentials_version == identity.guard.credentials_version()
     }
 
     /// Takes an id that no running call has.
-    fn begin(&self) -> Result<(u32, oneshot::Receiver<CallResult>), Lost> {
+    fn begin(&self) -> Result<(u32, oneshot::Receiver<CallResult>), DisconnectReason> {
         let mut responses = hold(&self.pending.responses);
         let responses = responses.as_mut().ok_or_else(|| self.close_reason())?;
         let mut last = hold(&self.last);
@@ -235,13 +236,13 @@ impl Calls {
         Ok((*last, receive))
     }
 
-    fn close_reason(&self) -> Lost {
-        self.pending.lost.get().cloned().unwrap_or(Lost::Closed)
+    fn close_reason(&self) -> DisconnectReason {
+        self.pending.lost.get().cloned().unwrap_or(DisconnectReason::Closed)
     }
 }
 
-impl Pending {
-    async fn run(&self, world: &World, stream: BoxStream, mut queue: Pop) -> Lost {
+impl PendingCalls {
+    async fn run(&self, world: &World, stream: BoxStream, mut queue: FrameReceiver) -> DisconnectReason {
         let (mut reader, mut writer) = split(world, stream, Room::new());
         let reading = async {
             loop {
@@ -250,9 +251,9 @@ impl Pending {
                     Err(lost) => return lost,
                 };
                 let response = match frame.what {
-                    What::Response => Ok(frame.body),
-                    What::Error => Err(decode(&frame.body)),
-                    _ => return Lost::Protocol("a server sent what only clients send"),
+                    FrameType::Response => Ok(frame.body),
+                    FrameType::Error => Err(decode(&frame.body)),
+                    _ => return DisconnectReason::Protocol("a server sent what only clients send"),
                 };
                 // The call may have been cancelled in the meantime.
                 if let Some(waiting) = hold(&self.responses).as_mut().and_then(|responses| responses.remove(&frame.id))
@@ -264,12 +265,12 @@ impl Pending {
         tokio::select! {
             biased;
             lost = reading => lost,
-            written = write_queue(world, &mut writer, &mut queue) => written.err().unwrap_or(Lost::Left),
+            written = write_queue(world, &mut writer, &mut queue) => written.err().unwrap_or(DisconnectReason::Left),
         }
     }
 
     /// Stores the reason, and then wakes all callers.
-    fn end(&self, lost: Lost) {
+    fn end(&self, lost: DisconnectReason) {
         debug_assert!(self.lost.get().is_none(), "a connection ends twice");
         probe!(
             hold(&self.responses).as_ref().is_some_and(|open| !open.is_empty()),
@@ -281,19 +282,19 @@ impl Pending {
 }
 
 /// A call that waits for its response. If it is dropped before, it tells the server to cancel the call.
-struct Waiting<'a> {
-    calls: &'a Calls,
+struct PendingCallGuard<'a> {
+    calls: &'a CallConnection,
     id: u32,
     sent: bool,
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for PendingCallGuard<'_> {
     fn drop(&mut self) {
         let was_pending =
             hold(&self.calls.pending.responses).as_mut().is_some_and(|all| all.remove(&self.id).is_some());
         if was_pending && self.sent {
             // If the queue is full, the server finishes the call for nobody.
-            self.calls.queue.try_push(Frame::empty(What::Cancel, self.id));
+            self.calls.queue.try_push(RpcFrame::empty(FrameType::Cancel, self.id));
         }
     }
 }

@@ -6,25 +6,25 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::error::{Lost, RpcError};
-use super::handshake::{Hello, Lane, handshake};
-use super::{Guard, Identity, hold};
+use super::error::{DisconnectReason, RpcError};
+use super::handshake::{ConnectionPurpose, Hello, handshake};
+use super::{Guard, RpcIdentity, hold};
 use crate::backoff::Backoff;
 use crate::limits;
 use crate::world::{BoxStream, Instant, ProblemKind, World};
 
 /// Opens connections to one peer.
-pub(super) struct Dialer {
+pub(super) struct PeerDialer {
     pub(super) world: World,
-    pub(super) identity: Identity,
+    pub(super) identity: RpcIdentity,
     pub(super) peer: SocketAddr,
     target: Option<Uuid>,
     /// Whether the peer is a server that this node needs, so that a lasting failure is a problem.
     pub(super) is_needed: bool,
-    failures: Mutex<Failures>,
+    failures: Mutex<DialFailures>,
 }
 
-struct Failures {
+struct DialFailures {
     backoff: Backoff,
     /// The end of the pause, and the error for all attempts until then.
     pause: Option<(Instant, RpcError)>,
@@ -33,16 +33,16 @@ struct Failures {
     is_absent: bool,
 }
 
-impl Default for Failures {
-    fn default() -> Failures {
+impl Default for DialFailures {
+    fn default() -> DialFailures {
         let backoff = Backoff::new(limits::RPC_BACKOFF_FIRST, limits::RPC_BACKOFF_CAP);
-        Failures { backoff, pause: None, failed: None, is_absent: false }
+        DialFailures { backoff, pause: None, failed: None, is_absent: false }
     }
 }
 
-impl Dialer {
-    pub(super) fn new(world: World, identity: Identity, peer: SocketAddr, target: Option<Uuid>) -> Self {
-        Dialer { world, identity, peer, target, is_needed: false, failures: Mutex::default() }
+impl PeerDialer {
+    pub(super) fn new(world: World, identity: RpcIdentity, peer: SocketAddr, target: Option<Uuid>) -> Self {
+        PeerDialer { world, identity, peer, target, is_needed: false, failures: Mutex::default() }
     }
 
     /// Returns the last error if the pause after it is not over.
@@ -72,9 +72,11 @@ impl Dialer {
             let known = self.identity.guard.connect(&self.world, stream).await;
             let (stream, unjudged) = known.map_err(|lost| self.not_sent(lost.to_string()))?;
             let admit = |stream, node| match Guard::admit(stream, unjudged, node, true) {
-                Ok((_, false)) if self.identity.guard.expects_servers() => Err(Lost::Protocol("it is no server")),
+                Ok((_, false)) if self.identity.guard.expects_servers() => {
+                    Err(DisconnectReason::Protocol("it is no server"))
+                }
                 Ok((stream, _)) => Ok(stream),
-                Err(exclusion) => Err(Lost::Io(exclusion.to_string())),
+                Err(exclusion) => Err(DisconnectReason::Io(exclusion.to_string())),
             };
             handshake(stream, hello, (self.peer, self.identity.admission()), admit).await
         });
@@ -83,7 +85,7 @@ impl Dialer {
         hold(&self.failures).is_absent = is_refused || connected.is_none();
         let connected = connected.unwrap_or_else(late);
         match &connected {
-            Ok(_) => *hold(&self.failures) = Failures::default(),
+            Ok(_) => *hold(&self.failures) = DialFailures::default(),
             Err(error) => self.failed(error.clone()),
         }
         if self.is_needed {
@@ -97,7 +99,7 @@ impl Dialer {
     }
 
     /// The current first message to the peer.
-    pub(super) fn hello(&self, lane: Lane) -> Hello {
+    pub(super) fn hello(&self, lane: ConnectionPurpose) -> Hello {
         Hello::new(&self.identity, self.target, lane)
     }
 

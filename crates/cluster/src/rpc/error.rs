@@ -27,7 +27,7 @@ pub enum RpcError {
     Refused {
         /// The address of the peer.
         peer: SocketAddr,
-        reason: Refusal,
+        reason: ConnectionRefusal,
     },
     /// The body is larger than [`limits::RPC_BODY`], so nothing was done.
     #[error("a body of {0} bytes is too large for one frame, the limit is {max}", max = limits::RPC_BODY)]
@@ -75,7 +75,8 @@ impl From<RpcError> for Error {
             RpcError::Remote(error) => error,
             RpcError::TooLarge(_) => Error::TooLarge(text),
             RpcError::Refused {
-                reason: Refusal::WrongCluster { .. } | Refusal::Version { .. } | Refusal::Open,
+                reason:
+                    ConnectionRefusal::WrongCluster { .. } | ConnectionRefusal::Version { .. } | ConnectionRefusal::Open,
                 ..
             } => Error::Operator(text),
             error if error.nothing_was_done() => Error::Retry(text),
@@ -86,7 +87,7 @@ impl From<RpcError> for Error {
 
 /// Why a node refuses a connection.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum Refusal {
+pub enum ConnectionRefusal {
     /// The two programs have no protocol version in common.
     #[error("it speaks protocol versions {server:?}, the caller {client:?}: upgrade the older one")]
     Version {
@@ -121,7 +122,7 @@ pub enum Refusal {
 
 /// Why a connection ended.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Lost {
+pub(super) enum DisconnectReason {
     #[error("the peer closed the connection")]
     Closed,
     #[error("this side closed the connection")]
@@ -142,20 +143,20 @@ pub(super) enum Lost {
     Protocol(&'static str),
 }
 
-impl Lost {
+impl DisconnectReason {
     /// An error during the handshake. A peer that only closes the connection has shown nothing about its key.
-    pub(super) fn in_handshake(error: std::io::Error) -> Lost {
+    pub(super) fn in_handshake(error: std::io::Error) -> DisconnectReason {
         use std::io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
         match error.kind() {
-            BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => Lost::Closed,
+            BrokenPipe | ConnectionAborted | ConnectionReset | UnexpectedEof => DisconnectReason::Closed,
             _ => error.into(),
         }
     }
 }
 
-impl From<std::io::Error> for Lost {
+impl From<std::io::Error> for DisconnectReason {
     fn from(error: std::io::Error) -> Self {
-        Lost::Io(tls::explain(&error))
+        DisconnectReason::Io(tls::explain(&error))
     }
 }
 

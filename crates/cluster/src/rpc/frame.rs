@@ -15,7 +15,7 @@ const SUMMED: usize = 14;
 /// The type of a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
-pub(super) enum What {
+pub(super) enum FrameType {
     /// Begins a call.
     Request = 1,
     /// The response of a call.
@@ -35,9 +35,9 @@ pub(super) enum What {
 /// The kind of a client's ping that the server responds at once with a plain one.
 pub(super) const ECHO: u8 = 1;
 
-impl What {
+impl FrameType {
     fn from_byte(byte: u8) -> Option<Self> {
-        use What::*;
+        use FrameType::*;
         [Request, Response, Error, Cancel, Item, End, Ping].into_iter().find(|what| *what as u8 == byte)
     }
 }
@@ -57,8 +57,8 @@ pub enum BadFrame {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Frame {
-    pub(super) what: What,
+pub(super) struct RpcFrame {
+    pub(super) what: FrameType,
     /// The kind of a request, 0 in other frames.
     pub(super) kind: u8,
     /// The id of the call, 0 on the lane of a stream.
@@ -67,13 +67,13 @@ pub(super) struct Frame {
     pub(super) body: Bytes,
 }
 
-impl Frame {
-    pub(super) fn new(what: What, id: u32, body: Bytes) -> Self {
-        Frame { what, kind: 0, id, body }
+impl RpcFrame {
+    pub(super) fn new(what: FrameType, id: u32, body: Bytes) -> Self {
+        RpcFrame { what, kind: 0, id, body }
     }
 
-    pub(super) fn empty(what: What, id: u32) -> Self {
-        Frame::new(what, id, Bytes::new())
+    pub(super) fn empty(what: FrameType, id: u32) -> Self {
+        RpcFrame::new(what, id, Bytes::new())
     }
 
     /// The encoded head.
@@ -94,8 +94,8 @@ impl Frame {
 
 /// The head of a frame whose body has not arrived yet.
 #[derive(Debug)]
-pub(super) struct Head {
-    pub(super) what: What,
+pub(super) struct RpcFrameHeader {
+    pub(super) what: FrameType,
     pub(super) kind: u8,
     id: u32,
     /// The length of the body, at most [`limits::RPC_BODY`].
@@ -103,7 +103,7 @@ pub(super) struct Head {
     sum: u32,
 }
 
-impl Head {
+impl RpcFrameHeader {
     /// Decodes and checks a head. It is safe to allocate `len` bytes.
     pub(super) fn decode(head: &[u8; HEAD]) -> Result<Self, BadFrame> {
         let sum = crc32c::crc32c(&head[..SUMMED]);
@@ -116,28 +116,28 @@ impl Head {
         if len as usize > limits::RPC_BODY {
             return Err(BadFrame::TooLarge(len));
         }
-        let what = What::from_byte(what).ok_or(BadFrame::Unknown(what))?;
-        Ok(Head { what, kind, id, len: len as usize, sum: body_sum })
+        let what = FrameType::from_byte(what).ok_or(BadFrame::Unknown(what))?;
+        Ok(RpcFrameHeader { what, kind, id, len: len as usize, sum: body_sum })
     }
 
     /// Adds the body, and checks it.
-    pub(super) fn with(self, body: Bytes) -> Result<Frame, BadFrame> {
+    pub(super) fn with(self, body: Bytes) -> Result<RpcFrame, BadFrame> {
         if crc32c::crc32c(&body) != self.sum {
             return Err(BadFrame::Checksum);
         }
-        Ok(Frame { what: self.what, kind: self.kind, id: self.id, body })
+        Ok(RpcFrame { what: self.what, kind: self.kind, id: self.id, body })
     }
 }
 
 /// Several frames as one write. Heads and small bodies are copied together, large bodies are not copied.
 #[derive(Default)]
-pub(super) struct Batch {
+pub(super) struct FrameBatch {
     ready: VecDeque<Bytes>,
     tail: BytesMut,
 }
 
-impl Batch {
-    pub(super) fn push(&mut self, frame: &Frame) {
+impl FrameBatch {
+    pub(super) fn push(&mut self, frame: &RpcFrame) {
         self.tail.put_slice(&frame.head());
         if frame.body.len() <= limits::RPC_COPIED_BODY {
             self.tail.put_slice(&frame.body);
@@ -148,7 +148,7 @@ impl Batch {
     }
 }
 
-impl Buf for Batch {
+impl Buf for FrameBatch {
     fn remaining(&self) -> usize {
         self.ready.iter().map(Bytes::len).sum::<usize>() + self.tail.len()
     }
@@ -181,17 +181,17 @@ mod tests {
 
     use super::*;
 
-    fn decode(bytes: &[u8]) -> Result<Frame, BadFrame> {
+    fn decode(bytes: &[u8]) -> Result<RpcFrame, BadFrame> {
         let (head, body) = bytes.split_first_chunk::<HEAD>().unwrap();
-        let head = Head::decode(head)?;
+        let head = RpcFrameHeader::decode(head)?;
         let len = head.len.min(body.len());
         head.with(Bytes::copy_from_slice(&body[..len]))
     }
 
-    fn frame() -> impl Strategy<Value = Frame> {
+    fn frame() -> impl Strategy<Value = RpcFrame> {
         let body = prop_oneof![Just(0), 0..40usize, 1000..5000usize].prop_map(|len| Bytes::from(vec![7; len]));
-        (1..=7u8, any::<u8>(), any::<u32>(), body).prop_map(|(what, kind, id, body)| Frame {
-            what: What::from_byte(what).unwrap(),
+        (1..=7u8, any::<u8>(), any::<u32>(), body).prop_map(|(what, kind, id, body)| RpcFrame {
+            what: FrameType::from_byte(what).unwrap(),
             kind,
             id,
             body,
@@ -206,7 +206,7 @@ mod tests {
 
         #[test]
         fn a_batch_written_in_any_pieces_reads_back(frames in proptest::collection::vec(frame(), 0..8), step in 1..3000usize) {
-            let mut batch = Batch::default();
+            let mut batch = FrameBatch::default();
             frames.iter().for_each(|frame| batch.push(frame));
             let mut bytes = Vec::new();
             while batch.has_remaining() {
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn every_flipped_bit_is_noticed() {
-        let frame = Frame { what: What::Item, kind: 3, id: 77, body: Bytes::from_static(b"body") };
+        let frame = RpcFrame { what: FrameType::Item, kind: 3, id: 77, body: Bytes::from_static(b"body") };
         let bytes = [&frame.head()[..], &frame.body].concat();
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.clone();
@@ -238,9 +238,9 @@ mod tests {
 
     #[test]
     fn a_length_over_the_limit_is_refused_by_its_head_alone() {
-        let frame = Frame::new(What::Request, 1, Bytes::from(vec![0; limits::RPC_BODY + 1]));
-        assert_eq!(Head::decode(&frame.head()).unwrap_err(), BadFrame::TooLarge(limits::RPC_BODY as u32 + 1));
-        let frame = Frame::new(What::Request, 1, frame.body.slice(1..));
-        assert_eq!(Head::decode(&frame.head()).unwrap().len, limits::RPC_BODY);
+        let frame = RpcFrame::new(FrameType::Request, 1, Bytes::from(vec![0; limits::RPC_BODY + 1]));
+        assert_eq!(RpcFrameHeader::decode(&frame.head()).unwrap_err(), BadFrame::TooLarge(limits::RPC_BODY as u32 + 1));
+        let frame = RpcFrame::new(FrameType::Request, 1, frame.body.slice(1..));
+        assert_eq!(RpcFrameHeader::decode(&frame.head()).unwrap().len, limits::RPC_BODY);
     }
 }

@@ -5,8 +5,8 @@
 //! connections are not encrypted.
 //!
 //! While a running cluster gets its first key, some nodes do not have it yet. So a node can be told to accept
-//! unencrypted connections, or to open them ([`Rules`]). An operator's own certificates are introduced in the same way
-//! ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
+//! unencrypted connections, or to open them ([`PeerSecurityRules`]). An operator's own certificates are introduced in
+//! the same way ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
 //!
 //! The guard of an enrolled host ends the handshake with a [`Proof`], which `Guard::admit` judges.
 
@@ -25,9 +25,9 @@ use tokio::sync::watch;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use uuid::Uuid;
 
-use super::enrollment::hosts::Hosts;
+use super::enrollment::hosts::HostTrustStore;
 use super::enrollment::trust::{Exclusion, Role};
-use super::error::Lost;
+use super::error::DisconnectReason;
 use super::hold;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -46,7 +46,7 @@ pub(super) const ENROLLMENT: &[u8] = b"quorate-enroll/1";
 
 /// The rules for connections between nodes.
 #[derive(Debug, Clone, Default)]
-pub struct Rules {
+pub struct PeerSecurityRules {
     /// The shared keys. This node shows the certificate of the first, and accepts those of all.
     pub keys: Vec<Credential>,
     /// Whether to accept unencrypted connections although there is a key.
@@ -72,7 +72,7 @@ pub struct Own {
     pub keyed_clients: bool,
 }
 
-/// What a host needs besides its [`Rules`], if those are from before its join token.
+/// What a host needs besides its [`PeerSecurityRules`], if those are from before its join token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct InPlace {
     /// The cluster's CA, by which enrolled hosts know each other until they have a roll.
@@ -85,35 +85,35 @@ pub struct InPlace {
 
 /// Guards the connections of a node. The rules can change while it runs. Clones share them.
 #[derive(Clone, Default)]
-pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<Followed>>, pub(super) super::Admission);
+pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<FollowedCluster>>, pub(super) super::PeerAdmission);
 
 /// The cluster that has replaced the first one of a client agent, and the number of such changes.
 #[derive(Default)]
-pub(super) struct Followed {
+pub(super) struct FollowedCluster {
     pub(super) cluster: Option<Uuid>,
     pub(super) changes: u64,
 }
 
 #[derive(Default)]
 struct Inner {
-    rules: Mutex<Rules>,
+    rules: Mutex<PeerSecurityRules>,
     /// See [`Guard::admit_agents`].
     agents: Mutex<Vec<CertificateDer<'static>>>,
     /// See [`Guard::set_host`].
-    host: Mutex<Option<(Hosts, HostCertificate)>>,
+    host: Mutex<Option<(HostTrustStore, HostCertificate)>>,
     /// See [`Guard::set_in_place`].
     in_place: Mutex<Option<InPlace>>,
     /// Set only on a server, all of whose guards share it.
     original: OnceLock<MetOriginal>,
     /// `None` if connections are not encrypted.
-    made: watch::Sender<Option<Arc<Made>>>,
+    made: watch::Sender<Option<Arc<PeerTlsConfig>>>,
 }
 
 /// The cluster id and the address of the last server that a copy has met of its original.
 type MetOriginal = Arc<Mutex<Option<(Uuid, SocketAddr)>>>;
 
 /// The TLS configuration that follows from the rules.
-struct Made {
+struct PeerTlsConfig {
     keys: Vec<Credential>,
     server: Arc<ServerConfig>,
     client: Arc<ClientConfig>,
@@ -125,29 +125,29 @@ struct Made {
     /// The first certificate that this node shows.
     certificate: Option<CertificateDer<'static>>,
     /// `None` unless this node is an enrolled host.
-    host: Option<AsHost>,
+    host: Option<HostTlsConfig>,
     in_place: Option<InPlace>,
-    policy: Policy,
+    policy: HandshakePolicy,
     /// The number of changes of the certificate or the policy.
     credentials_version: u64,
 }
 
-struct AsHost {
-    hosts: Hosts,
+struct HostTlsConfig {
+    hosts: HostTrustStore,
     certificate: HostCertificate,
     of_clients: Arc<Verifier>,
     of_servers: Arc<Verifier>,
 }
 
 /// A peer that [`Guard::admit`] has yet to judge. `None` if the handshake has decided.
-pub(super) type Unjudged = Option<(Hosts, Proof)>;
+pub(super) type Unjudged = Option<(HostTrustStore, Proof)>;
 
 impl Guard {
     /// Makes new connections show this certificate to enrolled hosts, and lets `hosts` judge their peers.
     ///
     /// # Errors
     /// As [`Guard::change`].
-    pub fn set_host(&self, world: &World, hosts: &Hosts, certificate: &HostCertificate) -> Result<()> {
+    pub fn set_host(&self, world: &World, hosts: &HostTrustStore, certificate: &HostCertificate) -> Result<()> {
         let old = hold(&self.0.host).replace((hosts.clone(), certificate.clone()));
         if old.is_some_and(|(_, old)| old.is_same(certificate)) { Ok(()) } else { self.change(world, |_| {}) }
     }
@@ -164,7 +164,7 @@ impl Guard {
 
 /// What a handshake demands, apart from the keys and the authorities. The default is that of a node without either.
 #[derive(Clone, Default, PartialEq, Eq)]
-struct Policy {
+struct HandshakePolicy {
     refuses_plain: bool,
     encrypts: bool,
     verify_incoming: bool,
@@ -174,18 +174,18 @@ struct Policy {
     judges: bool,
 }
 
-impl Policy {
-    fn of(made: Option<&Made>) -> Policy {
+impl HandshakePolicy {
+    fn of(made: Option<&PeerTlsConfig>) -> HandshakePolicy {
         made.map(|made| made.policy.clone()).unwrap_or_default()
     }
 }
 
 /// An accepted connection.
-pub(super) struct Entrance {
+pub(super) struct AcceptedConnection {
     pub(super) stream: BoxStream,
     /// Whether the peer may connect in this way. False if it does not encrypt although it must.
     pub(super) welcome: bool,
-    /// See [`Peer::server`](super::Peer::server).
+    /// See [`RpcPeer::server`](super::Peer::server).
     pub(super) server: bool,
     /// Whether it only asks for a certificate, and may have none.
     pub(super) enrolls: bool,
@@ -198,7 +198,7 @@ impl Guard {
     ///
     /// # Errors
     /// [`Error::Operator`] if a certificate cannot be used. Then nothing has changed.
-    pub fn change(&self, world: &World, change: impl FnOnce(&mut Rules)) -> Result<()> {
+    pub fn change(&self, world: &World, change: impl FnOnce(&mut PeerSecurityRules)) -> Result<()> {
         let mut current = hold(&self.0.rules);
         let mut rules = current.clone();
         change(&mut rules);
@@ -206,7 +206,7 @@ impl Guard {
             true => None,
             false => {
                 let (host, in_place) = (hold(&self.0.host).clone(), hold(&self.0.in_place).clone());
-                let mut made = Made::new(world, &rules, hold(&self.0.agents).clone(), host, in_place)?;
+                let mut made = PeerTlsConfig::new(world, &rules, hold(&self.0.agents).clone(), host, in_place)?;
                 made.credentials_version = match &*self.0.made.borrow() {
                     Some(old) => {
                         let is_same_host = match (&old.host, &made.host) {
@@ -274,7 +274,7 @@ impl Guard {
         hold(self.0.original.get()?).take()
     }
 
-    pub(crate) fn hosts(&self) -> Option<Hosts> {
+    pub(crate) fn hosts(&self) -> Option<HostTrustStore> {
         hold(&self.0.host).as_ref().map(|(hosts, _)| hosts.clone())
     }
 
@@ -295,7 +295,8 @@ impl Guard {
 
     /// Whether this guard connects only to servers.
     pub(super) fn expects_servers(&self) -> bool {
-        let expects = |made: &Made| made.in_place.as_ref().map_or(made.server_name.is_some(), |it| it.expects_servers);
+        let expects =
+            |made: &PeerTlsConfig| made.in_place.as_ref().map_or(made.server_name.is_some(), |it| it.expects_servers);
         self.0.made.borrow().as_deref().is_some_and(expects)
     }
 
@@ -311,22 +312,27 @@ impl Guard {
     }
 
     /// Does the server's side of the TLS handshake, if there is one. The caller limits the time.
-    pub(super) async fn accept(&self, world: &World, mut stream: BoxStream) -> Result<Entrance, Lost> {
+    pub(super) async fn accept(
+        &self,
+        world: &World,
+        mut stream: BoxStream,
+    ) -> Result<AcceptedConnection, DisconnectReason> {
         let made = self.0.made.borrow().clone();
         let plain = |stream| {
             let (stream, welcome) =
-                (self.keep(world, made.as_deref(), stream, None), !Policy::of(made.as_deref()).refuses_plain);
+                (self.keep(world, made.as_deref(), stream, None), !HandshakePolicy::of(made.as_deref()).refuses_plain);
             let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_clients));
-            Entrance { stream, welcome, server: true, enrolls: false, unjudged }
+            AcceptedConnection { stream, welcome, server: true, enrolls: false, unjudged }
         };
         let Some(made) = &made else { return Ok(plain(stream)) };
         let mut first = [0];
-        stream.read_exact(&mut first).await.map_err(Lost::in_handshake)?;
+        stream.read_exact(&mut first).await.map_err(DisconnectReason::in_handshake)?;
         let stream: BoxStream = Box::new(Kept { first: Some(first[0]), ended: None, stream });
         if first[0] != HANDSHAKE {
             return Ok(plain(stream));
         }
-        let stream = TlsAcceptor::from(made.server.clone()).accept(stream).await.map_err(Lost::in_handshake)?;
+        let stream =
+            TlsAcceptor::from(made.server.clone()).accept(stream).await.map_err(DisconnectReason::in_handshake)?;
         let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let (enrolls, welcome) =
             (stream.get_ref().1.alpn_protocol() == Some(ENROLLMENT), presented.is_some() || !made.policy.refuses_plain);
@@ -335,7 +341,9 @@ impl Guard {
         let holder = presented.as_ref().map(Holder::of);
         let server = match (&made.server_name, &presented) {
             _ if matches!(holder, Some(Holder::Service(_))) => {
-                return Err(Lost::Protocol("it shows the certificate of a service, and not that of an agent"));
+                return Err(DisconnectReason::Protocol(
+                    "it shows the certificate of a service, and not that of an agent",
+                ));
             }
             // An agent chooses the names in its certificate.
             _ if holder == Some(Holder::Agent) || is_of_agents => false,
@@ -346,18 +354,22 @@ impl Guard {
         let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
         let server = server && !made.is_enrolled_client(&unjudged, presented.as_ref());
         let stream = self.keep(world, Some(made), Box::new(stream), presented);
-        Ok(Entrance { stream, welcome, server, enrolls, unjudged })
+        Ok(AcceptedConnection { stream, welcome, server, enrolls, unjudged })
     }
 
     /// Does the client's side of the TLS handshake, if there is one. The caller limits the time.
-    pub(super) async fn connect(&self, world: &World, stream: BoxStream) -> Result<(BoxStream, Unjudged), Lost> {
+    pub(super) async fn connect(
+        &self,
+        world: &World,
+        stream: BoxStream,
+    ) -> Result<(BoxStream, Unjudged), DisconnectReason> {
         let made = self.0.made.borrow().clone();
         let Some(made) = made.as_deref().filter(|made| made.policy.encrypts) else {
             let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_servers));
             return Ok((self.keep(world, made.as_deref(), stream, None), unjudged));
         };
         // TLS needs a name, but it is neither sent nor checked.
-        let name = ServerName::try_from("quorate").map_err(|error| Lost::Io(error.to_string()))?;
+        let name = ServerName::try_from("quorate").map_err(|error| DisconnectReason::Io(error.to_string()))?;
         let connected = TlsConnector::from(made.client.clone()).connect(name, stream).await;
         let stream = connected.map_err(handshake_error)?;
         let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
@@ -369,17 +381,17 @@ impl Guard {
     fn keep(
         &self,
         world: &World,
-        made: Option<&Made>,
+        made: Option<&PeerTlsConfig>,
         stream: BoxStream,
         presented: Option<CertificateDer<'static>>,
     ) -> BoxStream {
         let key = presented.clone().filter(|presented| made.is_some_and(|made| made.knows(presented)));
-        let (policy, has_certificate) = (Policy::of(made), presented.is_some() && key.is_none());
+        let (policy, has_certificate) = (HandshakePolicy::of(made), presented.is_some() && key.is_none());
         let (world, mut made) = (world.clone(), self.0.made.subscribe());
         let ended = async move {
-            let is_outdated = |made: &Option<Arc<Made>>| {
+            let is_outdated = |made: &Option<Arc<PeerTlsConfig>>| {
                 let is_removed = |key| !made.as_ref().is_some_and(|made| made.knows(key));
-                let now = Policy::of(made.as_deref());
+                let now = HandshakePolicy::of(made.as_deref());
                 let is_doubtful = if has_certificate { now.server_name != policy.server_name } else { now != policy };
                 is_doubtful || now.judges != policy.judges || key.as_ref().is_some_and(is_removed)
             };
@@ -397,13 +409,13 @@ impl Guard {
 }
 
 /// Why the client's side of the TLS handshake has failed.
-fn handshake_error(error: io::Error) -> Lost {
+fn handshake_error(error: io::Error) -> DisconnectReason {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     if matches!(cause, Some(rustls::Error::InvalidMessage(_))) {
-        return Lost::Protocol("it does not encrypt: it may have neither a join token nor a gossip key");
+        return DisconnectReason::Protocol("it does not encrypt: it may have neither a join token nor a gossip key");
     }
-    match Lost::in_handshake(error) {
-        Lost::Closed => Lost::Io(
+    match DisconnectReason::in_handshake(error) {
+        DisconnectReason::Closed => DisconnectReason::Io(
             "the peer closed it in the handshake, as a node does while it stops; if that goes on, \
              compare the keys and the certificates of both"
                 .into(),
@@ -418,17 +430,17 @@ impl fmt::Debug for Guard {
     }
 }
 
-impl Made {
+impl PeerTlsConfig {
     fn new(
         world: &World,
-        rules: &Rules,
+        rules: &PeerSecurityRules,
         agents: Vec<CertificateDer<'static>>,
-        as_host: Option<(Hosts, HostCertificate)>,
+        as_host: Option<(HostTrustStore, HostCertificate)>,
         in_place: Option<InPlace>,
-    ) -> Result<Made> {
+    ) -> Result<PeerTlsConfig> {
         let failed =
             |error: &dyn fmt::Display| Error::Operator(format!("cannot encrypt connections between nodes: {error}"));
-        let Rules { keys, accepts_plain, connects_plain, own } = rules;
+        let PeerSecurityRules { keys, accepts_plain, connects_plain, own } = rules;
         let certificates = own.as_ref().map(|own| own.certificates.clone()).unwrap_or_default();
         let (only_in, only_out) = own.as_ref().map_or((false, false), |own| (own.verify_incoming, own.verify_outgoing));
         let believes = |certificates_alone: bool| -> Result<Arc<RootCertStore>> {
@@ -460,7 +472,7 @@ impl Made {
             };
             let (server, of_clients) = host::server(world, &certificate, incoming, anybody)?;
             let (client, of_servers) = host::client(world, &certificate, outgoing, name.clone())?;
-            Ok((server, client.into(), Some(AsHost { hosts, certificate, of_clients, of_servers })))
+            Ok((server, client.into(), Some(HostTlsConfig { hosts, certificate, of_clients, of_servers })))
         };
         let (mut server, client, host) = configure().map_err(|error| failed(&error))?;
         let enrolls = keyed_clients
@@ -471,9 +483,9 @@ impl Made {
             mutual::client_of(world, Side { shows: keys.clone(), believes: believes(only_out)? }, name.clone());
         let mut enrolling = Arc::unwrap_or_clone(enrolling.map_err(|error| failed(&error))?);
         enrolling.alpn_protocols.push(ENROLLMENT.to_vec());
-        Ok(Made {
+        Ok(PeerTlsConfig {
             keys: keys.clone(),
-            policy: Policy {
+            policy: HandshakePolicy {
                 refuses_plain: !accepts_plain,
                 encrypts: only_out || !(keys.is_empty() || *connects_plain),
                 verify_incoming: only_in,
@@ -493,7 +505,7 @@ impl Made {
         })
     }
 
-    fn unjudged(&self, chain: Option<&[CertificateDer<'_>]>, verifier: fn(&AsHost) -> &Verifier) -> Unjudged {
+    fn unjudged(&self, chain: Option<&[CertificateDer<'_>]>, verifier: fn(&HostTlsConfig) -> &Verifier) -> Unjudged {
         self.host.as_ref().map(|host| (host.hosts.clone(), verifier(host).proof(chain)))
     }
 

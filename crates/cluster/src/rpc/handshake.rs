@@ -10,8 +10,8 @@ use bytes::{Buf, BufMut};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use uuid::Uuid;
 
-use super::error::{Lost, Refusal, RpcError};
-use super::{Admission, Identity};
+use super::error::{ConnectionRefusal, DisconnectReason, RpcError};
+use super::{PeerAdmission, RpcIdentity};
 use crate::world::BoxStream;
 
 /// The protocol versions of this program.
@@ -25,7 +25,7 @@ const SUM: usize = 4;
 
 /// The purpose of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Lane {
+pub(super) enum ConnectionPurpose {
     /// Many calls at once.
     Calls,
     /// One stream of this kind.
@@ -73,14 +73,16 @@ fn versions() -> (u16, u16) {
 }
 
 /// Checks the magic and the checksum, and returns the bytes between them.
-fn body(message: &[u8]) -> Result<&[u8], Lost> {
+fn body(message: &[u8]) -> Result<&[u8], DisconnectReason> {
     let (body, sum) = message.split_at(message.len() - SUM);
     match body.strip_prefix(MAGIC) {
         Some(fields) if crc32c::crc32c(body).to_le_bytes() == sum => Ok(fields),
-        Some(_) => Err(Lost::Protocol("its greeting is corrupt")),
+        Some(_) => Err(DisconnectReason::Protocol("its greeting is corrupt")),
         // The beginning of TLS.
-        None if body.starts_with(&[22, 3]) => Err(Lost::Protocol("it encrypts, and this node has no key (encrypt)")),
-        None => Err(Lost::Protocol("it does not speak quorate's protocol")),
+        None if body.starts_with(&[22, 3]) => {
+            Err(DisconnectReason::Protocol("it encrypts, and this node has no key (encrypt)"))
+        }
+        None => Err(DisconnectReason::Protocol("it does not speak quorate's protocol")),
     }
 }
 
@@ -90,10 +92,10 @@ fn with_checksum(mut message: Vec<u8>) -> Vec<u8> {
 }
 
 impl Hello {
-    pub(super) fn new(identity: &Identity, target: Option<Uuid>, lane: Lane) -> Self {
+    pub(super) fn new(identity: &RpcIdentity, target: Option<Uuid>, lane: ConnectionPurpose) -> Self {
         let lane = match lane {
-            Lane::Calls => (0, identity.guard.is_of_server().into()),
-            Lane::Stream(kind) => (1, kind),
+            ConnectionPurpose::Calls => (0, identity.guard.is_of_server().into()),
+            ConnectionPurpose::Stream(kind) => (1, kind),
         };
         Hello { versions: versions(), lane, cluster: identity.cluster(), node: identity.node, target }
     }
@@ -111,7 +113,7 @@ impl Hello {
         with_checksum(bytes)
     }
 
-    pub(super) fn decode(message: &[u8; HELLO]) -> Result<Self, Lost> {
+    pub(super) fn decode(message: &[u8; HELLO]) -> Result<Self, DisconnectReason> {
         let mut rest = body(message)?;
         Ok(Hello {
             versions: (rest.get_u16_le(), rest.get_u16_le()),
@@ -127,42 +129,42 @@ impl Hello {
         self.lane == (0, 1)
     }
 
-    pub(super) fn lane(&self) -> Result<Lane, Lost> {
+    pub(super) fn lane(&self) -> Result<ConnectionPurpose, DisconnectReason> {
         match self.lane {
-            (0, _) => Ok(Lane::Calls),
-            (1, kind) => Ok(Lane::Stream(kind)),
-            _ => Err(Lost::Protocol("it asked for a lane that this version does not have")),
+            (0, _) => Ok(ConnectionPurpose::Calls),
+            (1, kind) => Ok(ConnectionPurpose::Stream(kind)),
+            _ => Err(DisconnectReason::Protocol("it asked for a lane that this version does not have")),
         }
     }
 
     /// Whether this node accepts the client. The version is checked first, because other fields can mean something else
     /// in another version.
-    pub(super) fn judge(&self, identity: &Identity) -> Result<(), Refusal> {
+    pub(super) fn judge(&self, identity: &RpcIdentity) -> Result<(), ConnectionRefusal> {
         let (server, client) = (versions(), self.versions);
         if client.1 < server.0 || server.1 < client.0 {
-            return Err(Refusal::Version { server, client });
+            return Err(ConnectionRefusal::Version { server, client });
         }
         if let (Some(server), Some(client)) = (identity.cluster(), self.cluster)
             && !identity.admission().admits_cluster(Some(server), Some(client))
         {
-            return Err(Refusal::WrongCluster { server, client });
+            return Err(ConnectionRefusal::WrongCluster { server, client });
         }
         match self.target {
-            Some(wanted) if wanted != identity.node => Err(Refusal::WrongNode { wanted, is: identity.node }),
+            Some(wanted) if wanted != identity.node => Err(ConnectionRefusal::WrongNode { wanted, is: identity.node }),
             _ => Ok(()),
         }
     }
 }
 
 impl HelloResponse {
-    fn new(hello: &Hello, identity: &Identity, verdict: &Result<(), Refusal>) -> Self {
+    fn new(hello: &Hello, identity: &RpcIdentity, verdict: &Result<(), ConnectionRefusal>) -> Self {
         let verdict = match verdict {
             Ok(()) => 0,
-            Err(Refusal::Version { .. }) => 1,
-            Err(Refusal::WrongCluster { .. }) => 2,
-            Err(Refusal::WrongNode { .. }) => 3,
-            Err(Refusal::TooManyConnections) => 4,
-            Err(Refusal::Open) => 5,
+            Err(ConnectionRefusal::Version { .. }) => 1,
+            Err(ConnectionRefusal::WrongCluster { .. }) => 2,
+            Err(ConnectionRefusal::WrongNode { .. }) => 3,
+            Err(ConnectionRefusal::TooManyConnections) => 4,
+            Err(ConnectionRefusal::Open) => 5,
         };
         // The newest common version. Without one, the refusal says so and this number has no meaning.
         let version = versions().1.min(hello.versions.1);
@@ -181,7 +183,7 @@ impl HelloResponse {
         with_checksum(bytes)
     }
 
-    fn decode(message: &[u8; REPLY]) -> Result<Self, Lost> {
+    fn decode(message: &[u8; REPLY]) -> Result<Self, DisconnectReason> {
         let mut rest = body(message)?;
         Ok(HelloResponse {
             verdict: rest.get_u8(),
@@ -193,25 +195,29 @@ impl HelloResponse {
     }
 
     /// The server's decision. The client checks it again, because a wrong server could accept by mistake.
-    fn verdict(&self, hello: &Hello, admission: Admission) -> Result<Result<(), Refusal>, Lost> {
-        let wrong_cluster = || Refusal::WrongCluster {
+    fn verdict(
+        &self,
+        hello: &Hello,
+        admission: PeerAdmission,
+    ) -> Result<Result<(), ConnectionRefusal>, DisconnectReason> {
+        let wrong_cluster = || ConnectionRefusal::WrongCluster {
             server: self.cluster.unwrap_or_default(),
             client: hello.cluster.unwrap_or_default(),
         };
-        let wrong_node = || Refusal::WrongNode { wanted: hello.target.unwrap_or_default(), is: self.node };
+        let wrong_node = || ConnectionRefusal::WrongNode { wanted: hello.target.unwrap_or_default(), is: self.node };
         Ok(Err(match self.verdict {
-            1 => Refusal::Version { server: self.versions, client: hello.versions },
+            1 => ConnectionRefusal::Version { server: self.versions, client: hello.versions },
             2 => wrong_cluster(),
             3 => wrong_node(),
-            4 => Refusal::TooManyConnections,
-            5 => Refusal::Open,
+            4 => ConnectionRefusal::TooManyConnections,
+            5 => ConnectionRefusal::Open,
             0 if !admission.admits_cluster(hello.cluster, self.cluster) => wrong_cluster(),
             0 if hello.target.is_some_and(|target| target != self.node) => wrong_node(),
             0 if !(hello.versions.0..=hello.versions.1).contains(&self.version) => {
-                return Err(Lost::Protocol("it chose a version that was not offered"));
+                return Err(DisconnectReason::Protocol("it chose a version that was not offered"));
             }
             0 => return Ok(Ok(())),
-            _ => return Err(Lost::Protocol("it refused for a reason that this version does not know")),
+            _ => return Err(DisconnectReason::Protocol("it refused for a reason that this version does not know")),
         }))
     }
 }
@@ -221,8 +227,8 @@ impl HelloResponse {
 pub(super) async fn handshake(
     mut stream: BoxStream,
     hello: &Hello,
-    (peer, admission): (SocketAddr, Admission),
-    admit: impl FnOnce(BoxStream, Uuid) -> Result<BoxStream, Lost>,
+    (peer, admission): (SocketAddr, PeerAdmission),
+    admit: impl FnOnce(BoxStream, Uuid) -> Result<BoxStream, DisconnectReason>,
 ) -> Result<BoxStream, RpcError> {
     let said = async {
         stream.write_all(&hello.encode()).await?;
@@ -231,7 +237,7 @@ pub(super) async fn handshake(
         stream.read_exact(&mut reply).await?;
         let reply = HelloResponse::decode(&reply)?;
         let stream = admit(stream, reply.node)?;
-        Ok::<_, Lost>(reply.verdict(hello, admission)?.map(|()| stream))
+        Ok::<_, DisconnectReason>(reply.verdict(hello, admission)?.map(|()| stream))
     };
     match said.await {
         Ok(verdict) => verdict.map_err(|reason| RpcError::Refused { peer, reason }),
@@ -240,9 +246,9 @@ pub(super) async fn handshake(
 }
 
 /// Reads the client's message. The caller limits the time, here and in [`respond_to_hello`].
-pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, Lost> {
+pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, DisconnectReason> {
     let mut hello = [0; HELLO];
-    stream.read_exact(&mut hello).await.map_err(Lost::in_handshake)?;
+    stream.read_exact(&mut hello).await.map_err(DisconnectReason::in_handshake)?;
     if hello[0] == super::guard::HANDSHAKE {
         // Any bytes that are not TLS let the peer tell a node without a key from one that stops.
         stream.write_all(b"this node has no key\n").await?;
@@ -257,9 +263,9 @@ pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, Lost> {
 pub(super) async fn respond_to_hello(
     stream: &mut BoxStream,
     hello: &Hello,
-    identity: &Identity,
-    verdict: &Result<(), Refusal>,
-) -> Result<(), Lost> {
+    identity: &RpcIdentity,
+    verdict: &Result<(), ConnectionRefusal>,
+) -> Result<(), DisconnectReason> {
     stream.write_all(&HelloResponse::new(hello, identity, verdict).encode()).await?;
     Ok(stream.flush().await?)
 }
@@ -268,14 +274,17 @@ pub(super) async fn respond_to_hello(
 mod tests {
     use super::*;
 
-    fn in_cluster(cluster: u128) -> Identity {
-        let identity = Identity::new(Uuid::from_u128(1));
+    fn in_cluster(cluster: u128) -> RpcIdentity {
+        let identity = RpcIdentity::new(Uuid::from_u128(1));
         identity.cluster.set(Uuid::from_u128(cluster)).unwrap();
         identity
     }
 
     /// The server's decision, and what the client reads from the response.
-    fn meet(hello: &Hello, server: &Identity) -> (Result<(), Refusal>, Result<Result<(), Refusal>, Lost>) {
+    fn meet(
+        hello: &Hello,
+        server: &RpcIdentity,
+    ) -> (Result<(), ConnectionRefusal>, Result<Result<(), ConnectionRefusal>, DisconnectReason>) {
         let heard = Hello::decode(hello.encode().as_array().unwrap()).unwrap();
         assert_eq!(&heard, hello);
         let verdict = heard.judge(server);
@@ -285,11 +294,11 @@ mod tests {
 
     #[test]
     fn both_sides_come_to_the_same_verdict() {
-        let none = Identity::new(Uuid::from_u128(2));
+        let none = RpcIdentity::new(Uuid::from_u128(2));
         let (mine, other) = (Some(Uuid::from_u128(1)), Uuid::from_u128(9));
-        let hello = |identity: &Identity, target| Hello::new(identity, target, Lane::Stream(4));
-        let wrong_node = Refusal::WrongNode { wanted: other, is: Uuid::from_u128(1) };
-        let wrong_cluster = Refusal::WrongCluster { server: Uuid::from_u128(7), client: Uuid::from_u128(8) };
+        let hello = |identity: &RpcIdentity, target| Hello::new(identity, target, ConnectionPurpose::Stream(4));
+        let wrong_node = ConnectionRefusal::WrongNode { wanted: other, is: Uuid::from_u128(1) };
+        let wrong_cluster = ConnectionRefusal::WrongCluster { server: Uuid::from_u128(7), client: Uuid::from_u128(8) };
         let newer = Hello { versions: (5, 6), ..hello(&in_cluster(8), None) };
         let cases = [
             (hello(&none, mine), Ok(())),
@@ -297,43 +306,44 @@ mod tests {
             (hello(&in_cluster(0), None), Ok(())),
             (hello(&none, Some(other)), Err(wrong_node)),
             (hello(&in_cluster(8), mine), Err(wrong_cluster)),
-            (newer, Err(Refusal::Version { server: versions(), client: (5, 6) })),
+            (newer, Err(ConnectionRefusal::Version { server: versions(), client: (5, 6) })),
         ];
         for (hello, verdict) in cases {
             assert_eq!(meet(&hello, &in_cluster(7)), (verdict.clone(), Ok(verdict)));
         }
-        assert_eq!(meet(&hello(&in_cluster(8), mine), &Identity::new(Uuid::from_u128(1))).0, Ok(()));
+        assert_eq!(meet(&hello(&in_cluster(8), mine), &RpcIdentity::new(Uuid::from_u128(1))).0, Ok(()));
     }
 
     #[test]
     fn a_pool_can_admit_other_clusters_if_both_sides_do() {
-        let admission = Admission { other_clusters: true, ..Admission::default() };
-        let (server, hello) = (in_cluster(7).with_admission(admission), Hello::new(&in_cluster(8), None, Lane::Calls));
+        let admission = PeerAdmission { other_clusters: true, ..PeerAdmission::default() };
+        let (server, hello) =
+            (in_cluster(7).with_admission(admission), Hello::new(&in_cluster(8), None, ConnectionPurpose::Calls));
         assert_eq!(meet(&hello, &server), (Ok(()), Ok(Ok(()))));
-        let by_default = HelloResponse::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default());
-        assert!(matches!(by_default, Ok(Err(Refusal::WrongCluster { .. }))));
+        let by_default = HelloResponse::new(&hello, &server, &Ok(())).verdict(&hello, PeerAdmission::default());
+        assert!(matches!(by_default, Ok(Err(ConnectionRefusal::WrongCluster { .. }))));
     }
 
     #[test]
     fn a_server_that_accepts_what_it_should_refuse_is_refused_by_the_client() {
         let server = in_cluster(7);
         for hello in [
-            Hello::new(&in_cluster(8), None, Lane::Calls),
-            Hello::new(&in_cluster(7), Some(Uuid::from_u128(9)), Lane::Calls),
+            Hello::new(&in_cluster(8), None, ConnectionPurpose::Calls),
+            Hello::new(&in_cluster(7), Some(Uuid::from_u128(9)), ConnectionPurpose::Calls),
         ] {
             assert!(matches!(
-                HelloResponse::new(&hello, &server, &Ok(())).verdict(&hello, Admission::default()),
+                HelloResponse::new(&hello, &server, &Ok(())).verdict(&hello, PeerAdmission::default()),
                 Ok(Err(_))
             ));
         }
-        let hello = Hello::new(&server, None, Lane::Calls);
+        let hello = Hello::new(&server, None, ConnectionPurpose::Calls);
         let reply = HelloResponse { version: 3, ..HelloResponse::new(&hello, &server, &Ok(())) };
-        assert!(matches!(reply.verdict(&hello, Admission::default()), Err(Lost::Protocol(_))));
+        assert!(matches!(reply.verdict(&hello, PeerAdmission::default()), Err(DisconnectReason::Protocol(_))));
     }
 
     #[test]
     fn every_flipped_bit_of_a_greeting_is_noticed() {
-        let bytes = Hello::new(&in_cluster(7), None, Lane::Calls).encode();
+        let bytes = Hello::new(&in_cluster(7), None, ConnectionPurpose::Calls).encode();
         for bit in 0..bytes.len() * 8 {
             let mut bad = bytes.clone();
             bad[bit / 8] ^= 1 << (bit % 8);

@@ -66,7 +66,7 @@ pub struct ForkSighting {
 
 /// Why a follower stays with its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Stay {
+pub enum ReasonNotToFollow {
     #[error("it is a fork of a cluster that still answers. To follow the fork, stop all servers of the original")]
     OriginalResponds,
     #[error(
@@ -83,15 +83,15 @@ impl ForkSighting {
     ///
     /// # Errors
     /// The reason to stay.
-    pub fn may_follow(self) -> Result<(), Stay> {
+    pub fn may_follow(self) -> Result<(), ReasonNotToFollow> {
         // Whoever has stolen a backup can declare a successor too, so nothing takes a host from a cluster that runs.
         if self.has_original {
-            return Err(Stay::OriginalResponds);
+            return Err(ReasonNotToFollow::OriginalResponds);
         }
         if self.is_rejected {
-            return Err(Stay::Rejected);
+            return Err(ReasonNotToFollow::Rejected);
         }
-        if self.is_dialed || self.is_declared { Ok(()) } else { Err(Stay::Undeclared) }
+        if self.is_dialed || self.is_declared { Ok(()) } else { Err(ReasonNotToFollow::Undeclared) }
     }
 }
 
@@ -102,11 +102,11 @@ mod tests {
     #[test]
     fn a_host_follows_a_fork_at_an_old_address_or_a_declared_one_and_only_without_its_original() {
         for (has_original, is_dialed, is_declared, expected) in [
-            (false, false, false, Err(Stay::Undeclared)),
+            (false, false, false, Err(ReasonNotToFollow::Undeclared)),
             (false, true, false, Ok(())),
             (false, false, true, Ok(())),
-            (true, true, false, Err(Stay::OriginalResponds)),
-            (true, false, true, Err(Stay::OriginalResponds)),
+            (true, true, false, Err(ReasonNotToFollow::OriginalResponds)),
+            (true, false, true, Err(ReasonNotToFollow::OriginalResponds)),
         ] {
             let sighting = ForkSighting { has_original, is_dialed, is_declared, is_rejected: false };
             assert_eq!(sighting.may_follow(), expected, "{sighting:?}");

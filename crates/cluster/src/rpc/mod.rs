@@ -1,9 +1,9 @@
 //! Calls and streams between nodes over one TCP port.
 //!
 //! A client connects and says who it is, whom it expects and which *lane* it wants. The server agrees, or refuses with
-//! a reason ([`Refusal`]). A lane for calls carries many calls at once, which are served in any order. A lane for a
-//! stream carries bodies in both directions, each in order and with backpressure. The `kind` of a call or stream tells
-//! the layer above what the bodies mean: `table.rs` lists the kinds, and `call.rs` binds one to its messages.
+//! a reason ([`ConnectionRefusal`]). A lane for calls carries many calls at once, which are served in any order. A lane
+//! for a stream carries bodies in both directions, each in order and with backpressure. The `kind` of a call or stream
+//! tells the layer above what the bodies mean: `table.rs` lists the kinds, and `call.rs` binds one to its messages.
 //!
 //! ```text
 //! client                                   server            a frame, little-endian
@@ -33,11 +33,11 @@
 //!
 //! **Cluster ids.** A node that has not joined a cluster does not know its id, and talks to any node. When it learns
 //! the id, its client connections do the handshake again, and its server ends connections from other clusters.
-//! Whether other clusters are refused is a setting: [`Admission`].
+//! Whether other clusters are refused is a setting: [`PeerAdmission`].
 //!
 //! This module never repeats a call, never acts on or logs a body, and never resolves a name.
 //!
-//! Start with [`Client::call`] and [`serve`]; then `frame`, `handshake`, `connection`.
+//! Start with [`RpcClient::call`] and [`serve`]; then `frame`, `handshake`, `connection`.
 
 mod admission;
 pub mod call;
@@ -68,37 +68,37 @@ use uuid::Uuid;
 
 use crate::sync::MutexExt;
 
-pub use admission::Admission;
+pub use admission::PeerAdmission;
 pub(crate) use call::{CallError, TypedCall};
-pub use client::Client;
+pub use client::RpcClient;
 pub use enrollment::exchange::enroll;
-pub use error::{Refusal, RpcError};
-pub use guard::{Guard, Own, Rules};
+pub use error::{ConnectionRefusal, RpcError};
+pub use guard::{Guard, Own, PeerSecurityRules};
 pub use lineage::supersedes;
 pub(crate) use lineage::{are_relatives, is_fork_of, successor};
-pub use pool::Pool;
-pub use server::{Server, Service, serve};
-pub use stream::{Receiver, Sender};
+pub use pool::RpcClientPool;
+pub use server::{RpcServer, RpcService, serve};
+pub use stream::{StreamReceiver, StreamSender};
 pub(crate) use table::unknown_call;
-pub use table::{CallType, Repeat, StreamType};
-pub(crate) use watchdog::Watchdog;
+pub use table::{CallType, RetrySafety, StreamType};
+pub(crate) use watchdog::ReusableTimeout;
 
 /// What a node tells its peers about itself. Clones share the cluster id and the guard.
 #[derive(Debug, Clone)]
-pub struct Identity {
+pub struct RpcIdentity {
     /// The node's id, which is stored with its data.
     pub node: Uuid,
     /// The cluster's id. It is set once, when the node bootstraps or joins a cluster. A client agent can follow another
-    /// cluster later, so read [`Identity::cluster()`].
+    /// cluster later, so read [`RpcIdentity::cluster()`].
     pub cluster: Arc<OnceLock<Uuid>>,
     /// Decides who may connect.
     pub guard: Guard,
 }
 
-impl Identity {
+impl RpcIdentity {
     /// A node without a cluster and without encryption.
     pub fn new(node: Uuid) -> Self {
-        Identity { node, cluster: Arc::default(), guard: Guard::default() }
+        RpcIdentity { node, cluster: Arc::default(), guard: Guard::default() }
     }
 
     /// The cluster's id, if the node has one. The nil id means none, also in messages.
@@ -107,13 +107,13 @@ impl Identity {
     }
 
     /// The same node in a pool that admits these peers.
-    pub fn with_admission(mut self, admission: Admission) -> Identity {
+    pub fn with_admission(mut self, admission: PeerAdmission) -> RpcIdentity {
         self.guard.2 = admission;
         self
     }
 
     /// The peers that this node's pool admits.
-    pub(crate) fn admission(&self) -> Admission {
+    pub(crate) fn admission(&self) -> PeerAdmission {
         self.guard.2
     }
 
@@ -124,16 +124,16 @@ impl Identity {
     }
 
     /// The same node with a fixed cluster id.
-    pub(crate) fn in_cluster(&self, cluster: Option<Uuid>) -> Identity {
+    pub(crate) fn in_cluster(&self, cluster: Option<Uuid>) -> RpcIdentity {
         let mut guard = self.guard.clone();
         guard.1 = Arc::default();
-        Identity { node: self.node, cluster: Arc::new(cluster.unwrap_or_default().into()), guard }
+        RpcIdentity { node: self.node, cluster: Arc::new(cluster.unwrap_or_default().into()), guard }
     }
 }
 
 /// The node at the other end of a connection, as its handshake describes it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Peer {
+pub struct RpcPeer {
     pub node: Uuid,
     /// The cluster to which it belonged when it connected.
     pub cluster: Option<Uuid>,

@@ -5,35 +5,39 @@ use std::sync::{Arc, Mutex};
 
 use uuid::Uuid;
 
-use super::{Client, Identity, hold};
+use super::{RpcClient, RpcIdentity, hold};
 use crate::limits;
 use crate::lru::Lru;
 use crate::world::World;
 
 /// The clients of a node. Each pair of an address and a node id has its own client.
-pub struct Pool {
+pub struct RpcClientPool {
     world: World,
-    identity: Identity,
-    clients: Mutex<Clients>,
+    identity: RpcIdentity,
+    clients: Mutex<RpcClientCache>,
 }
 
-type Clients = Lru<(SocketAddr, Option<Uuid>), Arc<Client>>;
+type RpcClientCache = Lru<(SocketAddr, Option<Uuid>), Arc<RpcClient>>;
 
-impl Pool {
+impl RpcClientPool {
     /// Creates an empty pool.
-    pub fn new(world: &World, identity: &Identity) -> Self {
-        Pool { world: world.clone(), identity: identity.clone(), clients: Mutex::new(Lru::counting(limits::RPC_POOL)) }
+    pub fn new(world: &World, identity: &RpcIdentity) -> Self {
+        RpcClientPool {
+            world: world.clone(),
+            identity: identity.clone(),
+            clients: Mutex::new(Lru::counting(limits::RPC_POOL)),
+        }
     }
 
     /// The client for the node at an address. Without an id, it talks to any node there. If there are more than
     /// [`limits::RPC_POOL`] clients, the one that was unused longest is dropped. Its connection closes after its
     /// running calls.
-    pub fn get(&self, address: SocketAddr, node: Option<Uuid>) -> Arc<Client> {
+    pub fn get(&self, address: SocketAddr, node: Option<Uuid>) -> Arc<RpcClient> {
         let mut clients = hold(&self.clients);
         if let Some(client) = clients.get(&(address, node)) {
             return client.clone();
         }
-        let client = Arc::new(Client::of_server(&self.world, &self.identity, address, node));
+        let client = Arc::new(RpcClient::of_server(&self.world, &self.identity, address, node));
         clients.insert((address, node), client.clone(), 0);
         client
     }
@@ -45,6 +49,6 @@ impl Pool {
 }
 
 /// Drops one client. Its connection closes after its running calls.
-pub fn forget_peer(pool: &Pool, address: SocketAddr, node: Option<Uuid>) {
+pub fn forget_peer(pool: &RpcClientPool, address: SocketAddr, node: Option<Uuid>) {
     hold(&pool.clients).remove(&(address, node));
 }

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::frame::{Frame, HEAD};
+use super::frame::{HEAD, RpcFrame};
 use crate::limits;
 
 /// The receiver of the queue is gone.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Gone;
+pub(super) struct QueueClosed;
 
 /// The room for frames of one connection in one direction: [`limits::RPC_QUEUE_BYTES`]. Connections of strangers also
 /// need room from a common bound.
@@ -51,44 +51,44 @@ impl Room {
 
 /// The sender of a queue. Clones share it.
 #[derive(Clone)]
-pub(super) struct Push {
-    frames: mpsc::Sender<Queued>,
+pub(super) struct FrameSender {
+    frames: mpsc::Sender<QueuedFrame>,
     room: Room,
 }
 
 /// The receiver of a queue. When it is dropped, waiting senders get an error.
-pub(super) struct Pop {
-    frames: mpsc::Receiver<Queued>,
+pub(super) struct FrameReceiver {
+    frames: mpsc::Receiver<QueuedFrame>,
     room: Room,
 }
 
 /// A frame with the room that it takes.
-pub(super) struct Queued {
-    pub(super) frame: Frame,
+pub(super) struct QueuedFrame {
+    pub(super) frame: RpcFrame,
     pub(super) room: Taken,
 }
 
 /// A queue for [`limits::RPC_QUEUE_FRAMES`] frames in this room.
-pub(super) fn queue(room: Room) -> (Push, Pop) {
+pub(super) fn queue(room: Room) -> (FrameSender, FrameReceiver) {
     let (push, pop) = mpsc::channel(limits::RPC_QUEUE_FRAMES);
-    (Push { frames: push, room: room.clone() }, Pop { frames: pop, room })
+    (FrameSender { frames: push, room: room.clone() }, FrameReceiver { frames: pop, room })
 }
 
-impl Push {
+impl FrameSender {
     /// Waits for room, and sends a frame. If the future is dropped before, the frame is not sent.
-    pub(super) async fn push(&self, frame: Frame) -> Result<(), Gone> {
+    pub(super) async fn push(&self, frame: RpcFrame) -> Result<(), QueueClosed> {
         let room = self.room.take(frame.body.len()).await;
-        self.put(Queued { frame, room }).await
+        self.put(QueuedFrame { frame, room }).await
     }
 
     /// Sends a frame that already has its room.
-    pub(super) async fn put(&self, queued: Queued) -> Result<(), Gone> {
-        self.frames.send(queued).await.map_err(|_| Gone)
+    pub(super) async fn put(&self, queued: QueuedFrame) -> Result<(), QueueClosed> {
+        self.frames.send(queued).await.map_err(|_| QueueClosed)
     }
 
     /// Sends a frame without a body, unless the queue is full.
-    pub(super) fn try_push(&self, frame: Frame) {
-        let _ = self.frames.try_send(Queued { frame, room: Taken { _own: None, _shared: None } });
+    pub(super) fn try_push(&self, frame: RpcFrame) {
+        let _ = self.frames.try_send(QueuedFrame { frame, room: Taken { _own: None, _shared: None } });
     }
 
     pub(super) fn is_gone(&self) -> bool {
@@ -96,19 +96,19 @@ impl Push {
     }
 }
 
-impl Pop {
+impl FrameReceiver {
     /// The next frame, or `None` if all senders are gone.
-    pub(super) async fn pop(&mut self) -> Option<Frame> {
+    pub(super) async fn pop(&mut self) -> Option<RpcFrame> {
         self.frames.recv().await.map(|queued| queued.frame)
     }
 
     /// Waits for a frame and takes all queued ones. Returns 0 if all senders are gone.
-    pub(super) async fn pop_all(&mut self, into: &mut Vec<Queued>) -> usize {
+    pub(super) async fn pop_all(&mut self, into: &mut Vec<QueuedFrame>) -> usize {
         self.frames.recv_many(into, limits::RPC_QUEUE_FRAMES).await
     }
 }
 
-impl Drop for Pop {
+impl Drop for FrameReceiver {
     fn drop(&mut self) {
         self.room.own.close();
     }

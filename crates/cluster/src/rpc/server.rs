@@ -14,15 +14,15 @@ use uuid::Uuid;
 
 use super::connection::{FrameReader, split, write_queue};
 use super::enrollment::trust::Exclusion;
-use super::error::{Lost, Refusal, encode};
-use super::frame::{Frame, What};
-use super::guard::{Entrance, Unjudged};
-use super::handshake::{Hello, Lane, hear, respond_to_hello};
-use super::queue::{Push, Queued, queue};
-use super::share::{PeerPermit, Shares};
-use super::stream::{Receiver, Sender, pair};
-use super::tasks::{StopOnDrop, Tasks};
-use super::{Guard, Identity, Peer, are_relatives, hold, is_fork_of, supersedes};
+use super::error::{ConnectionRefusal, DisconnectReason, encode};
+use super::frame::{FrameType, RpcFrame};
+use super::guard::{AcceptedConnection, Unjudged};
+use super::handshake::{ConnectionPurpose, Hello, hear, respond_to_hello};
+use super::queue::{FrameSender, QueuedFrame, queue};
+use super::share::{PeerLimits, PeerPermit};
+use super::stream::{StreamReceiver, StreamSender, pair};
+use super::tasks::{ConnectionTasks, StopOnDrop};
+use super::{Guard, RpcIdentity, RpcPeer, are_relatives, hold, is_fork_of, supersedes};
 use crate::budget::{Budgets, Memory};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -30,17 +30,17 @@ use crate::world::{BoxListener, BoxStream, ProblemKind, Task, World};
 
 /// The handlers of a node. Peers can send any bytes, so handlers must check the bodies.
 #[async_trait]
-pub trait Service: Send + Sync + 'static {
+pub trait RpcService: Send + Sync + 'static {
     /// Whether a peer is probably a server of the cluster. Members have their own share of connections and memory.
-    fn is_member(&self, _peer: &Peer) -> bool {
+    fn is_member(&self, _peer: &RpcPeer) -> bool {
         false
     }
 
     /// Tells that a peer was refused whose cluster is a fork of this node's.
-    fn superseded(&self, _peer: &Peer) {}
+    fn superseded(&self, _peer: &RpcPeer) {}
 
     /// Tells that a peer's connection for calls has ended.
-    fn disconnected(&self, _peer: &Peer) {}
+    fn disconnected(&self, _peer: &RpcPeer) {}
 
     /// Responds to an agent that asks for a certificate. Nothing is known about it.
     async fn enroll(&self, _request: &[u8]) -> Vec<u8> {
@@ -59,35 +59,35 @@ pub trait Service: Send + Sync + 'static {
 
     /// Handles a call, in its own task. The future is dropped if the caller gives up or is lost. If it panics, the
     /// caller gets [`Error::Unknown`].
-    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes>;
+    async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes>;
 
     /// Handles a stream, in its own task. The stream ends when this returns. It is complete if the handler has called
-    /// [`Sender::end`], otherwise it is cut. If the peer is lost, `incoming` returns an error, and the future is
+    /// [`StreamSender::end`], otherwise it is cut. If the peer is lost, `incoming` returns an error, and the future is
     /// dropped after [`limits::RPC_LINGER`].
-    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender);
+    async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender);
 }
 
 /// A running server. Dropping it stops it.
-pub struct Server {
+pub struct RpcServer {
     /// The address of the listener. If the configured port was 0, it has the real port.
     pub addr: SocketAddr,
-    /// `None` after [`Server::close`].
+    /// `None` after [`RpcServer::close`].
     accepting: Option<Task<()>>,
-    node: Arc<Node>,
+    node: Arc<RpcServerContext>,
 }
 
 /// Takes the world of a connection.
-type Choose = oneshot::Sender<Option<World>>;
+type WorldChooser = oneshot::Sender<Option<World>>;
 
 /// What all connections of a server share.
-struct Node {
+struct RpcServerContext {
     world: World,
-    identity: Identity,
-    service: Arc<dyn Service>,
-    connections: Arc<Tasks>,
+    identity: RpcIdentity,
+    service: Arc<dyn RpcService>,
+    connections: Arc<ConnectionTasks>,
     /// The numbers of connections that have not finished the handshake.
     handshaking: Mutex<BTreeSet<u64>>,
-    shares: Arc<Shares>,
+    shares: Arc<PeerLimits>,
     port: u16,
 }
 
@@ -95,29 +95,34 @@ struct Node {
 ///
 /// # Errors
 /// [`Error::Operator`] if the address cannot be used.
-pub async fn serve(world: &World, addr: SocketAddr, identity: &Identity, service: Arc<dyn Service>) -> Result<Server> {
+pub async fn serve(
+    world: &World,
+    addr: SocketAddr,
+    identity: &RpcIdentity,
+    service: Arc<dyn RpcService>,
+) -> Result<RpcServer> {
     let failed = |e| Error::io(format_args!("cannot listen on {addr} for other nodes"), &e);
     let listener = world.net.listen(addr).await.map_err(failed)?;
     let addr = listener.local_addr().map_err(failed)?;
-    let node = Arc::new(Node {
+    let node = Arc::new(RpcServerContext {
         world: world.clone(),
         identity: identity.clone(),
         service: service.clone(),
-        connections: Tasks::new(),
+        connections: ConnectionTasks::new(),
         handshaking: Mutex::default(),
-        shares: Shares::new(service, world.disk.open_files(), Memory::of(world)),
+        shares: PeerLimits::new(service, world.disk.open_files(), Memory::of(world)),
         port: addr.port(),
     });
     let accepting = world.spawn(node.clone().accept(listener));
-    Ok(Server { addr, accepting: Some(accepting), node })
+    Ok(RpcServer { addr, accepting: Some(accepting), node })
 }
 
 /// From now on, the server takes only a few more peers that are no members while this node is nearly full.
-pub fn admit_by_memory(server: &Server, budgets: &Arc<Budgets>) {
+pub fn admit_by_memory(server: &RpcServer, budgets: &Arc<Budgets>) {
     server.node.shares.attach(budgets);
 }
 
-impl Server {
+impl RpcServer {
     /// Stops listening. Open connections stay open.
     pub async fn close(&mut self) {
         if let Some(accepting) = self.accepting.take() {
@@ -135,14 +140,14 @@ impl Server {
     }
 }
 
-impl Drop for Server {
+impl Drop for RpcServer {
     fn drop(&mut self) {
         self.accepting.iter().for_each(Task::abort);
         self.node.connections.stop();
     }
 }
 
-impl Node {
+impl RpcServerContext {
     async fn accept(self: Arc<Self>, listener: BoxListener) {
         for number in 0..=u64::MAX {
             match listener.accept().await {
@@ -181,15 +186,15 @@ impl Node {
             Some(Ok(None)) => return,
             Some(Err(lost)) => self.handshake_failed(address, lost),
             // The response may wait for a leader, which is no fault of the peer.
-            None if is_enrollment => Lost::Left,
-            None => self.handshake_failed(address, Lost::Protocol("it did not greet in time")),
+            None if is_enrollment => DisconnectReason::Left,
+            None => self.handshake_failed(address, DisconnectReason::Protocol("it did not greet in time")),
         };
         tracing::debug!(%address, %lost, "a connection from a node ended");
     }
 
     /// Reports a peer that did not finish the handshake, because an operator may have forgotten its key.
-    fn handshake_failed(&self, address: SocketAddr, lost: Lost) -> Lost {
-        if lost != Lost::Closed && self.identity.guard.is_closed() {
+    fn handshake_failed(&self, address: SocketAddr, lost: DisconnectReason) -> DisconnectReason {
+        if lost != DisconnectReason::Closed && self.identity.guard.is_closed() {
             self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), &lost);
         }
         lost
@@ -206,9 +211,9 @@ impl Node {
         stream: BoxStream,
         address: SocketAddr,
         is_enrollment: &mut bool,
-    ) -> Result<Option<(Lane, Arc<PeerPermit>, BoxStream)>, Lost> {
+    ) -> Result<Option<(ConnectionPurpose, Arc<PeerPermit>, BoxStream)>, DisconnectReason> {
         let entrance = self.identity.guard.accept(&self.world, stream).await?;
-        let Entrance { mut stream, welcome, server, enrolls, unjudged } = entrance;
+        let AcceptedConnection { mut stream, welcome, server, enrolls, unjudged } = entrance;
         if enrolls {
             *is_enrollment = true;
             Box::pin(super::enrollment::exchange::serve(&*self.service, address, unjudged, stream)).await?;
@@ -217,8 +222,9 @@ impl Node {
         let hello = hear(&mut stream).await?;
         if !welcome {
             // The peer learns what is missing, but not which node and cluster this is.
-            respond_to_hello(&mut stream, &hello, &Identity::new(Uuid::nil()), &Err(Refusal::Open)).await?;
-            return Err(Lost::Protocol("it does not encrypt"));
+            respond_to_hello(&mut stream, &hello, &RpcIdentity::new(Uuid::nil()), &Err(ConnectionRefusal::Open))
+                .await?;
+            return Err(DisconnectReason::Protocol("it does not encrypt"));
         }
         self.notice_original(&unjudged, &hello, server, address);
         if let Some(refusal) = self.refusal_of_lost_server(&unjudged, &hello) {
@@ -238,20 +244,22 @@ impl Node {
                 return Ok(None);
             }
         };
-        let peer = Peer { node: hello.node, cluster: hello.cluster, address, server };
+        let peer = RpcPeer { node: hello.node, cluster: hello.cluster, address, server };
         if peer.cluster.zip(self.identity.cluster()).is_some_and(|(theirs, ours)| is_fork_of(theirs, ours)) {
             self.service.superseded(&peer);
         }
         let permit = hello.judge(&self.identity).and_then(|()| PeerPermit::take(&self.shares, peer));
         match &permit {
             // Members look for a replaced node at its old address for days.
-            Err(refusal @ Refusal::WrongNode { .. }) => tracing::debug!(%address, %refusal, "refused a connection"),
+            Err(refusal @ ConnectionRefusal::WrongNode { .. }) => {
+                tracing::debug!(%address, %refusal, "refused a connection")
+            }
             permit => {
                 let outcome = permit.as_ref().map_err(|refusal| format!("this node has responded that {refusal}"));
                 self.world.problems().observe(ProblemKind::PeerRefused, self.subject(address), &outcome);
             }
         }
-        let verdict = permit.as_ref().map(|_| ()).map_err(Refusal::clone);
+        let verdict = permit.as_ref().map(|_| ()).map_err(ConnectionRefusal::clone);
         // An unknown lane is an error of the peer, not a reason to refuse, because the peer knows the version.
         let lane = hello.lane();
         respond_to_hello(&mut stream, &hello, &self.identity, &verdict).await?;
@@ -282,12 +290,12 @@ impl Node {
 
     /// A recovery revokes the lost servers. They must learn of it all the same, so that they stop, and recover no second
     /// cluster. A server that prepares a recovery names no cluster.
-    fn refusal_of_lost_server(&self, unjudged: &Unjudged, hello: &Hello) -> Option<Refusal> {
+    fn refusal_of_lost_server(&self, unjudged: &Unjudged, hello: &Hello) -> Option<ConnectionRefusal> {
         let (hosts, proof) = unjudged.as_ref()?;
         let server = self.identity.cluster().filter(|_| hosts.roll().is_some_and(|roll| roll.recovered_at > 0))?;
         let exclusion = hosts.judge(hello.node, proof).err()?;
         let is_lost = hello.cluster.map_or(exclusion == Exclusion::Revoked, |theirs| supersedes(server, theirs));
-        is_lost.then(|| Refusal::WrongCluster { server, client: hello.cluster.unwrap_or_default() })
+        is_lost.then(|| ConnectionRefusal::WrongCluster { server, client: hello.cluster.unwrap_or_default() })
     }
 
     /// Whether a peer is still accepted. This node may have learned its cluster id since the handshake.
@@ -296,31 +304,41 @@ impl Node {
     }
 
     /// Serves a connection here, until its first request asks for another world.
-    async fn serve(self: &Arc<Self>, lane: Lane, permit: Arc<PeerPermit>, stream: BoxStream) -> Lost {
+    async fn serve(
+        self: &Arc<Self>,
+        lane: ConnectionPurpose,
+        permit: Arc<PeerPermit>,
+        stream: BoxStream,
+    ) -> DisconnectReason {
         let (node, (choose, chosen)) = (self.clone(), oneshot::channel());
         let mut serving = match lane {
-            Lane::Calls => async move { node.serve_calls(&permit, stream, choose).await }.boxed(),
-            Lane::Stream(kind) => {
+            ConnectionPurpose::Calls => async move { node.serve_calls(&permit, stream, choose).await }.boxed(),
+            ConnectionPurpose::Stream(kind) => {
                 let _ = choose.send(self.service.stream_world(kind));
                 async move { node.serve_stream(&permit, kind, stream).await }.boxed()
             }
         };
         tokio::select! {
             biased;
-            Ok(Some(world)) = chosen => world.run(serving).await.unwrap_or(Lost::Left),
+            Ok(Some(world)) = chosen => world.run(serving).await.unwrap_or(DisconnectReason::Left),
             lost = &mut serving => lost,
         }
     }
 
-    async fn serve_calls(self: &Arc<Self>, permit: &Arc<PeerPermit>, stream: BoxStream, choose: Choose) -> Lost {
+    async fn serve_calls(
+        self: &Arc<Self>,
+        permit: &Arc<PeerPermit>,
+        stream: BoxStream,
+        choose: WorldChooser,
+    ) -> DisconnectReason {
         let [incoming, outgoing] = permit.rooms();
         let (mut reader, mut writer) = split(&self.world, stream, incoming);
         let (push, mut pop) = queue(outgoing);
-        let running = StopOnDrop(Tasks::new());
+        let running = StopOnDrop(ConnectionTasks::new());
         let lost = tokio::select! {
             biased;
             lost = self.read_calls(permit, &mut reader, &push, (&running.0, choose)) => lost,
-            written = write_queue(&self.world, &mut writer, &mut pop) => written.err().unwrap_or(Lost::Left),
+            written = write_queue(&self.world, &mut writer, &mut pop) => written.err().unwrap_or(DisconnectReason::Left),
         };
         self.service.disconnected(&permit.peer);
         lost
@@ -330,22 +348,26 @@ impl Node {
         self: &Arc<Self>,
         permit: &PeerPermit,
         reader: &mut FrameReader<R>,
-        responses: &Push,
-        (running, choose): (&Arc<Tasks>, Choose),
-    ) -> Lost {
+        responses: &FrameSender,
+        (running, choose): (&Arc<ConnectionTasks>, WorldChooser),
+    ) -> DisconnectReason {
         let mut choose = Some(choose);
         loop {
-            let Queued { frame, room } = match reader.next().await {
-                Ok(_) if !self.welcome(permit.peer.cluster) => return Lost::Stranger,
+            let QueuedFrame { frame, room } = match reader.next().await {
+                Ok(_) if !self.welcome(permit.peer.cluster) => return DisconnectReason::Stranger,
                 Ok(queued) => queued,
                 Err(lost) => return lost,
             };
             let number = u64::from(frame.id);
             match frame.what {
-                What::Cancel => running.abort(number),
-                What::Ping if frame.body.is_empty() => responses.try_push(Frame::empty(What::Ping, frame.id)),
-                What::Request if running.contains(number) => return Lost::Protocol("a call's number is in use"),
-                What::Request => match permit.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
+                FrameType::Cancel => running.abort(number),
+                FrameType::Ping if frame.body.is_empty() => {
+                    responses.try_push(RpcFrame::empty(FrameType::Ping, frame.id))
+                }
+                FrameType::Request if running.contains(number) => {
+                    return DisconnectReason::Protocol("a call's number is in use");
+                }
+                FrameType::Request => match permit.admit(&frame).filter(|_| running.len() < limits::RPC_IN_FLIGHT) {
                     Some(admitted) => {
                         let world = self.service.call_world(frame.kind);
                         let _ = choose.take().map(|choose| choose.send(world.clone()));
@@ -356,17 +378,23 @@ impl Node {
                         let busy = Error::Retry("the node works on as many calls as it can".into());
                         // Waiting here stops the reading. So a peer that does not read its refusals cannot make more
                         // calls.
-                        let _ = responses.push(Frame::new(What::Error, frame.id, encode(&busy).into())).await;
+                        let _ = responses.push(RpcFrame::new(FrameType::Error, frame.id, encode(&busy).into())).await;
                     }
                 },
-                _ => return Lost::Protocol("a client sent what only servers send"),
+                _ => return DisconnectReason::Protocol("a client sent what only servers send"),
             }
             // The running call has its own room now.
             drop(room);
         }
     }
 
-    async fn run(self: Arc<Self>, peer: Peer, request: Frame, responses: Push, _admitted: [OwnedSemaphorePermit; 2]) {
+    async fn run(
+        self: Arc<Self>,
+        peer: RpcPeer,
+        request: RpcFrame,
+        responses: FrameSender,
+        _admitted: [OwnedSemaphorePermit; 2],
+    ) {
         let call = async { self.service.call(peer, request.kind, request.body).await };
         let response = match AssertUnwindSafe(call).catch_unwind().await {
             Ok(Ok(body)) if body.len() > limits::RPC_BODY => {
@@ -376,17 +404,17 @@ impl Node {
             Err(_) => Err(Error::Unknown("the call failed on the way; the node's log says why".into())),
         };
         let frame = match response {
-            Ok(body) => Frame::new(What::Response, request.id, body),
-            Err(error) => Frame::new(What::Error, request.id, encode(&error).into()),
+            Ok(body) => RpcFrame::new(FrameType::Response, request.id, body),
+            Err(error) => RpcFrame::new(FrameType::Error, request.id, encode(&error).into()),
         };
         // The call counts until its response is in the queue, so responses for a slow reader cannot pile up.
         let _ = responses.push(frame).await;
     }
 
-    async fn serve_stream(self: &Arc<Self>, permit: &Arc<PeerPermit>, kind: u8, stream: BoxStream) -> Lost {
+    async fn serve_stream(self: &Arc<Self>, permit: &Arc<PeerPermit>, kind: u8, stream: BoxStream) -> DisconnectReason {
         let (peer, cluster) = (permit.peer.clone(), permit.peer.cluster);
         let (sender, receiver, wire) = pair(&self.world, stream, peer.address, permit.rooms());
-        let handlers = StopOnDrop(Tasks::new());
+        let handlers = StopOnDrop(ConnectionTasks::new());
         let service = self.service.clone();
         let (done, finished) = oneshot::channel::<()>();
         handlers.0.spawn(self.service.stream_world(kind).as_ref().unwrap_or(&self.world), 0, async move {
@@ -396,6 +424,6 @@ impl Node {
         wire.run_server(|| self.welcome(cluster)).await;
         // The handler has returned, or will read that its peer is lost. In both cases it gets only this time.
         let _ = self.world.timeout(limits::RPC_LINGER, finished).await;
-        Lost::Left
+        DisconnectReason::Left
     }
 }

@@ -1,7 +1,7 @@
 //! Limits what peers can use of a node: connections, calls, and memory for frames.
 //!
 //! The other servers of the cluster have their own share. All others together use the rest: clients, new servers, and
-//! strangers. The layer above decides who is a member ([`Service::is_member`]). This can change during a connection,
+//! strangers. The layer above decides who is a member ([`RpcService::is_member`]). This can change during a connection,
 //! because a new server does not know its leader at first.
 
 use std::collections::BTreeMap;
@@ -13,21 +13,21 @@ use quorate_base::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use uuid::Uuid;
 
-use super::error::Refusal;
-use super::frame::Frame;
+use super::error::ConnectionRefusal;
+use super::frame::RpcFrame;
 use super::queue::Room;
-use super::{Peer, Service, hold};
+use super::{RpcPeer, RpcService, hold};
 use crate::budget::admission::{is_nearly_full, late_connections};
 use crate::budget::{Budgets, Memory};
 use crate::connection_limiter::affordable;
 use crate::limits;
 
 /// The limits for all peers of a node.
-pub(super) struct Shares {
-    service: Arc<dyn Service>,
+pub(super) struct PeerLimits {
+    service: Arc<dyn RpcService>,
     counts: Mutex<BTreeMap<Place, usize>>,
-    members: Work,
-    strangers: Work,
+    members: RunningCalls,
+    strangers: RunningCalls,
     /// Bytes of received frames from strangers that no handler has taken yet.
     incoming: Arc<Semaphore>,
     /// Bytes of responses that strangers have not read yet.
@@ -42,25 +42,25 @@ pub(super) struct Shares {
 }
 
 /// The number of running calls, and their bytes.
-struct Work {
+struct RunningCalls {
     calls: Arc<Semaphore>,
     bytes: Arc<Semaphore>,
 }
 
-impl Work {
+impl RunningCalls {
     fn new(calls: usize, bytes: usize) -> Self {
-        Work { calls: Arc::new(Semaphore::new(calls)), bytes: Arc::new(Semaphore::new(bytes)) }
+        RunningCalls { calls: Arc::new(Semaphore::new(calls)), bytes: Arc::new(Semaphore::new(bytes)) }
     }
 }
 
-impl Shares {
+impl PeerLimits {
     /// The limits for a node that can have this many open files.
-    pub(super) fn new(service: Arc<dyn Service>, open_files: usize, memory: Memory) -> Arc<Self> {
-        Arc::new(Shares {
+    pub(super) fn new(service: Arc<dyn RpcService>, open_files: usize, memory: Memory) -> Arc<Self> {
+        Arc::new(PeerLimits {
             service,
             counts: Mutex::default(),
-            members: Work::new(limits::RPC_CALLS, limits::RPC_CALL_BYTES),
-            strangers: Work::new(limits::RPC_STRANGER_CALLS, limits::RPC_STRANGER_BYTES),
+            members: RunningCalls::new(limits::RPC_CALLS, limits::RPC_CALL_BYTES),
+            strangers: RunningCalls::new(limits::RPC_STRANGER_CALLS, limits::RPC_STRANGER_BYTES),
             incoming: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             outgoing: Arc::new(Semaphore::new(limits::RPC_STRANGER_BYTES)),
             connections: affordable(open_files, memory.connections(), limits::RPC_FILES),
@@ -108,7 +108,7 @@ enum Place {
 }
 
 impl Place {
-    fn of(peer: &Peer, member: bool) -> Vec<Place> {
+    fn of(peer: &RpcPeer, member: bool) -> Vec<Place> {
         match member {
             true => vec![Place::Member(peer.node)],
             false => vec![Place::Stranger(peer.node), Place::StrangersAt(peer.address.ip()), Place::Strangers],
@@ -118,21 +118,21 @@ impl Place {
 
 /// The share of one connection, until it ends.
 pub(super) struct PeerPermit {
-    pub(super) peer: Peer,
-    shares: Arc<Shares>,
+    pub(super) peer: RpcPeer,
+    shares: Arc<PeerLimits>,
     places: Vec<Place>,
     member: AtomicBool,
 }
 
 impl PeerPermit {
-    pub(super) fn take(shares: &Arc<Shares>, peer: Peer) -> Result<Arc<PeerPermit>, Refusal> {
+    pub(super) fn take(shares: &Arc<PeerLimits>, peer: RpcPeer) -> Result<Arc<PeerPermit>, ConnectionRefusal> {
         let member = shares.service.is_member(&peer);
         let places = Place::of(&peer, member);
         let mut counts = hold(&shares.counts);
         if places.iter().any(|place| counts.get(place).is_some_and(|taken| *taken >= shares.most(*place)))
             || (!member && !shares.has_memory_for_stranger(counts.get(&Place::Strangers).copied().unwrap_or(0)))
         {
-            return Err(Refusal::TooManyConnections);
+            return Err(ConnectionRefusal::TooManyConnections);
         }
         places.iter().for_each(|place| *counts.entry(*place).or_default() += 1);
         debug_assert!(
@@ -164,7 +164,7 @@ impl PeerPermit {
     }
 
     /// Takes a call's share of the limits, or returns `None` if nothing is left.
-    pub(super) fn admit(&self, request: &Frame) -> Option<[OwnedSemaphorePermit; 2]> {
+    pub(super) fn admit(&self, request: &RpcFrame) -> Option<[OwnedSemaphorePermit; 2]> {
         let work = if self.is_member() { &self.shares.members } else { &self.shares.strangers };
         let call = work.calls.clone().try_acquire_owned().ok()?;
         let bytes = work.bytes.clone().try_acquire_many_owned(request.body.len() as u32).ok()?;
@@ -193,30 +193,30 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::rpc::{Receiver, Sender};
+    use crate::rpc::{StreamReceiver, StreamSender};
 
     /// Treats all peers at one address as members.
     struct Known(IpAddr);
 
     #[async_trait]
-    impl Service for Known {
-        fn is_member(&self, peer: &Peer) -> bool {
+    impl RpcService for Known {
+        fn is_member(&self, peer: &RpcPeer) -> bool {
             peer.address.ip() == self.0
         }
-        async fn call(&self, _peer: Peer, _kind: u8, body: Bytes) -> crate::error::Result<Bytes> {
+        async fn call(&self, _peer: RpcPeer, _kind: u8, body: Bytes) -> crate::error::Result<Bytes> {
             Ok(body)
         }
-        async fn stream(&self, _peer: Peer, _kind: u8, _incoming: Receiver, _outgoing: Sender) {}
+        async fn stream(&self, _peer: RpcPeer, _kind: u8, _incoming: StreamReceiver, _outgoing: StreamSender) {}
     }
 
     #[test]
     fn strangers_that_take_all_connections_leave_the_members_theirs() {
         let from = |ip: u32| SocketAddr::from((ip.to_be_bytes(), 1000));
-        let shares = Shares::new(Arc::new(Known(from(1).ip())), usize::MAX, Memory::new(0));
+        let shares = PeerLimits::new(Arc::new(Known(from(1).ip())), usize::MAX, Memory::new(0));
         let take = |node: u128, ip: u32| {
             PeerPermit::take(
                 &shares,
-                Peer { node: Uuid::from_u128(node), cluster: None, address: from(ip), server: true },
+                RpcPeer { node: Uuid::from_u128(node), cluster: None, address: from(ip), server: true },
             )
         };
         let one_address: Vec<_> = (0..).map_while(|node| take(node, 2).ok()).collect();
@@ -225,7 +225,7 @@ mod tests {
         let mut all: Vec<_> =
             (0..limits::RPC_CONNECTIONS as u32).map(|ip| take(7 + u128::from(ip), ip + 3).ok()).collect();
         assert!(all.iter().all(Option::is_some));
-        assert_eq!(take(1, 2).err(), Some(Refusal::TooManyConnections), "by its id alone nobody is a member");
+        assert_eq!(take(1, 2).err(), Some(ConnectionRefusal::TooManyConnections), "by its id alone nobody is a member");
         let members: Vec<_> = (0..).map_while(|_: u32| take(1, 1).ok()).collect();
         assert_eq!(members.len(), limits::RPC_CONNECTIONS_PER_PEER);
         all.pop();

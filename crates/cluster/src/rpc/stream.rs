@@ -1,7 +1,7 @@
 //! A stream between two nodes: bodies in both directions, each in order and with backpressure.
 //!
-//! A direction is complete when its sender calls [`Sender::end`]. If the sender is only dropped, the other side gets an
-//! error, so half a snapshot never looks complete. When the server has ended its direction, the stream is over.
+//! A direction is complete when its sender calls [`StreamSender::end`]. If the sender is only dropped, the other side
+//! gets an error, so half a snapshot never looks complete. When the server has ended its direction, the stream is over.
 
 use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
@@ -10,37 +10,37 @@ use bytes::Bytes;
 use tokio::io::AsyncRead;
 
 use super::connection::{FrameReader, split, write_pings, write_queue};
-use super::error::{Lost, RpcError};
-use super::frame::{Frame, What};
-use super::queue::{Pop, Push, Room, queue};
+use super::error::{DisconnectReason, RpcError};
+use super::frame::{FrameType, RpcFrame};
+use super::queue::{FrameReceiver, FrameSender, Room, queue};
 use crate::limits;
 use crate::world::{BoxStream, World};
 
 /// The sender of a stream. If both peers only send and never receive, both can wait forever.
-pub struct Sender {
-    queue: Push,
-    shared: Arc<Shared>,
+pub struct StreamSender {
+    queue: FrameSender,
+    shared: Arc<StreamStatus>,
 }
 
 /// The receiver of a stream. Bodies that arrive after it was dropped are ignored.
-pub struct Receiver {
-    queue: Pop,
-    shared: Arc<Shared>,
+pub struct StreamReceiver {
+    queue: FrameReceiver,
+    shared: Arc<StreamStatus>,
     ended: bool,
 }
 
-struct Shared {
+struct StreamStatus {
     peer: SocketAddr,
-    lost: OnceLock<Lost>,
+    lost: OnceLock<DisconnectReason>,
 }
 
-impl Shared {
+impl StreamStatus {
     fn close_reason(&self) -> String {
-        self.lost.get().unwrap_or(&Lost::Left).to_string()
+        self.lost.get().unwrap_or(&DisconnectReason::Left).to_string()
     }
 }
 
-impl Sender {
+impl StreamSender {
     /// Puts the next body into the queue, when the queue has room. Success does not mean that the peer has received the
     /// body. If the future is dropped before, nothing was sent. To limit the time, use [`World::timeout`].
     ///
@@ -50,7 +50,7 @@ impl Sender {
         if body.len() > limits::RPC_BODY {
             return Err(RpcError::TooLarge(body.len()));
         }
-        self.push(Frame::new(What::Item, 0, body)).await
+        self.push(RpcFrame::new(FrameType::Item, 0, body)).await
     }
 
     /// Completes this direction of the stream.
@@ -58,16 +58,16 @@ impl Sender {
     /// # Errors
     /// [`RpcError::NotSent`] if the stream is over.
     pub async fn end(self) -> Result<(), RpcError> {
-        self.push(Frame::empty(What::End, 0)).await
+        self.push(RpcFrame::empty(FrameType::End, 0)).await
     }
 
-    async fn push(&self, frame: Frame) -> Result<(), RpcError> {
+    async fn push(&self, frame: RpcFrame) -> Result<(), RpcError> {
         let gone = |_| RpcError::NotSent { peer: self.shared.peer, reason: self.shared.close_reason() };
         self.queue.push(frame).await.map_err(gone)
     }
 }
 
-impl Receiver {
+impl StreamReceiver {
     /// The next body, or `None` if the peer has completed its direction. It waits as long as the peer is alive. If the
     /// future is dropped, no body is lost. To limit the time, use [`World::timeout`].
     ///
@@ -78,7 +78,7 @@ impl Receiver {
             return Ok(None);
         }
         match self.queue.pop().await {
-            Some(frame) if frame.what == What::End => {
+            Some(frame) if frame.what == FrameType::End => {
                 self.ended = true;
                 Ok(None)
             }
@@ -89,27 +89,36 @@ impl Receiver {
 }
 
 /// Moves the frames of a stream between its queues and the socket.
-pub(super) struct Wire {
+pub(super) struct StreamPump {
     world: World,
     stream: BoxStream,
-    outgoing: Pop,
-    incoming: Push,
+    outgoing: FrameReceiver,
+    incoming: FrameSender,
     /// The room for incoming frames.
     room: Room,
-    shared: Arc<Shared>,
+    shared: Arc<StreamStatus>,
 }
 
 /// Creates the two ends of a stream, and the wire between them and the socket.
-pub(super) fn pair(world: &World, stream: BoxStream, peer: SocketAddr, rooms: [Room; 2]) -> (Sender, Receiver, Wire) {
-    let shared = Arc::new(Shared { peer, lost: OnceLock::new() });
+pub(super) fn pair(
+    world: &World,
+    stream: BoxStream,
+    peer: SocketAddr,
+    rooms: [Room; 2],
+) -> (StreamSender, StreamReceiver, StreamPump) {
+    let shared = Arc::new(StreamStatus { peer, lost: OnceLock::new() });
     let [room, room_out] = rooms;
     let (push_out, outgoing) = queue(room_out);
     let (incoming, pop_in) = queue(room.clone());
-    let wire = Wire { world: world.clone(), stream, outgoing, incoming, room, shared: shared.clone() };
-    (Sender { queue: push_out, shared: shared.clone() }, Receiver { queue: pop_in, shared, ended: false }, wire)
+    let wire = StreamPump { world: world.clone(), stream, outgoing, incoming, room, shared: shared.clone() };
+    (
+        StreamSender { queue: push_out, shared: shared.clone() },
+        StreamReceiver { queue: pop_in, shared, ended: false },
+        wire,
+    )
 }
 
-impl Wire {
+impl StreamPump {
     /// Moves frames until the server has completed its direction, the connection is lost, or this side has dropped its
     /// sender.
     pub(super) async fn run_client(mut self) {
@@ -119,7 +128,7 @@ impl Wire {
             match write_queue(&self.world, &mut writer, &mut self.outgoing).await? {
                 // The server can continue for long, and needs pings in this time.
                 true => write_pings(&self.world, &mut writer).await,
-                false => Err(Lost::Left),
+                false => Err(DisconnectReason::Left),
             }
         };
         let over = tokio::select! {
@@ -127,7 +136,7 @@ impl Wire {
             read = reading => read,
             written = writing => written,
         };
-        let _ = self.shared.lost.set(over.err().unwrap_or(Lost::Closed));
+        let _ = self.shared.lost.set(over.err().unwrap_or(DisconnectReason::Closed));
     }
 
     /// Moves frames until this side has completed its direction and the client has seen it, or the connection is lost.
@@ -137,10 +146,10 @@ impl Wire {
         let reading = async {
             read_items(&mut reader, &self.incoming, welcome).await?;
             // The client has completed its direction. Reading on shows when it disconnects.
-            reader.next().await.and(Err(Lost::Protocol("it sent something after the end of a stream")))
+            reader.next().await.and(Err(DisconnectReason::Protocol("it sent something after the end of a stream")))
         };
         let mut reading = std::pin::pin!(reading);
-        let over: Result<bool, Lost> = tokio::select! {
+        let over: Result<bool, DisconnectReason> = tokio::select! {
             biased;
             read = &mut reading => read,
             written = write_queue(&self.world, &mut writer, &mut self.outgoing) => written,
@@ -158,17 +167,17 @@ impl Wire {
 /// the peer.
 async fn read_items<R: AsyncRead + Unpin>(
     reader: &mut FrameReader<R>,
-    incoming: &Push,
+    incoming: &FrameSender,
     welcome: impl Fn() -> bool,
-) -> Result<(), Lost> {
+) -> Result<(), DisconnectReason> {
     loop {
         let queued = reader.next().await?;
         if !welcome() {
-            return Err(Lost::Stranger);
+            return Err(DisconnectReason::Stranger);
         }
-        let ended = queued.frame.what == What::End;
-        if !ended && queued.frame.what != What::Item {
-            return Err(Lost::Protocol("a frame of a call came on a stream"));
+        let ended = queued.frame.what == FrameType::End;
+        if !ended && queued.frame.what != FrameType::Item {
+            return Err(DisconnectReason::Protocol("a frame of a call came on a stream"));
         }
         // An error means that the receiver was dropped. The sender may still be in use, so the stream continues.
         let _ = incoming.put(queued).await;

@@ -4,12 +4,12 @@
 //! Calls of servers have the numbers below 32, and calls of client agents those from 64 on.
 //! Gossip has its own numbers (`gossip/exchange.rs`). In the WAN pool they are 32 to 63.
 
-use super::Peer;
+use super::RpcPeer;
 use crate::error::{Error, Result};
 
 /// Who may send a call or open a stream.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Senders {
+enum AllowedSenders {
     /// Peers whose certificate allows them to be a server.
     Servers,
     /// Every peer that may connect.
@@ -18,7 +18,7 @@ enum Senders {
 
 /// Whether a request may be sent again if its outcome is unknown (R3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Repeat {
+pub enum RetrySafety {
     /// A second copy does no harm.
     Always,
     /// Only if its copies have one request id, so that one of them is applied.
@@ -52,15 +52,15 @@ macro_rules! table {
                 self as u8
             }
 
-            const fn senders(self) -> Senders {
+            const fn senders(self) -> AllowedSenders {
                 match self {
-                    $(Self::$name => Senders::$senders,)+
+                    $(Self::$name => AllowedSenders::$senders,)+
                 }
             }
 
-            pub const fn repeat(self) -> Repeat {
+            pub const fn repeat(self) -> RetrySafety {
                 match self {
-                    $(Self::$name => Repeat::$repeat,)+
+                    $(Self::$name => RetrySafety::$repeat,)+
                 }
             }
 
@@ -140,9 +140,9 @@ impl CallType {
     ///
     /// # Errors
     /// [`Error::Request`] if it may not, or if there is no such row.
-    pub fn admit(peer: &Peer, number: u8) -> Result<CallType> {
+    pub fn admit(peer: &RpcPeer, number: u8) -> Result<CallType> {
         match CallType::from_number(number) {
-            Some(kind) if peer.server || kind.senders() == Senders::All => Ok(kind),
+            Some(kind) if peer.server || kind.senders() == AllowedSenders::All => Ok(kind),
             None if peer.server => Err(unknown_call(number)),
             _ => Err(only_for_servers()),
         }
@@ -150,7 +150,7 @@ impl CallType {
 
     /// Whether client agents send it.
     pub fn is_for_agents(self) -> bool {
-        self.senders() == Senders::All
+        self.senders() == AllowedSenders::All
     }
 
     /// The same row, if a server of this cluster version has it.
@@ -163,14 +163,14 @@ impl CallType {
 
     /// Whether this is how a server refuses the call if its table lacks the row.
     pub fn is_refused_as_unknown(self, error: &Error) -> bool {
-        *error == unknown_call(self.number()) || (self.senders() == Senders::All && *error == only_for_servers())
+        *error == unknown_call(self.number()) || (self.senders() == AllowedSenders::All && *error == only_for_servers())
     }
 }
 
 impl StreamType {
     /// The row of a stream, if this peer may open it.
-    pub fn admit(peer: &Peer, number: u8) -> Option<StreamType> {
-        StreamType::from_number(number).filter(|kind| peer.server || kind.senders() == Senders::All)
+    pub fn admit(peer: &RpcPeer, number: u8) -> Option<StreamType> {
+        StreamType::from_number(number).filter(|kind| peer.server || kind.senders() == AllowedSenders::All)
     }
 }
 
@@ -191,8 +191,8 @@ mod tests {
     use super::*;
     use crate::state::STATE_FORMAT;
 
-    fn peer(server: bool) -> Peer {
-        Peer { node: Uuid::nil(), cluster: None, address: ([127, 0, 0, 1], 1).into(), server }
+    fn peer(server: bool) -> RpcPeer {
+        RpcPeer { node: Uuid::nil(), cluster: None, address: ([127, 0, 0, 1], 1).into(), server }
     }
 
     fn calls() -> impl Iterator<Item = CallType> {

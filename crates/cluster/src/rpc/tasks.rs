@@ -7,15 +7,15 @@ use std::sync::{Arc, Mutex};
 use super::hold;
 use crate::world::{Task, World};
 
-/// The running tasks. `None` after [`Tasks::stop`].
-pub(super) struct Tasks(Mutex<Option<BTreeMap<u64, Task<()>>>>);
+/// The running tasks. `None` after [`ConnectionTasks::stop`].
+pub(super) struct ConnectionTasks(Mutex<Option<BTreeMap<u64, Task<()>>>>);
 
-impl Tasks {
+impl ConnectionTasks {
     pub(super) fn new() -> Arc<Self> {
-        Arc::new(Tasks(Mutex::new(Some(BTreeMap::new()))))
+        Arc::new(ConnectionTasks(Mutex::new(Some(BTreeMap::new()))))
     }
 
-    /// Runs a task with a number that is not in use. Does nothing after [`Tasks::stop`].
+    /// Runs a task with a number that is not in use. Does nothing after [`ConnectionTasks::stop`].
     pub(super) fn spawn(
         self: &Arc<Self>,
         world: &World,
@@ -29,7 +29,7 @@ impl Tasks {
             let task = world.spawn(async move {
                 // Created inside of the task. A world that is ending may drop the task while this function holds the
                 // lock.
-                let _forget = Forget { tasks, number };
+                let _forget = TaskRemovalGuard { tasks, number };
                 future.await;
             });
             running.insert(number, task);
@@ -61,12 +61,12 @@ impl Tasks {
 }
 
 /// Removes the number of a task when the task ends.
-struct Forget {
-    tasks: Arc<Tasks>,
+struct TaskRemovalGuard {
+    tasks: Arc<ConnectionTasks>,
     number: u64,
 }
 
-impl Drop for Forget {
+impl Drop for TaskRemovalGuard {
     fn drop(&mut self) {
         let ended = hold(&self.tasks.0).as_mut().and_then(|running| running.remove(&self.number));
         // Dropped after the lock is released, because dropping a task may run any code of the world.
@@ -75,7 +75,7 @@ impl Drop for Forget {
 }
 
 /// Stops the tasks when it is dropped, so that no call outlives its connection.
-pub(super) struct StopOnDrop(pub(super) Arc<Tasks>);
+pub(super) struct StopOnDrop(pub(super) Arc<ConnectionTasks>);
 
 impl Drop for StopOnDrop {
     fn drop(&mut self) {

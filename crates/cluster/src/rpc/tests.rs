@@ -18,10 +18,13 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
-use super::error::Lost;
-use super::frame::{Frame, HEAD, What};
-use super::handshake::{HELLO, Hello, Lane, REPLY, handshake, hear, respond_to_hello};
-use super::{Admission, Client, Identity, Peer, Pool, Receiver, Refusal, RpcError, Sender, Server, Service, serve};
+use super::error::DisconnectReason;
+use super::frame::{FrameType, HEAD, RpcFrame};
+use super::handshake::{ConnectionPurpose, HELLO, Hello, REPLY, handshake, hear, respond_to_hello};
+use super::{
+    ConnectionRefusal, PeerAdmission, RpcClient, RpcClientPool, RpcError, RpcIdentity, RpcPeer, RpcServer, RpcService,
+    StreamReceiver, StreamSender, serve,
+};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, Clock, Instant, Interface, Network, Sleep, WallTime, World, real};
@@ -71,12 +74,12 @@ impl Double {
 const MEMBER: u128 = 100;
 
 #[async_trait]
-impl Service for Double {
-    fn is_member(&self, peer: &Peer) -> bool {
+impl RpcService for Double {
+    fn is_member(&self, peer: &RpcPeer) -> bool {
         peer.node == Uuid::from_u128(MEMBER)
     }
 
-    async fn call(&self, _peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+    async fn call(&self, _peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         self.running.fetch_add(1, SeqCst);
         let _running = Running(&self.running);
         match kind {
@@ -96,7 +99,7 @@ impl Service for Double {
         std::future::pending().await
     }
 
-    async fn stream(&self, _peer: Peer, kind: u8, mut incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, _peer: RpcPeer, kind: u8, mut incoming: StreamReceiver, outgoing: StreamSender) {
         if kind == SINK {
             self.pass().await;
         }
@@ -132,28 +135,28 @@ async fn until(world: &World, condition: impl Fn() -> bool) {
     }
 }
 
-fn me(node: u128) -> Identity {
-    Identity::new(Uuid::from_u128(node))
+fn me(node: u128) -> RpcIdentity {
+    RpcIdentity::new(Uuid::from_u128(node))
 }
 
-fn of(node: u128, cluster: u128) -> Identity {
+fn of(node: u128, cluster: u128) -> RpcIdentity {
     let identity = me(node);
     identity.cluster.set(Uuid::from_u128(cluster)).unwrap();
     identity
 }
 
-async fn start(world: &World, identity: &Identity) -> (Arc<Double>, Server) {
+async fn start(world: &World, identity: &RpcIdentity) -> (Arc<Double>, RpcServer) {
     let service = Arc::new(Double { gate: Some(Semaphore::new(0)), ..Double::default() });
     let server = serve(world, ANY, identity, service.clone()).await.unwrap();
     (service, server)
 }
 
-async fn echo(client: &Client) -> Result<Bytes, RpcError> {
+async fn echo(client: &RpcClient) -> Result<Bytes, RpcError> {
     client.call(ECHO, Bytes::from_static(b"hello"), LONG).await
 }
 
 /// Repeats a call until the pause after a failure is over.
-async fn echo_again(world: &World, client: &Client) -> Result<Bytes, RpcError> {
+async fn echo_again(world: &World, client: &RpcClient) -> Result<Bytes, RpcError> {
     loop {
         match echo(client).await {
             Err(RpcError::NotSent { .. } | RpcError::Unknown { .. }) => world.sleep(Duration::from_millis(5)).await,
@@ -162,20 +165,20 @@ async fn echo_again(world: &World, client: &Client) -> Result<Bytes, RpcError> {
     }
 }
 
-/// A client connection after the handshake, without a [`Client`].
-async fn raw(world: &World, server: &Server, lane: Lane) -> BoxStream {
+/// A client connection after the handshake, without a [`RpcClient`].
+async fn raw(world: &World, server: &RpcServer, lane: ConnectionPurpose) -> BoxStream {
     let mut stream = world.net.connect(server.addr).await.unwrap();
-    let to = (server.addr, Admission::default());
+    let to = (server.addr, PeerAdmission::default());
     stream = handshake(stream, &Hello::new(&me(9), None, lane), to, |stream, _| Ok(stream)).await.unwrap();
     stream
 }
 
-fn bytes(frame: &Frame) -> Vec<u8> {
+fn bytes(frame: &RpcFrame) -> Vec<u8> {
     [&frame.head()[..], &frame.body].concat()
 }
 
-fn request(id: u32, kind: u8, body: &'static [u8]) -> Frame {
-    Frame { what: What::Request, kind, id, body: Bytes::from_static(body) }
+fn request(id: u32, kind: u8, body: &'static [u8]) -> RpcFrame {
+    RpcFrame { what: FrameType::Request, kind, id, body: Bytes::from_static(body) }
 }
 
 /// Waits until the other side closes the connection. Silence is no reason for a server whose clock stands still.
@@ -238,7 +241,7 @@ fn counting(world: &World) -> (World, Arc<AtomicUsize>) {
 fn a_slow_call_holds_up_no_other() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let client = Client::new(&world, &me(2), server.addr, Some(Uuid::from_u128(1)));
+        let client = RpcClient::new(&world, &me(2), server.addr, Some(Uuid::from_u128(1)));
         let slow = client.call(GATE, Bytes::from_static(b"slow"), LONG);
         let others = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
@@ -256,7 +259,7 @@ fn a_thousand_calls_at_once_share_a_connection_and_get_each_its_own_answer() {
     run(|world| async move {
         let (_, server) = start(&world, &me(1)).await;
         let (world, connects) = counting(&world);
-        let client = Client::new(&world, &me(2), server.addr, None);
+        let client = RpcClient::new(&world, &me(2), server.addr, None);
         let body = |n: usize| Bytes::from(format!("{n}").repeat(n * 20));
         let responses = join_all((0..1000).map(|n| client.call(ECHO, body(n), LONG))).await;
         for (n, response) in responses.into_iter().enumerate() {
@@ -270,7 +273,7 @@ fn a_thousand_calls_at_once_share_a_connection_and_get_each_its_own_answer() {
 fn a_deadline_or_a_drop_stops_the_handler_and_frees_the_slot() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let client = Client::with_slots(&world, &me(2), server.addr, None, 1);
+        let client = RpcClient::with_slots(&world, &me(2), server.addr, None, 1);
         echo(&client).await.unwrap();
 
         let deadline = Duration::from_millis(50);
@@ -293,7 +296,7 @@ fn a_deadline_or_a_drop_stops_the_handler_and_frees_the_slot() {
 fn a_call_that_waits_for_a_slot_past_its_deadline_was_not_sent() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let client = Client::with_slots(&world, &me(2), server.addr, None, 1);
+        let client = RpcClient::with_slots(&world, &me(2), server.addr, None, 1);
         let second = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
             let late = client.call(ECHO, Bytes::new(), Duration::from_millis(20)).await.unwrap_err();
@@ -313,7 +316,7 @@ fn a_dead_peer_costs_one_attempt_and_nothing_was_done() {
         server.shutdown().await;
         // With a clock that stands still, the first pause does not end.
         let (world, connects) = counting(&faster(&world, 0));
-        let client = Client::new(&world, &me(2), addr, None);
+        let client = RpcClient::new(&world, &me(2), addr, None);
         for _ in 0..100 {
             let error = echo(&client).await.unwrap_err();
             assert!(matches!(error, RpcError::NotSent { .. }), "{error}");
@@ -329,7 +332,7 @@ fn a_call_whose_server_dies_is_unknown_and_the_client_finds_the_next_server() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
         let addr = server.addr;
-        let client = Pool::new(&world, &me(2)).get(addr, Some(Uuid::from_u128(1)));
+        let client = RpcClientPool::new(&world, &me(2)).get(addr, Some(Uuid::from_u128(1)));
         let kill = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
             server.shutdown().await;
@@ -349,7 +352,7 @@ fn a_call_whose_server_dies_is_unknown_and_the_client_finds_the_next_server() {
 fn an_error_or_a_panic_of_one_call_is_its_own() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let client = Client::new(&world, &me(2), server.addr, None);
+        let client = RpcClient::new(&world, &me(2), server.addr, None);
         let others = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
             let failed = client.call(FAIL, Bytes::new(), LONG).await.unwrap_err();
@@ -372,16 +375,16 @@ fn strangers_are_refused_with_the_reason() {
         let (seven, eight) = (Uuid::from_u128(7), Uuid::from_u128(8));
         let refused = |reason| Err(RpcError::Refused { peer: server.addr, reason });
 
-        let other_cluster = Client::new(&world, &of(2, 8), server.addr, None);
-        let reason = Refusal::WrongCluster { server: seven, client: eight };
+        let other_cluster = RpcClient::new(&world, &of(2, 8), server.addr, None);
+        let reason = ConnectionRefusal::WrongCluster { server: seven, client: eight };
         assert_eq!(echo(&other_cluster).await, refused(reason.clone()));
         let (wanted, is) = (Uuid::from_u128(5), Uuid::from_u128(1));
-        let other_node = Client::new(&world, &of(2, 7), server.addr, Some(wanted));
-        assert_eq!(echo(&other_node).await, refused(Refusal::WrongNode { wanted, is }));
+        let other_node = RpcClient::new(&world, &of(2, 7), server.addr, Some(wanted));
+        assert_eq!(echo(&other_node).await, refused(ConnectionRefusal::WrongNode { wanted, is }));
         assert!(other_node.stream(BACK).await.is_err_and(|error| error.to_string().contains(&is.to_string())));
 
         let newcomer = me(3);
-        let client = Client::new(&world, &newcomer, server.addr, None);
+        let client = RpcClient::new(&world, &newcomer, server.addr, None);
         echo(&client).await.unwrap();
         newcomer.cluster.set(eight).unwrap();
         assert_eq!(echo(&client).await, refused(reason));
@@ -393,7 +396,7 @@ fn a_server_that_learns_its_cluster_ends_connections_from_others() {
     run(|world| async move {
         let bootstrapping = me(1);
         let (_, server) = start(&world, &bootstrapping).await;
-        let client = Client::new(&world, &of(2, 8), server.addr, None);
+        let client = RpcClient::new(&world, &of(2, 8), server.addr, None);
         let (sender, mut receiver) = client.stream(BACK).await.unwrap();
         echo(&client).await.unwrap();
         bootstrapping.cluster.set(Uuid::from_u128(7)).unwrap();
@@ -401,7 +404,7 @@ fn a_server_that_learns_its_cluster_ends_connections_from_others() {
         sender.send(Bytes::new()).await.unwrap();
         assert!(receiver.receive().await.is_err());
         let refused = echo_again(&world, &client).await;
-        assert!(matches!(refused, Err(RpcError::Refused { reason: Refusal::WrongCluster { .. }, .. })));
+        assert!(matches!(refused, Err(RpcError::Refused { reason: ConnectionRefusal::WrongCluster { .. }, .. })));
     });
 }
 
@@ -409,14 +412,17 @@ fn a_server_that_learns_its_cluster_ends_connections_from_others() {
 fn one_peer_has_a_bounded_number_of_connections() {
     run(|world| async move {
         let (_, server) = start(&world, &me(1)).await;
-        let client = Client::new(&world, &me(2), server.addr, None);
+        let client = RpcClient::new(&world, &me(2), server.addr, None);
         let mut streams = Vec::new();
         for _ in 0..limits::RPC_CONNECTIONS_PER_PEER {
             streams.push(client.stream(BACK).await.unwrap());
         }
         let refused = echo(&client).await.unwrap_err();
-        assert!(matches!(refused, RpcError::Refused { reason: Refusal::TooManyConnections, .. }), "{refused}");
-        echo(&Client::new(&world, &me(3), server.addr, None)).await.unwrap();
+        assert!(
+            matches!(refused, RpcError::Refused { reason: ConnectionRefusal::TooManyConnections, .. }),
+            "{refused}"
+        );
+        echo(&RpcClient::new(&world, &me(3), server.addr, None)).await.unwrap();
         streams.pop();
         while echo(&client).await.is_err() {
             world.sleep(Duration::from_millis(5)).await;
@@ -431,14 +437,14 @@ fn a_length_over_the_limit_ends_the_connection_before_the_body() {
     run(|world| async move {
         let (_, server) = start(&faster(&world, 0), &me(1)).await;
         let body = Bytes::from(vec![0; limits::RPC_BODY + 1]);
-        let client = Client::new(&world, &me(2), server.addr, None);
+        let client = RpcClient::new(&world, &me(2), server.addr, None);
         let error = client.call(ECHO, body.clone(), LONG).await.unwrap_err();
         assert_eq!(error, RpcError::TooLarge(body.len()));
         let largest = client.call(ECHO, body.slice(1..), LONG).await.unwrap();
         assert_eq!(largest.len(), limits::RPC_BODY);
 
-        let mut stream = raw(&world, &server, Lane::Calls).await;
-        stream.write_all(&Frame::new(What::Request, 1, body).head()).await.unwrap();
+        let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
+        stream.write_all(&RpcFrame::new(FrameType::Request, 1, body).head()).await.unwrap();
         hangs_up(&mut stream).await;
     });
 }
@@ -448,16 +454,16 @@ fn frames_that_strangers_do_not_finish_hold_up_strangers_alone() {
     run(|world| async move {
         // With a clock that stands still, nothing times out.
         let (service, server) = start(&faster(&world, 0), &me(1)).await;
-        let unfinished = Frame::new(What::Request, 1, Bytes::from(vec![0; limits::RPC_BODY]));
+        let unfinished = RpcFrame::new(FrameType::Request, 1, Bytes::from(vec![0; limits::RPC_BODY]));
         let mut hostile = Vec::new();
         for _ in 0..limits::RPC_STRANGER_BYTES / limits::RPC_BODY {
-            let mut stream = raw(&world, &server, Lane::Calls).await;
+            let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
             stream.write_all(&unfinished.head()).await.unwrap();
             hostile.push(stream);
         }
         let (stranger, member) = (me(2), me(MEMBER));
         let [stranger, member] =
-            [stranger, member].map(|node| Client::new(&faster(&world, 0), &node, server.addr, None));
+            [stranger, member].map(|node| RpcClient::new(&faster(&world, 0), &node, server.addr, None));
         let waiting = stranger.call(GATE, Bytes::from(vec![0; limits::RPC_BODY]), LONG);
         let others = async {
             for _ in 0..100 {
@@ -477,13 +483,16 @@ fn a_server_answers_a_ping_only_if_that_asks_for_an_echo() {
     run(|world| async move {
         // With a clock that stands still, the server sends no ping by itself.
         let (_, server) = start(&faster(&world, 0), &me(1)).await;
-        let mut stream = raw(&world, &server, Lane::Calls).await;
-        for ping in [Frame::empty(What::Ping, 1), Frame { kind: super::frame::ECHO, ..Frame::empty(What::Ping, 2) }] {
+        let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
+        for ping in [
+            RpcFrame::empty(FrameType::Ping, 1),
+            RpcFrame { kind: super::frame::ECHO, ..RpcFrame::empty(FrameType::Ping, 2) },
+        ] {
             stream.write_all(&bytes(&ping)).await.unwrap();
         }
         let mut response = [0; HEAD];
         stream.read_exact(&mut response).await.unwrap();
-        assert_eq!(response, Frame::empty(What::Ping, 2).head());
+        assert_eq!(response, RpcFrame::empty(FrameType::Ping, 2).head());
     });
 }
 
@@ -492,8 +501,11 @@ fn a_frame_that_only_trickles_in_ends_its_connection() {
     run(|world| async move {
         let fast = faster(&world, 100);
         let (_, server) = start(&fast, &me(1)).await;
-        let mut stream = raw(&world, &server, Lane::Calls).await;
-        stream.write_all(&Frame::new(What::Request, 1, Bytes::from(vec![0; limits::MIB])).head()).await.unwrap();
+        let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
+        stream
+            .write_all(&RpcFrame::new(FrameType::Request, 1, Bytes::from(vec![0; limits::MIB])).head())
+            .await
+            .unwrap();
         // It sends often enough not to count as silent.
         while stream.write_all(&[0]).await.is_ok() {
             fast.sleep(limits::RPC_PING).await;
@@ -509,7 +521,7 @@ fn connections_that_never_greet_keep_nobody_out() {
         for _ in 0..2 * limits::RPC_HANDSHAKES {
             silent.push(world.net.connect(server.addr).await.unwrap());
         }
-        echo_again(&world, &Client::new(&world, &me(2), server.addr, None)).await.unwrap();
+        echo_again(&world, &RpcClient::new(&world, &me(2), server.addr, None)).await.unwrap();
     });
 }
 
@@ -517,15 +529,20 @@ fn connections_that_never_greet_keep_nobody_out() {
 fn a_changed_bit_or_a_broken_rule_ends_that_connection_alone() {
     run(|world| async move {
         let (_, server) = start(&faster(&world, 0), &me(1)).await;
-        let client = Client::new(&world, &me(2), server.addr, None);
+        let client = RpcClient::new(&world, &me(2), server.addr, None);
         echo(&client).await.unwrap();
         let mut changed = bytes(&request(1, ECHO, b"body"));
         changed[HEAD] ^= 1;
         let twice = [bytes(&request(1, HOLD, b"")), bytes(&request(1, HOLD, b""))].concat();
-        let item = bytes(&Frame::empty(What::Item, 0));
+        let item = bytes(&RpcFrame::empty(FrameType::Item, 0));
         let call = bytes(&request(0, ECHO, b""));
-        let streaming = Lane::Stream(BACK);
-        for (lane, bad) in [(Lane::Calls, changed), (Lane::Calls, twice), (Lane::Calls, item), (streaming, call)] {
+        let streaming = ConnectionPurpose::Stream(BACK);
+        for (lane, bad) in [
+            (ConnectionPurpose::Calls, changed),
+            (ConnectionPurpose::Calls, twice),
+            (ConnectionPurpose::Calls, item),
+            (streaming, call),
+        ] {
             let mut stream = raw(&world, &server, lane).await;
             stream.write_all(&bad).await.unwrap();
             hangs_up(&mut stream).await;
@@ -542,10 +559,10 @@ fn a_version_in_common_is_needed_and_the_reason_reaches_both() {
     run(|world| async move {
         let (_, server) = start(&world, &me(1)).await;
         let stream = world.net.connect(server.addr).await.unwrap();
-        let hello = Hello { versions: (8, 9), ..Hello::new(&me(2), None, Lane::Calls) };
-        let reason = Refusal::Version { server: (1, 1), client: (8, 9) };
+        let hello = Hello { versions: (8, 9), ..Hello::new(&me(2), None, ConnectionPurpose::Calls) };
+        let reason = ConnectionRefusal::Version { server: (1, 1), client: (8, 9) };
         let refused =
-            handshake(stream, &hello, (server.addr, Admission::default()), |stream, _| Ok(stream)).await.map(drop);
+            handshake(stream, &hello, (server.addr, PeerAdmission::default()), |stream, _| Ok(stream)).await.map(drop);
         assert_eq!(refused, Err(RpcError::Refused { peer: server.addr, reason }));
     });
 }
@@ -554,13 +571,13 @@ fn a_version_in_common_is_needed_and_the_reason_reaches_both() {
 fn an_answer_with_a_changed_bit_is_unknown() {
     run(|world| async move {
         let listener = world.net.listen(ANY).await.unwrap();
-        let client = Client::new(&world, &me(2), listener.local_addr().unwrap(), None);
+        let client = RpcClient::new(&world, &me(2), listener.local_addr().unwrap(), None);
         let peer = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let hello = hear(&mut stream).await.unwrap();
             response(&mut stream, &hello, &me(1), &Ok(())).await.unwrap();
             stream.read_exact(&mut [0; HEAD]).await.unwrap();
-            let mut bad = bytes(&Frame::new(What::Response, 1, Bytes::from_static(b"yes")));
+            let mut bad = bytes(&RpcFrame::new(FrameType::Response, 1, Bytes::from_static(b"yes")));
             bad[HEAD + 1] ^= 4;
             stream.write_all(&bad).await.unwrap();
             stream
@@ -575,13 +592,13 @@ fn an_answer_with_a_changed_bit_is_unknown() {
 fn calls_beyond_the_limit_are_put_off_and_nothing_was_done() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let mut stream = raw(&world, &server, Lane::Calls).await;
+        let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
         let most = u32::try_from(limits::RPC_IN_FLIGHT).unwrap();
         let requests: Vec<u8> = (0..=most).flat_map(|id| bytes(&request(id, HOLD, b""))).collect();
         stream.write_all(&requests).await.unwrap();
         let mut head = [0; HEAD];
         stream.read_exact(&mut head).await.unwrap();
-        assert_eq!((head[4], &head[6..10]), (What::Error as u8, &most.to_le_bytes()[..]));
+        assert_eq!((head[4], &head[6..10]), (FrameType::Error as u8, &most.to_le_bytes()[..]));
         until(&world, || service.running.load(SeqCst) == limits::RPC_IN_FLIGHT).await;
         drop(stream);
         until(&world, || service.running.load(SeqCst) == 0).await;
@@ -594,7 +611,7 @@ fn calls_beyond_the_limit_are_put_off_and_nothing_was_done() {
 fn a_stream_keeps_its_order_both_ways_and_ends() {
     run(|world| async move {
         let (_, server) = start(&world, &me(1)).await;
-        let (sender, mut receiver) = Client::new(&world, &me(2), server.addr, None).stream(BACK).await.unwrap();
+        let (sender, mut receiver) = RpcClient::new(&world, &me(2), server.addr, None).stream(BACK).await.unwrap();
         let body = |n: usize| Bytes::from(format!("{n}").repeat(n % 900));
         let sending = async {
             for n in 0..3000 {
@@ -617,7 +634,7 @@ fn a_stream_keeps_its_order_both_ways_and_ends() {
 fn a_stream_that_is_not_read_holds_up_its_sender() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let (sender, mut receiver) = Client::new(&world, &me(2), server.addr, None).stream(SINK).await.unwrap();
+        let (sender, mut receiver) = RpcClient::new(&world, &me(2), server.addr, None).stream(SINK).await.unwrap();
         let item = Bytes::from(vec![1; limits::MIB]);
         let mut queued = 0;
         while world.timeout(Duration::from_millis(300), sender.send(item.clone())).await.is_some() {
@@ -635,7 +652,7 @@ fn a_stream_that_is_not_read_holds_up_its_sender() {
 fn a_stream_that_is_cut_does_not_look_complete() {
     run(|world| async move {
         let (service, server) = start(&world, &me(1)).await;
-        let client = Client::new(&world, &me(2), server.addr, None);
+        let client = RpcClient::new(&world, &me(2), server.addr, None);
         let (sender, mut receiver) = client.stream(CUT).await.unwrap();
         sender.send(Bytes::from_static(b"half")).await.unwrap();
         assert_eq!(receiver.receive().await, Ok(Some(Bytes::from("half"))));
@@ -654,7 +671,7 @@ fn a_quiet_connection_is_kept_and_a_silent_one_is_not() {
     run(|world| async move {
         let fast = faster(&world, 20);
         let (service, server) = start(&fast, &me(1)).await;
-        let client = Client::new(&fast, &me(2), server.addr, None);
+        let client = RpcClient::new(&fast, &me(2), server.addr, None);
         let (sender, mut receiver) = client.stream(BACK).await.unwrap();
         let wait = async {
             fast.sleep(3 * limits::RPC_SILENCE).await;
@@ -664,7 +681,7 @@ fn a_quiet_connection_is_kept_and_a_silent_one_is_not() {
         sender.send(Bytes::new()).await.unwrap();
         assert_eq!(receiver.receive().await, Ok(Some(Bytes::new())));
 
-        let mut silent = raw(&world, &server, Lane::Calls).await;
+        let mut silent = raw(&world, &server, ConnectionPurpose::Calls).await;
         hangs_up(&mut silent).await;
         let mut never_greets = world.net.connect(server.addr).await.unwrap();
         hangs_up(&mut never_greets).await;
@@ -675,7 +692,7 @@ fn a_quiet_connection_is_kept_and_a_silent_one_is_not() {
 fn a_call_to_a_server_that_falls_silent_is_unknown() {
     run(|world| async move {
         let listener = world.net.listen(ANY).await.unwrap();
-        let client = Client::new(&faster(&world, 50), &me(2), listener.local_addr().unwrap(), None);
+        let client = RpcClient::new(&faster(&world, 50), &me(2), listener.local_addr().unwrap(), None);
         let peer = async {
             let (mut stream, _) = listener.accept().await.unwrap();
             let hello = hear(&mut stream).await.unwrap();
@@ -683,7 +700,7 @@ fn a_call_to_a_server_that_falls_silent_is_unknown() {
             stream
         };
         let (response, _stream) = futures_util::join!(echo(&client), peer);
-        let reason = Lost::Silent.to_string();
+        let reason = DisconnectReason::Silent.to_string();
         assert_eq!(response, Err(RpcError::Unknown { peer: listener.local_addr().unwrap(), reason }));
     });
 }
@@ -692,7 +709,7 @@ fn a_call_to_a_server_that_falls_silent_is_unknown() {
 fn a_server_that_never_greets_back_is_given_up() {
     run(|world| async move {
         let listener = world.net.listen(ANY).await.unwrap();
-        let client = Client::new(&faster(&world, 50), &me(2), listener.local_addr().unwrap(), None);
+        let client = RpcClient::new(&faster(&world, 50), &me(2), listener.local_addr().unwrap(), None);
         assert!(matches!(echo(&client).await, Err(RpcError::NotSent { .. })));
         let (mut stream, _) = listener.accept().await.unwrap();
         stream.read_exact(&mut [0; HELLO]).await.unwrap();
@@ -704,10 +721,10 @@ fn a_server_that_never_greets_back_is_given_up() {
 fn a_reader_that_takes_no_answers_is_cut_off() {
     run(|world| async move {
         let (service, server) = start(&faster(&world, 50), &me(1)).await;
-        let mut stream = raw(&world, &server, Lane::Calls).await;
+        let mut stream = raw(&world, &server, ConnectionPurpose::Calls).await;
         let body = Bytes::from(vec![0; limits::MIB]);
         for id in 0.. {
-            let big = Frame { what: What::Request, kind: ECHO, id, body: body.clone() };
+            let big = RpcFrame { what: FrameType::Request, kind: ECHO, id, body: body.clone() };
             if stream.write_all(&bytes(&big)).await.is_err() {
                 break;
             }
@@ -719,7 +736,7 @@ fn a_reader_that_takes_no_answers_is_cut_off() {
 #[test]
 fn a_full_pool_evicts_the_least_recently_used_client() {
     real::block_on(async |world| {
-        let pool = Pool::new(&world, &me(2));
+        let pool = RpcClientPool::new(&world, &me(2));
         // A client connects only for its first call.
         let get = |node: usize| pool.get(([127, 0, 0, 1], 0).into(), Some(Uuid::from_u128(node as u128)));
         let clients = Vec::from_iter((0..limits::RPC_POOL).map(|node| Arc::downgrade(&get(node))));

@@ -10,16 +10,16 @@ use std::time::Duration;
 use crate::limits;
 use crate::world::{Instant, Sleep, World};
 
-pub(crate) struct Watchdog {
+pub(crate) struct ReusableTimeout {
     limit: Duration,
     /// With the time at which it was set.
     timer: Option<(Instant, Sleep)>,
 }
 
-impl Watchdog {
-    pub(crate) fn new(limit: Duration) -> Watchdog {
+impl ReusableTimeout {
+    pub(crate) fn new(limit: Duration) -> ReusableTimeout {
         debug_assert!(limit >= 10 * limits::TIMER_REUSE, "a limit of {limit:?} would be too inexact");
-        Watchdog { limit, timer: None }
+        ReusableTimeout { limit, timer: None }
     }
 
     /// As [`World::timeout`], but the time can be shorter by [`limits::TIMER_REUSE`].

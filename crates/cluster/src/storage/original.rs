@@ -17,9 +17,9 @@ const FILE: &str = "original";
 
 /// The creation time of the file itself.
 #[derive(Serialize, Deserialize)]
-struct Created(Option<u64>);
+struct FileCreationTime(Option<u64>);
 
-stored!(Created, "time at which a file was created", version 1);
+stored!(FileCreationTime, "time at which a file was created", version 1);
 
 /// The path of the file.
 pub fn file(log: &Path) -> PathBuf {
@@ -35,7 +35,7 @@ pub async fn is_copy(world: &World, log: &Path) -> Result<bool> {
     let path = file(log);
     let failed = |error| Error::io(format!("cannot read {}", path.display()), &error);
     let Some(bytes) = small::read(world, &path).await.map_err(failed)? else { return Ok(false) };
-    let Created(said) = codec::decode(&bytes).map_err(|error| {
+    let FileCreationTime(said) = codec::decode(&bytes).map_err(|error| {
         Error::Operator(format!("{}: {error}; remove it if this directory was not copied", path.display()))
     })?;
     let created = world.disk.created(&path).await.map_err(failed)?;
@@ -49,7 +49,7 @@ pub async fn is_copy(world: &World, log: &Path) -> Result<bool> {
 /// [`Error::Operator`] if the disk fails.
 pub async fn mark(world: &World, log: &Path) -> Result<()> {
     let path = file(log);
-    let content = |created: Option<WallTime>| codec::encode(&Created(created.map(|WallTime(millis)| millis)));
+    let content = |created: Option<WallTime>| codec::encode(&FileCreationTime(created.map(|WallTime(millis)| millis)));
     // A number can always be encoded.
     match small::replace(world, &path, |created| content(created).unwrap_or_default()).await {
         Err(error) if is_out_of_space(&error) => {

@@ -38,17 +38,17 @@ pub async fn replace(
 ///
 /// # Errors
 /// As [`replace`].
-pub async fn replace_in_pieces(world: &World, path: &Path, pieces: Pieces<'_>) -> io::Result<()> {
+pub async fn replace_in_pieces(world: &World, path: &Path, pieces: FileChunks<'_>) -> io::Result<()> {
     let first = pieces.next().unwrap_or_default();
     replace_with(world, path, Box::new(|_| first), pieces).await
 }
 
-type Pieces<'a> = &'a mut (dyn Iterator<Item = Vec<u8>> + Send);
+type FileChunks<'a> = &'a mut (dyn Iterator<Item = Vec<u8>> + Send);
 
 /// A trait object, so that all callers share one copy of [`replace_with`].
-type Content<'a> = Box<dyn FnOnce(Option<WallTime>) -> Vec<u8> + Send + 'a>;
+type FileContent<'a> = Box<dyn FnOnce(Option<WallTime>) -> Vec<u8> + Send + 'a>;
 
-async fn replace_with(world: &World, path: &Path, content: Content<'_>, more: Pieces<'_>) -> io::Result<()> {
+async fn replace_with(world: &World, path: &Path, content: FileContent<'_>, more: FileChunks<'_>) -> io::Result<()> {
     let beside = path.with_added_extension("tmp");
     match world.disk.remove(&beside).await {
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
     use crate::enrollment::messages::Base64Encoded;
     use crate::limits;
-    use crate::rpc::enrollment::endorsements::Endorsements;
+    use crate::rpc::enrollment::endorsements::EndorsementChain;
     use crate::state::enrollment::roll::Revoked;
     use crate::tls::enrollment::host::HostKey;
 
@@ -61,8 +61,8 @@ mod tests {
             revoked: ids().map(|id| Revoked { id, by_operator: true }).collect(),
             ..Roll::default()
         };
-        let extend = |chain: Endorsements, id| chain.extended(&key, id, key.public(), u64::MAX);
-        let chain = ids().take(40).fold(Endorsements::default(), extend);
+        let extend = |chain: EndorsementChain, id| chain.extended(&key, id, key.public(), u64::MAX);
+        let chain = ids().take(40).fold(EndorsementChain::default(), extend);
         let attestation = Attestation { key: key.public(), endorsements: chain.encode(), signature: key.sign(b"") };
         let size =
             serde_json::to_vec(&(Base64Encoded(roll), Base64Encoded(chain), Base64Encoded(attestation))).unwrap().len();

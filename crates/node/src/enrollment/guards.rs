@@ -7,9 +7,9 @@ use crate::error::Result;
 use crate::gossip::Gossip;
 use crate::raft::{Observer, View};
 use crate::rpc::Guard;
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::invite_host;
-use crate::rpc::enrollment::hosts::Hosts;
+use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::rpc::guard::InPlace;
 use crate::state::Touched;
 use crate::sync::{Mutex, MutexExt};
@@ -19,14 +19,14 @@ use crate::world::World;
 /// How a host proves who it is.
 pub(super) struct PresentedIdentity {
     pub key: HostKey,
-    pub endorsements: Endorsements,
+    pub endorsements: EndorsementChain,
     pub certificate: HostCertificate,
     pub in_place: Option<InPlace>,
 }
 
 pub(super) struct Guards {
     world: World,
-    pub hosts: Hosts,
+    pub hosts: HostTrustStore,
     inner: Mutex<Inner>,
 }
 
@@ -38,7 +38,7 @@ struct Inner {
 }
 
 impl Guards {
-    pub fn new(world: &World, hosts: Hosts, presented: PresentedIdentity) -> Guards {
+    pub fn new(world: &World, hosts: HostTrustStore, presented: PresentedIdentity) -> Guards {
         Guards {
             world: world.clone(),
             hosts,

@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::attestation::Attestation;
 use crate::config::HostIdentity;
 use crate::error::Error;
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
 use crate::state::enrollment::recovery::Revocations;
 use crate::state::enrollment::roll::Roll;
@@ -64,7 +64,7 @@ pub(super) struct EnrollResponse {
     pub attestation: Option<Base64Encoded<Attestation>>,
     pub agent_token: Option<Secret>,
     /// Only for a server.
-    pub endorsements: Option<Base64Encoded<Endorsements>>,
+    pub endorsements: Option<Base64Encoded<EndorsementChain>>,
     /// Whether the cluster is the declared successor of its original.
     #[serde(default)]
     pub is_declared: bool,

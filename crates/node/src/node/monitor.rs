@@ -16,7 +16,7 @@ use crate::fork::former;
 use crate::gossip::{Life, Member, Members};
 use crate::identity::OLDEST_RUNNING_RELEASE;
 use crate::limits;
-use crate::rpc::enrollment::hosts::Hosts;
+use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::state::catalog::Status;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::fork::ForkView;
@@ -39,7 +39,7 @@ pub(super) struct Monitor {
     pub etcd: Option<ExposedPort>,
     pub data_dir: Option<PathBuf>,
     /// Those of a host with a join token. It has a roll once a move to join tokens is finished.
-    pub hosts: Option<Hosts>,
+    pub hosts: Option<HostTrustStore>,
 }
 
 #[derive(Default)]

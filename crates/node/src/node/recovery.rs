@@ -105,7 +105,7 @@ pub(super) async fn apply(
         )));
     };
     tracing::warn!(term = last.term, index = last.index, "found peers.json; recovering the cluster");
-    let identity = rpc::Identity::new(data.id);
+    let identity = rpc::RpcIdentity::new(data.id);
     let _protection = Protection::begin((world, world), config, dir, &identity.guard).await?;
     let election = Election::new(world, &identity, &peers, cluster, last);
     let listener = match config.ports.server {

@@ -27,7 +27,7 @@ pub(super) struct Bound {
     pub(super) cluster: Cluster,
     service: Service,
     /// `None` if the port is off. Then the server is alone.
-    rpc: Option<rpc::Server>,
+    rpc: Option<rpc::RpcServer>,
 }
 
 /// A server that takes part in raft.
@@ -38,7 +38,7 @@ pub(super) struct Server {
     pub(super) service: Service,
     _restore_wait: Stopping,
     pub(super) checkpoint: Arc<dyn CheckpointStore>,
-    rpc: Option<rpc::Server>,
+    rpc: Option<rpc::RpcServer>,
 }
 
 /// Opens the port for other nodes: on `bind_addr`, or else on all IPv4 addresses, as Consul does. With `-dev` only on

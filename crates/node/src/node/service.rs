@@ -14,7 +14,7 @@ use crate::error::{Error, Result};
 use crate::forward::{self, Streams};
 use crate::http::Forwarded;
 use crate::rpc::table::{CallType, StreamType};
-use crate::rpc::{self, Peer, Receiver, Sender};
+use crate::rpc::{self, RpcPeer, StreamReceiver, StreamSender};
 use crate::store::AuthorizedStore;
 use crate::wan::{Wan, WeakWan};
 use crate::world::World;
@@ -80,12 +80,12 @@ fn starting() -> Error {
 }
 
 #[async_trait]
-impl rpc::Service for Service {
-    fn is_member(&self, peer: &Peer) -> bool {
+impl rpc::RpcService for Service {
+    fn is_member(&self, peer: &RpcPeer) -> bool {
         self.raft.is_member(peer)
     }
 
-    fn disconnected(&self, peer: &Peer) {
+    fn disconnected(&self, peer: &RpcPeer) {
         self.raft.disconnected(peer);
     }
 
@@ -106,7 +106,7 @@ impl rpc::Service for Service {
         }
     }
 
-    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+    async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::admit(&peer, kind)?.known_in(self.supported_version)? {
             CallType::Append
             | CallType::Vote
@@ -150,7 +150,7 @@ impl rpc::Service for Service {
         }
     }
 
-    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         match StreamType::admit(&peer, kind) {
             Some(StreamType::Append | StreamType::Snapshot) => self.raft.stream(peer, kind, incoming, outgoing).await,
             Some(StreamType::Http) => self.serve_http(incoming, outgoing, |_| {}).await,
@@ -161,7 +161,7 @@ impl rpc::Service for Service {
 
 impl Service {
     /// `mark` changes the headers of each request.
-    pub(super) async fn serve_http(&self, incoming: Receiver, outgoing: Sender, mark: fn(&mut HeaderMap)) {
+    pub(super) async fn serve_http(&self, incoming: StreamReceiver, outgoing: StreamSender, mark: fn(&mut HeaderMap)) {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
         let edges = self.edges.clone();
@@ -197,10 +197,10 @@ mod tests {
     #[test]
     fn a_server_that_is_starting_sends_a_write_elsewhere() {
         let test = |world: World| async move {
-            let [own, agent] = [1, 2].map(|id| rpc::Identity::new(Uuid::from_u128(id)));
+            let [own, agent] = [1, 2].map(|id| rpc::RpcIdentity::new(Uuid::from_u128(id)));
             let service = Arc::new(Service::new(&world, STATE_FORMAT));
             let server = rpc::serve(&world, "127.0.0.1:0".parse().unwrap(), &own, service).await.unwrap();
-            let client = rpc::Client::new(&world, &agent, server.addr, None);
+            let client = rpc::RpcClient::new(&world, &agent, server.addr, None);
             let (outgoing, mut incoming) = client.stream(forward::STREAM).await.unwrap();
             let (near, far) = tokio::io::duplex(1 << 16);
             let (mut reader, mut writer) = tokio::io::split(far);

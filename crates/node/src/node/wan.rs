@@ -18,7 +18,7 @@ use crate::identity::Identity;
 use crate::limits;
 use crate::replication::Source;
 use crate::rpc::table::{CallType, StreamType};
-use crate::rpc::{self, Peer, Receiver, Sender};
+use crate::rpc::{self, RpcPeer, StreamReceiver, StreamSender};
 use crate::storage::small;
 use crate::wan::{self, Setup, Wan};
 use crate::world::World;
@@ -28,7 +28,7 @@ pub(super) async fn start(
     config: &Config,
     own: &Identity,
     server: &Server,
-    (known_as, keyring, lan): (rpc::Identity, Keyring, Option<Gossip>),
+    (known_as, keyring, lan): (rpc::RpcIdentity, Keyring, Option<Gossip>),
 ) -> Result<Wan> {
     let (wan, known) = (&config.wan, config.data_dir.as_ref().map(|dir| dir.join(WAN_MEMBERS)));
     let service = Arc::new(WanService { service: server.service.clone(), identity: known_as.clone(), lan });
@@ -65,7 +65,7 @@ pub(super) async fn start(
 /// Gossip has checked that the peer is a server from an allowed network.
 struct WanService {
     service: Service,
-    identity: rpc::Identity,
+    identity: rpc::RpcIdentity,
     lan: Option<Gossip>,
 }
 
@@ -81,7 +81,7 @@ impl WanService {
 }
 
 #[async_trait]
-impl rpc::Service for WanService {
+impl rpc::RpcService for WanService {
     fn call_world(&self, kind: u8) -> Option<World> {
         // The numbers of gossip have no row.
         CallType::from_number(kind).filter(|kind| *kind != CallType::LocateWan).map(|_| self.service.workers.clone())
@@ -91,7 +91,7 @@ impl rpc::Service for WanService {
         Some(self.service.workers.clone())
     }
 
-    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+    async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::admit(&peer, kind)? {
             CallType::Dns | CallType::ResolveToken | CallType::Rights => self.service.call(peer, kind, body).await,
             CallType::ExecuteQuery => wan::query::handle(self.service.edges()?.context.serving_store()?, &body).await,
@@ -105,7 +105,7 @@ impl rpc::Service for WanService {
         }
     }
 
-    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         match (StreamType::admit(&peer, kind), self.source()) {
             (Some(StreamType::Http), _) => {
                 let mark: fn(&mut http::HeaderMap) = |headers| {

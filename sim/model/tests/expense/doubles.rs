@@ -8,7 +8,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use futures_util::FutureExt;
 use quorate_node::error::Result;
-use quorate_node::storage::checkpoint::{CheckpointRow, CheckpointStore, MemoryCheckpoint, Rows};
+use quorate_node::storage::checkpoint::{CheckpointRow, CheckpointRowSource, CheckpointStore, MemoryCheckpoint};
 use quorate_node::world::{Disk, Entropy, File, Lock, MemoryDisk, OpenMode};
 use quorate_testkit::memory::uncounted;
 
@@ -96,7 +96,7 @@ impl Drop for UncountedFile {
 pub struct UncountedCheckpoint(MemoryCheckpoint);
 
 /// The original holds states, which must be freed where that counts.
-fn copy(rows: &dyn Rows) -> Box<dyn Rows> {
+fn copy(rows: &dyn CheckpointRowSource) -> Box<dyn CheckpointRowSource> {
     let mut copy = Vec::new();
     rows.each(&mut |row| copy.push(row));
     Box::new(copy)
@@ -108,11 +108,11 @@ impl CheckpointStore for UncountedCheckpoint {
         aside(|| at_once(self.0.load(sink)))
     }
 
-    async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
+    async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()> {
         aside(|| uncounted(|| at_once(self.0.write(meta, copy(&*changes)))))
     }
 
-    async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
+    async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()> {
         aside(|| uncounted(|| at_once(self.0.install(meta, copy(&*rows)))))
     }
 }

@@ -38,7 +38,7 @@ use crate::raft::links::Links;
 use crate::raft::message::WireVote;
 use crate::raft::types::{LogId, Member, Vote, to_vote};
 use crate::raft::view::Published;
-use crate::rpc::{CallError, CallType, Refusal, RpcError, TypedCall};
+use crate::rpc::{CallError, CallType, ConnectionRefusal, RpcError, TypedCall};
 use crate::state::fork::{ForkView, is_unused};
 use crate::storage::{CURE, Wal, small};
 use crate::sync::MutexExt;
@@ -276,7 +276,7 @@ impl DataLossCheck {
         match client.request::<DataLossCheckCall>(&self.tell(state), deadline).await {
             Ok(DataLossCheckMessage { members, state }) => self.take(peer, &members, true).map(|()| state),
             Err(CallError::Rpc(
-                refusal @ RpcError::Refused { peer: at, reason: Refusal::WrongCluster { server, .. } },
+                refusal @ RpcError::Refused { peer: at, reason: ConnectionRefusal::WrongCluster { server, .. } },
             )) => {
                 self.meet(server, at, !self.links.is_only_announced(peer, at)).await?;
                 Err(refusal.into())
@@ -451,7 +451,7 @@ mod tests {
         let terms = Terms::new(world.clock.clone(), wal.clone());
         let published = Arc::new(Published::new(View::default(), Vec::new()));
         let links = Arc::new(Links::new(&world, cluster, terms, published.clone()));
-        wal.save_vote(wal::Vote { term: 1, candidate: 1, committed: true }, Box::new(drop));
+        wal.save_vote(wal::WalVote { term: 1, candidate: 1, committed: true }, Box::new(drop));
         DataLossCheck::open(links, wal, published, Arc::default()).await.unwrap()
     }
 
@@ -484,7 +484,7 @@ mod tests {
         real::block_on(|world| async move {
             let [own, peer] = [1, 2].map(Uuid::from_u128);
             let data_loss_check = server(world, own).await;
-            let (at, kind) = (wal::Position { term: 1, index: 0 }, wal::EntryKind::Blank);
+            let (at, kind) = (wal::LogPosition { term: 1, index: 0 }, wal::EntryKind::Blank);
             data_loss_check.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
             let more = [(own, Progress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
 

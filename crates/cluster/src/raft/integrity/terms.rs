@@ -14,7 +14,7 @@ use std::sync::Arc;
 use crate::error::{Error, Result};
 use crate::raft::types::Vote;
 use crate::storage::Wal;
-use crate::storage::wal::{self, Position};
+use crate::storage::wal::{self, LogPosition};
 use crate::world::{Clock, WallTime};
 
 /// With a thousand elections a second, a cluster would reach this in 34 years.
@@ -58,13 +58,13 @@ impl Terms {
 /// The vote that a server uses after a restart. If its term is impossible, and the log has no such term, it was a lie.
 /// There was no election in that term, so the server can forget the vote. The vote that replaces it must be later than
 /// all true ones.
-pub(crate) fn remembered(stored: wal::Vote, last: Option<Position>) -> wal::Vote {
+pub(crate) fn remembered(stored: wal::WalVote, last: Option<LogPosition>) -> wal::WalVote {
     let last = last.map_or(0, |last| last.term);
     if stored.term <= END || last > END {
         return stored;
     }
     tracing::warn!(term = stored.term, "forgets a vote in an impossible term");
-    wal::Vote { term: last + UNDOUBTED, candidate: 0, committed: false }
+    wal::WalVote { term: last + UNDOUBTED, candidate: 0, committed: false }
 }
 
 #[cfg(test)]
@@ -94,8 +94,8 @@ mod tests {
 
     #[test]
     fn only_a_vote_that_no_election_can_have_been_for_is_forgotten() {
-        let vote = |term| wal::Vote { term, candidate: 7, committed: false };
-        let last = |term| Some(Position { term, index: 9 });
+        let vote = |term| wal::WalVote { term, candidate: 7, committed: false };
+        let last = |term| Some(LogPosition { term, index: 9 });
         for (stored, log) in [(vote(3), last(3)), (vote(END), last(3)), (vote(u64::MAX), last(u64::MAX - 1))] {
             assert_eq!(remembered(stored, log), stored);
         }

@@ -15,7 +15,7 @@ use tokio::sync::Mutex;
 use uuid::{Builder, Uuid, Version};
 
 use crate::error::{Error, Result};
-use crate::rpc::Identity;
+use crate::rpc::RpcIdentity;
 use crate::state::STATE_FORMAT;
 use crate::storage::small;
 use crate::world::World;
@@ -25,7 +25,7 @@ use crate::world::World;
 pub struct Cluster {
     world: World,
     dir: PathBuf,
-    identity: Identity,
+    identity: RpcIdentity,
     /// Prevents two tasks from storing an id at the same time.
     keeping: Arc<Mutex<()>>,
     left: Arc<AtomicBool>,
@@ -54,7 +54,7 @@ impl Cluster {
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read.
     pub async fn open(world: &World, dir: &Path, node: Uuid) -> Result<Self> {
-        let identity = Identity::new(node);
+        let identity = RpcIdentity::new(node);
         identity.guard.serve_as_server();
         if let Some(id) = read_id(world, dir, FILE).await? {
             let _ = identity.cluster.set(id);
@@ -109,7 +109,7 @@ impl Cluster {
         self.supported_version
     }
 
-    pub fn identity(&self) -> &Identity {
+    pub fn identity(&self) -> &RpcIdentity {
         &self.identity
     }
 

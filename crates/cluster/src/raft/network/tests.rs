@@ -11,7 +11,7 @@ use crate::error::{Error, Result};
 use crate::raft::message::{AppendOutcome, log_id};
 use crate::raft::types::{Proposal, RaftEntry, Vote};
 use crate::raft::view::{Published, View};
-use crate::rpc::{Client, Identity, Peer, Service, serve};
+use crate::rpc::{RpcClient, RpcIdentity, RpcPeer, RpcService, serve};
 use crate::world::{World, real};
 
 type Request = AppendEntriesRequest<TypeConfig>;
@@ -25,12 +25,12 @@ struct Follower {
 }
 
 #[async_trait]
-impl Service for Follower {
-    async fn call(&self, _peer: Peer, _kind: u8, _body: Bytes) -> Result<Bytes> {
+impl RpcService for Follower {
+    async fn call(&self, _peer: RpcPeer, _kind: u8, _body: Bytes) -> Result<Bytes> {
         Err(Error::Request("streams only".into()))
     }
 
-    async fn stream(&self, _peer: Peer, _kind: u8, mut incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, _peer: RpcPeer, _kind: u8, mut incoming: StreamReceiver, outgoing: StreamSender) {
         let mut responses = self.responses.lock().await;
         loop {
             tokio::select! {
@@ -85,8 +85,8 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let ((heard, hears), (tell, told)) = (mpsc::unbounded_channel(), mpsc::unbounded_channel());
         let follower = Arc::new(Follower { heard, responses: Mutex::new(told) });
         let (node, any) = (Uuid::from_u128(2), SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0));
-        let server = serve(&world, any, &Identity::new(node), follower).await.unwrap();
-        let client = Client::new(&world, &Identity::new(LEADER), server.addr, Some(node));
+        let server = serve(&world, any, &RpcIdentity::new(node), follower).await.unwrap();
+        let client = RpcClient::new(&world, &RpcIdentity::new(LEADER), server.addr, Some(node));
         let (sender, receiver) = client.stream(StreamType::Append.number()).await.unwrap();
         let (requests, mut asked) = mpsc::channel(8);
         let (response, responses) = mpsc::channel(1);

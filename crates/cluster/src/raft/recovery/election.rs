@@ -19,8 +19,10 @@ use super::{Peers, Survivor};
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::{self, CallType, Pool, Receiver, Refusal, RpcError, Sender, supersedes};
-use crate::storage::wal::Position;
+use crate::rpc::{
+    self, CallType, ConnectionRefusal, RpcClientPool, RpcError, StreamReceiver, StreamSender, supersedes,
+};
+use crate::storage::wal::LogPosition;
 use crate::world::World;
 
 /// A server that waits for a recovery.
@@ -94,31 +96,37 @@ impl Candidate {
 }
 
 #[async_trait]
-impl rpc::Service for Candidate {
-    async fn call(&self, peer: rpc::Peer, kind: u8, _: Bytes) -> Result<Bytes> {
+impl rpc::RpcService for Candidate {
+    async fn call(&self, peer: rpc::RpcPeer, kind: u8, _: Bytes) -> Result<Bytes> {
         match CallType::from_number(kind) {
             Some(CallType::Recovery) if peer.server => message::encode(&RecoveryResponse::Waiting(self.clone())),
             _ => Err(Error::Retry("No cluster leader: this server waits for a recovery".into())),
         }
     }
 
-    async fn stream(&self, _: rpc::Peer, _: u8, _: Receiver, _: Sender) {}
+    async fn stream(&self, _: rpc::RpcPeer, _: u8, _: StreamReceiver, _: StreamSender) {}
 }
 
 /// This server's part in a recovery.
 pub struct Election<'a> {
     world: &'a World,
-    identity: &'a rpc::Identity,
-    pool: Pool,
+    identity: &'a rpc::RpcIdentity,
+    pool: RpcClientPool,
     peers: &'a Peers,
     own: Candidate,
 }
 
 impl<'a> Election<'a> {
     /// `identity` must have no cluster id, because the peers can be in the old cluster or in the new one.
-    pub fn new(world: &'a World, identity: &'a rpc::Identity, peers: &'a Peers, cluster: Uuid, last: Position) -> Self {
+    pub fn new(
+        world: &'a World,
+        identity: &'a rpc::RpcIdentity,
+        peers: &'a Peers,
+        cluster: Uuid,
+        last: LogPosition,
+    ) -> Self {
         let own = Candidate { id: identity.node, cluster, last: (last.term, last.index), roles: peers.roles() };
-        Election { world, identity, pool: Pool::new(world, identity), peers, own }
+        Election { world, identity, pool: RpcClientPool::new(world, identity), peers, own }
     }
 
     /// Responds to the other servers at this address. Keep the result until the recovery is stored: of two servers that
@@ -126,7 +134,7 @@ impl<'a> Election<'a> {
     ///
     /// # Errors
     /// [`Error::Operator`] if the port is in use.
-    pub async fn listen(&self, address: SocketAddr) -> Result<rpc::Server> {
+    pub async fn listen(&self, address: SocketAddr) -> Result<rpc::RpcServer> {
         rpc::serve(self.world, address, self.identity, Arc::new(self.own.clone())).await
     }
 
@@ -195,7 +203,7 @@ impl<'a> Election<'a> {
                 Ok(body) => return message::decode(&body).map_err(|error| error.to_string()),
                 // It is starting, or too old to know this call.
                 Err(RpcError::Remote(_)) => return Ok(RecoveryResponse::Running { cluster: Some(self.own.cluster) }),
-                Err(RpcError::Refused { reason: Refusal::WrongCluster { server, .. }, .. }) => {
+                Err(RpcError::Refused { reason: ConnectionRefusal::WrongCluster { server, .. }, .. }) => {
                     return Ok(RecoveryResponse::Running { cluster: Some(server) });
                 }
                 Err(error) => failure = error.to_string(),

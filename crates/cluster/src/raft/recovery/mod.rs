@@ -26,7 +26,7 @@ use super::types::{Member, Membership, StoredMembership, to_log_id, to_position,
 use super::view::View;
 use crate::error::{Error, Result};
 use crate::state::{Entry, State};
-use crate::storage::wal::{Done, Position, Vote};
+use crate::storage::wal::{LogPosition, WalVote, WalWriteCallback};
 use crate::storage::{CheckpointStore, Wal};
 use crate::world::World;
 use crate::{codec, rpc};
@@ -53,7 +53,7 @@ impl Survivor {
         let mut view = View::clone(&checkpointer.stored());
         super::check_contiguous(wal, &view)?;
         for entry in wal.read(view.applied_index().map_or(0, |index| index + 1), u64::MAX).await? {
-            let Position { term, index } = entry.at;
+            let LogPosition { term, index } = entry.at;
             let unreadable = |reason: String| Error::Operator(format!("raft entry {index} cannot be read: {reason}"));
             let entry = to_raft_entry(entry).map_err(|error| unreadable(error.to_string()))?;
             if Some(entry.log_id) < view.applied {
@@ -79,7 +79,7 @@ impl Survivor {
     }
 
     /// The last entry.
-    pub fn last(&self) -> Position {
+    pub fn last(&self) -> LogPosition {
         self.view.applied.as_ref().map(to_position).unwrap_or_default()
     }
 
@@ -101,8 +101,8 @@ impl Survivor {
         self.view.state.recover_at(world.clock.wall().0)?;
         let last = self.last();
         let term = last.term.max(self.wal.vote().map_or(0, |vote| vote.term)) + 1;
-        let position = Position { term, index: last.index + 1 };
-        let vote = Vote { term, candidate: own.0.as_u128(), committed: false };
+        let position = LogPosition { term, index: last.index + 1 };
+        let vote = WalVote { term, candidate: own.0.as_u128(), committed: false };
         let members = Membership::new(vec![BTreeSet::from([own.0])], BTreeMap::from([own]));
         let members = members.map_err(|error| Error::Bug(error.to_string()))?;
         self.view.applied = Some(to_log_id(position));
@@ -141,7 +141,7 @@ pub async fn enter_cluster(world: &World, dir: &Path, id: Uuid) -> Result<()> {
 }
 
 /// Waits until a change of the log is on disk.
-async fn durable(change: impl FnOnce(Done)) -> Result<()> {
+async fn durable(change: impl FnOnce(WalWriteCallback)) -> Result<()> {
     let (send, done) = oneshot::channel();
     change(Box::new(move |result| drop(send.send(result))));
     done.await.unwrap_or_else(|_| Err(Error::Bug("the log dropped an operation".into())))

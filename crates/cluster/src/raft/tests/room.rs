@@ -22,7 +22,7 @@ impl CheckpointStore for Limited {
     async fn load(&self, sink: Box<dyn FnMut(CheckpointRow) + Send>) -> Result<Option<Vec<u8>>> {
         self.store.load(sink).await
     }
-    async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
+    async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()> {
         let _ = self.held.subscribe().wait_for(|held| !held).await;
         let mut bytes = 0;
         changes.each(&mut |row| bytes += row.row.map_or(0, |row| row.len() as u64));
@@ -32,7 +32,7 @@ impl CheckpointStore for Limited {
         *self.meta.lock().unwrap() = Some(meta.clone());
         self.store.write(meta, changes).await
     }
-    async fn install(&self, _meta: Vec<u8>, _rows: Box<dyn Rows>) -> Result<()> {
+    async fn install(&self, _meta: Vec<u8>, _rows: Box<dyn CheckpointRowSource>) -> Result<()> {
         Err(Error::Operator("no space".into()))
     }
     async fn disk_bytes(&self) -> Option<u64> {

@@ -28,7 +28,7 @@ struct Server {
     id: Uuid,
     member: Member,
     disk: Arc<stuck::StickingDisk>,
-    _rpc: rpc::Server,
+    _rpc: rpc::RpcServer,
 }
 
 async fn start(world: &World, number: u128, join: Option<&Server>) -> Server {
@@ -220,9 +220,9 @@ fn a_member_is_known_by_its_id_and_where_it_comes_from() {
         let service = Service::default();
         service.open(one.raft.clone());
         let is_member = |node, ip: [u8; 4]| {
-            rpc::Service::is_member(
+            rpc::RpcService::is_member(
                 &service,
-                &rpc::Peer { node, cluster: one.raft.cluster(), address: (ip, 9).into(), server: true },
+                &rpc::RpcPeer { node, cluster: one.raft.cluster(), address: (ip, 9).into(), server: true },
             )
         };
         assert!(is_member(two.id, [127, 0, 0, 1]));
@@ -234,14 +234,14 @@ fn a_member_is_known_by_its_id_and_where_it_comes_from() {
 const STRANGER: Uuid = Uuid::from_u128(666);
 
 /// A stranger who reaches a server's port, and has read the cluster's id there.
-async fn stranger(world: &World, to: &Server) -> rpc::Client {
-    let identity = rpc::Identity::new(STRANGER);
+async fn stranger(world: &World, to: &Server) -> rpc::RpcClient {
+    let identity = rpc::RpcIdentity::new(STRANGER);
     identity.cluster.set(to.raft.cluster().unwrap()).unwrap();
-    rpc::Client::new(world, &identity, to.member.address.parse().unwrap(), None)
+    rpc::RpcClient::new(world, &identity, to.member.address.parse().unwrap(), None)
 }
 
 /// Sends every kind of message that contains a term.
-async fn lie(client: &rpc::Client, term: u64) {
+async fn lie(client: &rpc::RpcClient, term: u64) {
     let (candidate, leader) = (Vote::new(term, STRANGER), Vote::new_committed(term, STRANGER));
     let vote_request = VoteRequest {
         leadership_transfer_from: Some(leader),

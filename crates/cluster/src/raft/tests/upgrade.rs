@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 
 use super::*;
-use crate::rpc::{self, CallType, Peer, Receiver, Sender};
+use crate::rpc::{self, CallType, RpcPeer, StreamReceiver, StreamSender};
 use crate::state::refusal::Refusal;
 use crate::state::{ClusterChange, Guard, STATE_FORMAT};
 
@@ -18,15 +18,15 @@ struct Versioned {
 }
 
 #[async_trait]
-impl rpc::Service for Versioned {
-    async fn call(&self, peer: Peer, kind: u8, body: Bytes) -> Result<Bytes> {
+impl rpc::RpcService for Versioned {
+    async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         if kind == CallType::ClusterVersion.number() && self.old.load(Ordering::Relaxed) {
             return Err(rpc::unknown_call(kind));
         }
         self.service.call(peer, kind, body).await
     }
 
-    async fn stream(&self, peer: Peer, kind: u8, incoming: Receiver, outgoing: Sender) {
+    async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
         self.service.stream(peer, kind, incoming, outgoing).await;
     }
 }
@@ -35,7 +35,7 @@ struct Node {
     raft: Raft,
     /// Whether it says that it is outdated.
     is_old: Arc<AtomicBool>,
-    port: rpc::Server,
+    port: rpc::RpcServer,
 }
 
 fn new_machine(world: &World) -> World {

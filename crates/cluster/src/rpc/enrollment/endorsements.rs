@@ -11,14 +11,14 @@ use crate::tls::enrollment::host::{HostKey, Proof, is_signed_by};
 
 /// How a server has come into the roll: each endorsement is signed by the key before it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Endorsements {
+pub struct EndorsementChain {
     /// The key that has signed the first link.
     pub(super) root: PublicKey,
-    links: Vec<Endorsement>,
+    links: Vec<KeyEndorsement>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-struct Endorsement {
+struct KeyEndorsement {
     id: Uuid,
     key: PublicKey,
     /// The first version of the roll with this server.
@@ -26,19 +26,19 @@ struct Endorsement {
     signature: Vec<u8>,
 }
 
-impl Endorsement {
+impl KeyEndorsement {
     fn message(&self) -> Vec<u8> {
         [b"quorate server\0", &self.id.as_bytes()[..], &self.since.to_be_bytes(), &self.key].concat()
     }
 }
 
-impl Endorsements {
+impl EndorsementChain {
     /// The endorsements of another server. `signer` is the key that these ones end with, or else it begins a new chain.
-    pub fn extended(&self, signer: &HostKey, id: Uuid, key: PublicKey, since: u64) -> Endorsements {
+    pub fn extended(&self, signer: &HostKey, id: Uuid, key: PublicKey, since: u64) -> EndorsementChain {
         let root = signer.public();
-        let mut chain = if self.are_for(&root) { self.clone() } else { Endorsements { root, links: Vec::new() } };
-        let link = Endorsement { id, key, since, signature: Vec::new() };
-        chain.links.push(Endorsement { signature: signer.sign(&link.message()), ..link });
+        let mut chain = if self.are_for(&root) { self.clone() } else { EndorsementChain { root, links: Vec::new() } };
+        let link = KeyEndorsement { id, key, since, signature: Vec::new() };
+        chain.links.push(KeyEndorsement { signature: signer.sign(&link.message()), ..link });
         if chain.links.len() > limits::ENDORSEMENTS {
             chain.root = chain.links.remove(0).key;
         }
@@ -59,14 +59,14 @@ impl Endorsements {
     }
 
     /// Bytes that are invalid endorse nobody.
-    pub fn decode(bytes: &[u8]) -> Endorsements {
-        let chain = postcard::take_from_bytes::<Endorsements>(bytes).ok().map(|(chain, _)| chain);
+    pub fn decode(bytes: &[u8]) -> EndorsementChain {
+        let chain = postcard::take_from_bytes::<EndorsementChain>(bytes).ok().map(|(chain, _)| chain);
         chain.filter(|chain| chain.links.len() <= limits::ENDORSEMENTS).unwrap_or_default()
     }
 
     /// The node id of the server with this key, if the signatures lead to it from an endorsement that `is_trusted` with its
     /// signer.
-    fn verify(&self, key: &[u8], is_trusted: impl Fn(&PublicKey, &Endorsement) -> bool) -> Option<Uuid> {
+    fn verify(&self, key: &[u8], is_trusted: impl Fn(&PublicKey, &KeyEndorsement) -> bool) -> Option<Uuid> {
         // Anybody can copy a chain, so it counts only for the key that the peer has proven.
         if !self.are_for(key) {
             return None;
@@ -92,12 +92,12 @@ pub fn server_in(roll: &Roll, proof: &Proof) -> Option<Uuid> {
     }
     // Or it has joined since, and a server of this roll has endorsed it. A roll that is as new as the endorsement would list
     // the server itself, so an endorsement readmits no revoked server.
-    let chain = Endorsements::decode(proof.attachment.as_ref()?);
+    let chain = EndorsementChain::decode(proof.attachment.as_ref()?);
     chain.verify(&proof.key, |signer, link| link.since > roll.version && roll.servers.values().any(|key| key == signer))
 }
 
 /// Whether a server belongs to a cluster that was rebuilt from a backup with the rebuild key of this roll.
 pub fn is_rebuilt_from(roll: &Roll, proof: &Proof) -> bool {
     let (Some(rebuild_key), Some(attachment)) = (&roll.rebuild_key, &proof.attachment) else { return false };
-    Endorsements::decode(attachment).verify(&proof.key, |signer, _| signer == rebuild_key).is_some()
+    EndorsementChain::decode(attachment).verify(&proof.key, |signer, _| signer == rebuild_key).is_some()
 }

@@ -11,10 +11,10 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio_rustls::TlsConnector;
 
 use super::endorsements::{is_rebuilt_from, server_in};
-use super::hosts::Hosts;
+use super::hosts::HostTrustStore;
 use crate::limits;
 use crate::rpc::guard::{ENROLLMENT, Unjudged};
-use crate::rpc::{Guard, Service};
+use crate::rpc::{Guard, RpcService};
 use crate::tls::cluster_ca::Fingerprint;
 use crate::tls::enrollment::host;
 use crate::tls::enrollment::host::{HostCertificate, Proof};
@@ -24,7 +24,7 @@ use crate::world::{BoxStream, World};
 /// Accepts a server by what it has proven, or says why not.
 pub type ServerCheck<'a> = dyn Fn(&Proof) -> Result<(), String> + Sync + 'a;
 
-/// Sends the request to the port for servers, and returns the response of [`Service::enroll`].
+/// Sends the request to the port for servers, and returns the response of [`RpcService::enroll`].
 ///
 /// # Errors
 /// Why there is none.
@@ -71,7 +71,7 @@ pub async fn invite_host(
 }
 
 /// A client agent takes an invitation only from a server of its roll, or from one that was rebuilt from a backup of it.
-fn take_invitation(hosts: &Hosts, proof: &Proof, invitation: &[u8]) {
+fn take_invitation(hosts: &HostTrustStore, proof: &Proof, invitation: &[u8]) {
     let Some(roll) = hosts.roll() else { return };
     if (server_in(&roll, proof).is_some() || is_rebuilt_from(&roll, proof))
         && let Ok(servers) = postcard::from_bytes(invitation)
@@ -95,7 +95,7 @@ async fn exchange(
 
 /// The caller limits the time.
 pub(in crate::rpc) async fn serve(
-    service: &dyn Service,
+    service: &dyn RpcService,
     source: SocketAddr,
     unjudged: Unjudged,
     mut stream: BoxStream,

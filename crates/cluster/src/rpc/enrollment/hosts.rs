@@ -1,6 +1,6 @@
 //! What one node knows of the hosts of its cluster, shared between its guards, its gossip and its enrollment.
 //!
-//! Start with [`Hosts`].
+//! Start with [`HostTrustStore`].
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, OnceLock, Weak};
@@ -10,7 +10,7 @@ use tokio::sync::watch;
 use uuid::Uuid;
 
 use super::endorsements::server_in;
-use super::trust::{Exclusion, KnownHosts, Port, Role};
+use super::trust::{Exclusion, KnownHosts, PeerPool, Role};
 use crate::limits;
 use crate::state::State;
 use crate::state::enrollment::roll::{HostKeys, PublicKey, Roll};
@@ -19,13 +19,13 @@ use crate::tls::enrollment::host::Proof;
 
 /// Serves the enrollments of hosts that have proven their keys.
 #[async_trait]
-pub trait Registrar: Send + Sync {
+pub trait EnrollmentHandler: Send + Sync {
     async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8>;
 }
 
 /// Serves the servers of other datacenters, on the connections for enrollments.
 #[async_trait]
-pub trait Federation: Send + Sync {
+pub trait FederationHandler: Send + Sync {
     /// `None` for another kind of request. Nobody has judged the proof yet.
     async fn handle(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>>;
 }
@@ -39,7 +39,7 @@ pub struct Notice {
 
 /// Where this host has last heard that the servers of a fork are. They have proven nothing yet.
 #[derive(Debug, Clone, Default)]
-pub struct Invitation {
+pub struct ForkInvitation {
     pub servers: Vec<SocketAddr>,
     /// Whether it has heard that at an address which an operator has named, in `retry_join` or with `quorate join`.
     pub is_named: bool,
@@ -47,34 +47,34 @@ pub struct Invitation {
 
 /// Clones share what they know.
 #[derive(Clone, Default)]
-pub struct Hosts(Arc<Shared>, Port);
+pub struct HostTrustStore(Arc<HostTrustStoreInner>, PeerPool);
 
 #[derive(Default)]
-pub(crate) struct Shared {
+pub(crate) struct HostTrustStoreInner {
     /// Wakes its receivers only if a roll changes, so a new client agent costs the other connections nothing.
     known: watch::Sender<KnownHosts>,
     pub(crate) notice: watch::Sender<Option<Notice>>,
     /// The version of the roll with which this host has last enrolled.
     pub(crate) enrolled: watch::Sender<u64>,
-    pub(crate) registrar: OnceLock<Weak<dyn Registrar>>,
-    pub(crate) federation: OnceLock<Weak<dyn Federation>>,
+    pub(crate) registrar: OnceLock<Weak<dyn EnrollmentHandler>>,
+    pub(crate) federation: OnceLock<Weak<dyn FederationHandler>>,
 }
 
-impl Hosts {
+impl HostTrustStore {
     /// Those of a server, which admits no client agent until it has its state.
-    pub fn of_server() -> Hosts {
-        let hosts = Hosts::default();
+    pub fn of_server() -> HostTrustStore {
+        let hosts = HostTrustStore::default();
         hosts.change(|known| known.keys = Some(HostKeys::default()));
         hosts
     }
 
     /// The same knowledge, for the guard of the WAN port.
-    pub fn for_wan(&self) -> Hosts {
-        Hosts(self.0.clone(), Port::Wan)
+    pub fn for_wan(&self) -> HostTrustStore {
+        HostTrustStore(self.0.clone(), PeerPool::Wan)
     }
 
     pub(in crate::rpc) fn is_for_wan(&self) -> bool {
-        self.1 == Port::Wan
+        self.1 == PeerPool::Wan
     }
 
     pub fn roll(&self) -> Option<Arc<Roll>> {
@@ -98,10 +98,10 @@ impl Hosts {
     }
 
     pub fn set_cluster(&self, cluster: Option<Uuid>) {
-        self.change(|known| (known.cluster, known.invitation) = (cluster, Invitation::default()));
+        self.change(|known| (known.cluster, known.invitation) = (cluster, ForkInvitation::default()));
     }
 
-    pub fn invitation(&self) -> Invitation {
+    pub fn invitation(&self) -> ForkInvitation {
         self.0.known.borrow().invitation.clone()
     }
 
@@ -109,7 +109,7 @@ impl Hosts {
         servers.truncate(limits::SEARCHED_SERVERS);
         self.change(|known| {
             let is_named = is_named || (known.invitation.is_named && known.invitation.servers == servers);
-            known.invitation = Invitation { servers, is_named };
+            known.invitation = ForkInvitation { servers, is_named };
         });
     }
 
@@ -158,12 +158,12 @@ impl Hosts {
     }
 
     /// Lets the port for servers serve enrollments, for as long as the registrar exists.
-    pub fn set_registrar(&self, registrar: Weak<dyn Registrar>) {
+    pub fn set_registrar(&self, registrar: Weak<dyn EnrollmentHandler>) {
         let _ = self.0.registrar.set(registrar);
     }
 
     /// The same for the requests of other datacenters.
-    pub fn set_federation(&self, federation: Weak<dyn Federation>) {
+    pub fn set_federation(&self, federation: Weak<dyn FederationHandler>) {
         let _ = self.0.federation.set(federation);
     }
 
@@ -177,7 +177,7 @@ impl Hosts {
         self.0.enrolled.send_replace(version);
     }
 
-    pub(crate) fn shared(&self) -> &Shared {
+    pub(crate) fn shared(&self) -> &HostTrustStoreInner {
         &self.0
     }
 

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 use super::endorsements::server_in;
-use super::hosts::Invitation;
+use super::hosts::ForkInvitation;
 use crate::state::enrollment::datacenters::Datacenters;
 use crate::state::enrollment::roll::{HostKeys, RevokedHost, Roll};
 use crate::tls::enrollment::host::Proof;
 
 /// The pool of nodes to which a connection belongs.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum Port {
+pub(super) enum PeerPool {
     #[default]
     Lan,
     Wan,
@@ -29,7 +29,7 @@ pub(super) struct KnownHosts {
     pub issued: Option<Arc<Roll>>,
     /// The cluster that has issued it.
     pub cluster: Option<Uuid>,
-    pub invitation: Invitation,
+    pub invitation: ForkInvitation,
     /// The roll in the state of this server.
     pub applied: Option<Arc<Roll>>,
     /// The roll of the original, if that state is of a fork.
@@ -68,9 +68,9 @@ impl KnownHosts {
     }
 
     /// The role of a peer that claims this node id, and has shown this proof in its TLS handshake.
-    pub fn judge_at(&self, port: Port, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
+    pub fn judge_at(&self, port: PeerPool, id: Uuid, proof: &Proof) -> Result<Role, Exclusion> {
         let at_home = self.judge_in_datacenter(id, proof);
-        if port == Port::Lan {
+        if port == PeerPool::Lan {
             return at_home;
         }
         // The WAN port admits only servers: those of this datacenter, and those in the rolls of the others.
@@ -119,16 +119,16 @@ fn if_certified(proof: &Proof, role: Role) -> Result<Role, Exclusion> {
 mod tests {
     use super::*;
     use crate::limits;
-    use crate::rpc::enrollment::endorsements::Endorsements;
-    use crate::rpc::enrollment::hosts::Hosts;
+    use crate::rpc::enrollment::endorsements::EndorsementChain;
+    use crate::rpc::enrollment::hosts::HostTrustStore;
     use crate::state::enrollment::roll::Revoked;
     use crate::tls::enrollment::host::HostKey;
 
-    struct Server(Uuid, HostKey, Endorsements);
+    struct Server(Uuid, HostKey, EndorsementChain);
 
     impl Server {
         fn first(number: u8) -> Server {
-            Server(Uuid::from_u128(number.into()), HostKey::derive(&[number]), Endorsements::default())
+            Server(Uuid::from_u128(number.into()), HostKey::derive(&[number]), EndorsementChain::default())
         }
 
         fn enroll(&self, number: u8, since: u64) -> Server {
@@ -143,8 +143,8 @@ mod tests {
         }
     }
 
-    fn knowing(version: u64, servers: &[&Server], revoked: &[&Server]) -> Hosts {
-        let hosts = Hosts::of_server();
+    fn knowing(version: u64, servers: &[&Server], revoked: &[&Server]) -> HostTrustStore {
+        let hosts = HostTrustStore::of_server();
         hosts.set_issued(Arc::new(Roll {
             version,
             servers: servers.iter().map(|server| (server.0, server.1.public())).collect(),

@@ -3,26 +3,29 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::rpc::guard::{InPlace, Rules};
+use crate::rpc::guard::{InPlace, PeerSecurityRules};
 use crate::tls::Credential;
 
-fn rules(keys: &[&str]) -> Rules {
-    Rules { keys: keys.iter().map(|key| Credential::of_secret(key.as_bytes())).collect(), ..Rules::default() }
+fn rules(keys: &[&str]) -> PeerSecurityRules {
+    PeerSecurityRules {
+        keys: keys.iter().map(|key| Credential::of_secret(key.as_bytes())).collect(),
+        ..PeerSecurityRules::default()
+    }
 }
 
 /// A node with these keys, the one in use first.
-fn with(world: &World, node: u128, keys: &[&str]) -> Identity {
+fn with(world: &World, node: u128, keys: &[&str]) -> RpcIdentity {
     let identity = me(node);
     set(world, &identity, rules(keys));
     identity
 }
 
-fn set(world: &World, identity: &Identity, rules: Rules) {
+fn set(world: &World, identity: &RpcIdentity, rules: PeerSecurityRules) {
     identity.guard.change(world, |current| *current = rules).unwrap();
 }
 
-async fn ask(world: &World, from: &Identity, server: &Server) -> Result<Bytes, RpcError> {
-    echo(&Client::new(world, from, server.addr, None)).await
+async fn ask(world: &World, from: &RpcIdentity, server: &RpcServer) -> Result<Bytes, RpcError> {
+    echo(&RpcClient::new(world, from, server.addr, None)).await
 }
 
 #[test]
@@ -33,7 +36,7 @@ fn only_nodes_with_the_same_key_hear_each_other() {
         for (stranger, reason) in [(me(2), "set encrypt"), (with(&world, 2, &["b"]), "another gossip key")] {
             let refused = ask(&world, &stranger, &server).await.unwrap_err();
             assert!(refused.nothing_was_done() && refused.to_string().contains(reason), "{refused}");
-            assert!(Client::new(&world, &stranger, server.addr, None).stream(BACK).await.is_err());
+            assert!(RpcClient::new(&world, &stranger, server.addr, None).stream(BACK).await.is_err());
         }
         let (_, open) = start(&world, &me(3)).await;
         let refused = ask(&world, &with(&world, 2, &["a"]), &open).await.unwrap_err();
@@ -49,7 +52,7 @@ fn who_speaks_openly_learns_what_it_lacks_and_not_who_is_there() {
         node.cluster.set(Uuid::from_u128(0xfedc_ba98_7654_3210)).unwrap();
         let (_, server) = start(&world, &node).await;
         let mut stream = world.net.connect(server.addr).await.unwrap();
-        stream.write_all(&Hello::new(&me(2), None, Lane::Calls).encode()).await.unwrap();
+        stream.write_all(&Hello::new(&me(2), None, ConnectionPurpose::Calls).encode()).await.unwrap();
         let mut said = Vec::new();
         let _ = stream.read_to_end(&mut said).await;
         assert_eq!(said.len(), REPLY);
@@ -80,8 +83,8 @@ fn a_server_that_is_late_with_an_enrollment_does_not_blame_the_host() {
 #[test]
 fn a_running_cluster_gets_its_first_key_node_by_node() {
     run(|world| async move {
-        let step = |accepts_plain, connects_plain| Rules { accepts_plain, connects_plain, ..rules(&["a"]) };
-        let steps = [Rules::default(), step(true, true), step(true, false), step(false, false)];
+        let step = |accepts_plain, connects_plain| PeerSecurityRules { accepts_plain, connects_plain, ..rules(&["a"]) };
+        let steps = [PeerSecurityRules::default(), step(true, true), step(true, false), step(false, false)];
         for (one, other) in steps.iter().zip(&steps[1..]) {
             for (from, to) in [(one, other), (other, one)] {
                 let (caller, called) = (me(2), me(1));
@@ -114,7 +117,7 @@ fn a_new_key_is_used_at_once_and_an_old_connection_ends_only_when_nothing_is_ask
         let (one, two) = (with(&world, 1, &["old"]), with(&world, 2, &["old"]));
         let (service, server) = start(&world, &one).await;
         let (world, connects) = counting(&world);
-        let client = Client::new(&world, &two, server.addr, None);
+        let client = RpcClient::new(&world, &two, server.addr, None);
         let slow = client.call(GATE, Bytes::from_static(b"slow"), LONG);
         let change = async {
             until(&world, || service.running.load(SeqCst) == 1).await;
@@ -189,12 +192,12 @@ impl Network for Tapped {
 struct Counter(AtomicUsize);
 
 #[async_trait]
-impl Service for Counter {
-    async fn call(&self, _: Peer, _: u8, body: Bytes) -> Result<Bytes> {
+impl RpcService for Counter {
+    async fn call(&self, _: RpcPeer, _: u8, body: Bytes) -> Result<Bytes> {
         self.0.fetch_add(1, SeqCst);
         Ok(body)
     }
-    async fn stream(&self, _: Peer, _: u8, _: Receiver, _: Sender) {}
+    async fn stream(&self, _: RpcPeer, _: u8, _: StreamReceiver, _: StreamSender) {}
 }
 
 #[test]
@@ -208,7 +211,7 @@ fn what_was_recorded_says_nothing_a_second_time() {
             let service = Arc::new(Counter(AtomicUsize::new(0)));
             let server = serve(&world, ANY, &one, service.clone()).await.unwrap();
             let said = Bytes::from_static(b"a secret that is easily found");
-            let client = Client::new(&tapped, &two, server.addr, None);
+            let client = RpcClient::new(&tapped, &two, server.addr, None);
             assert_eq!(client.call(ECHO, said.clone(), LONG).await.unwrap(), said);
 
             let recorded = written.lock().unwrap().clone();
@@ -232,7 +235,7 @@ fn a_peer_that_closes_a_new_connection_is_not_said_to_lack_the_key() {
         let closed = || Box::new(tokio::io::duplex(64).0);
         let connecting = guard.connect(&world, closed()).await.err().unwrap().to_string();
         assert!(connecting.contains("while it stops") && !connecting.contains("does not encrypt"), "{connecting}");
-        assert_eq!(guard.accept(&world, closed()).await.err(), Some(crate::rpc::error::Lost::Closed));
+        assert_eq!(guard.accept(&world, closed()).await.err(), Some(crate::rpc::error::DisconnectReason::Closed));
     });
 }
 
@@ -242,10 +245,10 @@ fn unencrypted_connections_end_when_the_rules_demand_encryption() {
         let (world, (one, two)) = (faster(&world, 20), (me(1), me(2)));
         let (service, server) = start(&world, &one).await;
         let (counted, connects) = counting(&world);
-        let client = Client::new(&counted, &two, server.addr, None);
+        let client = RpcClient::new(&counted, &two, server.addr, None);
         assert_eq!(echo(&client).await.unwrap(), "hello");
         let stranger = me(3);
-        let (sender, mut receiver) = Client::new(&world, &stranger, server.addr, None).stream(BACK).await.unwrap();
+        let (sender, mut receiver) = RpcClient::new(&world, &stranger, server.addr, None).stream(BACK).await.unwrap();
         sender.send(Bytes::from_static(b"first")).await.unwrap();
         receiver.receive().await.unwrap();
 

@@ -46,8 +46,8 @@ use fjall::config::{BlockSizePolicy, FilterPolicy};
 use fjall::{AbstractTree, Database, Keyspace, KeyspaceCreateOptions, SeqNo, Slice};
 use serde::{Deserialize, Serialize};
 
-use super::verify::{self, Depth};
-use super::{CheckpointRow, CheckpointStore, Rows};
+use super::verify::{self, VerificationDepth};
+use super::{CheckpointRow, CheckpointRowSource, CheckpointStore};
 use crate::codec::{self, CodecError, stored};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -67,18 +67,18 @@ const ROW: u8 = 1;
 
 /// The meta bytes of the caller.
 #[derive(Serialize, Deserialize)]
-struct Meta {
+struct StoredCheckpointMeta {
     bytes: Vec<u8>,
 }
 
-stored!(Meta, "checkpoint meta row", version 1);
+stored!(StoredCheckpointMeta, "checkpoint meta row", version 1);
 
 /// A checkpoint in its own directory. Only one process at a time can use it. Dropping it closes the database.
 pub struct FjallCheckpoint {
     world: World,
     dir: Arc<PathBuf>,
     /// Empty after a failure, and while a call uses the database.
-    slot: Arc<Mutex<Option<Generations>>>,
+    slot: Arc<Mutex<Option<CheckpointGenerations>>>,
     failures: AtomicU64,
 }
 
@@ -90,8 +90,8 @@ impl FjallCheckpoint {
     /// checkpoint stays as it is.
     pub async fn open(world: &World, dir: &Path) -> Result<Self> {
         let path = dir.to_path_buf();
-        let open = world.blocking(move || Generations::open(&path, Depth::Blocks)).await;
-        let open = open.unwrap_or(Err(Failure::Lost)).map_err(|failure| failure.explain("open", dir))?;
+        let open = world.blocking(move || CheckpointGenerations::open(&path, VerificationDepth::Blocks)).await;
+        let open = open.unwrap_or(Err(CheckpointFailure::Lost)).map_err(|failure| failure.explain("open", dir))?;
         let (dir, slot) = (Arc::new(dir.to_path_buf()), Arc::new(Mutex::new(Some(open))));
         Ok(Self { world: world.clone(), dir, slot, failures: AtomicU64::new(0) })
     }
@@ -100,7 +100,7 @@ impl FjallCheckpoint {
     async fn with_open<T: Send + 'static>(
         &self,
         doing: &'static str,
-        work: impl FnOnce(&mut Generations) -> Result<T, Failure> + Send + 'static,
+        work: impl FnOnce(&mut CheckpointGenerations) -> Result<T, CheckpointFailure> + Send + 'static,
     ) -> Result<T> {
         let (slot, dir) = (self.slot.clone(), self.dir.clone());
         let done = self.world.blocking(move || {
@@ -108,7 +108,7 @@ impl FjallCheckpoint {
             let mut slot = slot.locked();
             let mut open = match slot.take() {
                 Some(open) => open,
-                None => Generations::open(&dir, Depth::Manifests)?,
+                None => CheckpointGenerations::open(&dir, VerificationDepth::Manifests)?,
             };
             let output = work(&mut open);
             *slot = if output.is_ok() {
@@ -116,11 +116,11 @@ impl FjallCheckpoint {
             } else {
                 drop(open);
                 // If this fails too, the next call tries again and reports it.
-                Generations::open(&dir, Depth::Manifests).ok()
+                CheckpointGenerations::open(&dir, VerificationDepth::Manifests).ok()
             };
             output
         });
-        done.await.unwrap_or(Err(Failure::Lost)).map_err(|failure| {
+        done.await.unwrap_or(Err(CheckpointFailure::Lost)).map_err(|failure| {
             self.failures.fetch_add(1, Ordering::Relaxed);
             failure.explain(doing, &self.dir)
         })
@@ -128,8 +128,9 @@ impl FjallCheckpoint {
 
     /// Merges the runs if that is due. Fails only if there must not be another run.
     async fn limit_runs(&self) -> Result<()> {
-        let unmerged =
-            |open: &mut Generations| Ok((open.current.as_ref().map_or(0, Generation::runs), open.largest_rows));
+        let unmerged = |open: &mut CheckpointGenerations| {
+            Ok((open.current.as_ref().map_or(0, CheckpointGeneration::runs), open.largest_rows))
+        };
         let (runs, largest_rows) = self.with_open("write", unmerged).await?;
         let is_required = runs >= limits::CHECKPOINT_MAX_RUNS;
         let is_due = runs >= limits::CHECKPOINT_MERGE_RUNS && runs.is_multiple_of(limits::CHECKPOINT_MERGE_RETRY_RUNS);
@@ -139,7 +140,7 @@ impl FjallCheckpoint {
         // The log goes on growing meanwhile.
         let needed = self.disk_bytes().await.unwrap_or(0) + 2 * limits::MAX_LOG_BYTES;
         let tight = self.free_bytes().await.filter(|free| *free < needed);
-        let merge = move |open: &mut Generations| match tight {
+        let merge = move |open: &mut CheckpointGenerations| match tight {
             Some(free) => open.compact(free),
             None => open.merge(),
         };
@@ -164,7 +165,7 @@ impl CheckpointStore for FjallCheckpoint {
         self.with_open("load", move |open| open.load(&mut sink)).await
     }
 
-    async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()> {
+    async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()> {
         self.limit_runs().await?;
         self.with_open("write", move |open| match &open.current {
             Some(current) => current.ingest(meta, changes.as_ref()).map(|largest| open.largest_rows += largest),
@@ -173,7 +174,7 @@ impl CheckpointStore for FjallCheckpoint {
         .await
     }
 
-    async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()> {
+    async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()> {
         self.with_open("install", move |open| open.install(meta, rows.as_ref())).await
     }
 
@@ -183,7 +184,9 @@ impl CheckpointStore for FjallCheckpoint {
     }
 
     async fn space(&self) -> Option<(u64, u64)> {
-        let needed = |open: &mut Generations| Ok(open.current.as_ref().map_or(0, Generation::compaction_bytes));
+        let needed = |open: &mut CheckpointGenerations| {
+            Ok(open.current.as_ref().map_or(0, CheckpointGeneration::compaction_bytes))
+        };
         let needed = self.with_open("read", needed).await.ok()?;
         Some((self.free_bytes().await?, needed))
     }
@@ -195,12 +198,12 @@ impl CheckpointStore for FjallCheckpoint {
 
     async fn meta(&self) -> Option<Vec<u8>> {
         // Opening syncs what a failed call has made visible.
-        let read = |open: &mut Generations| match &open.current {
+        let read = |open: &mut CheckpointGenerations| match &open.current {
             Some(current) => Ok(current.rows.get(META)?),
             None => Ok(None),
         };
         let encoded = self.with_open("read", read).await.ok()??;
-        codec::decode::<Meta>(&encoded).ok().map(|meta| meta.bytes)
+        codec::decode::<StoredCheckpointMeta>(&encoded).ok().map(|meta| meta.bytes)
     }
 
     fn failures(&self) -> u64 {
@@ -231,9 +234,9 @@ fn size_of_dir(dir: &Path) -> u64 {
 }
 
 /// The open directory. All methods from here on block.
-struct Generations {
+struct CheckpointGenerations {
     dir: PathBuf,
-    current: Option<Generation>,
+    current: Option<CheckpointGeneration>,
     /// The sum of the largest rows of the runs that were added since the last merge, and since this was opened.
     largest_rows: u64,
 }
@@ -246,14 +249,14 @@ struct TableInfo {
     has_tombstones: bool,
 }
 
-struct Generation {
+struct CheckpointGeneration {
     number: u64,
     db: Database,
     rows: Keyspace,
 }
 
-impl Generations {
-    fn open(dir: &Path, depth: Depth) -> Result<Self, Failure> {
+impl CheckpointGenerations {
+    fn open(dir: &Path, depth: VerificationDepth) -> Result<Self, CheckpointFailure> {
         std::fs::create_dir_all(dir)?;
         // Otherwise a power loss can take the whole directory, after the log before its checkpoint was deleted.
         sync_dir(&dir.join(".."))?;
@@ -268,30 +271,30 @@ impl Generations {
         }
         let number = complete.iter().copied().max();
         // Opening locks the database. So nothing is removed that another process uses.
-        let current = number.map(|number| Generation::open(dir, number, depth)).transpose()?;
+        let current = number.map(|number| CheckpointGeneration::open(dir, number, depth)).transpose()?;
         let old = complete.into_iter().filter(|other| Some(*other) != number);
         // The last rename may not be on disk yet, and the old generation is removed next.
         sync_dir(dir)?;
         for name in old.map(|number| number.to_string()).chain(leftovers) {
             std::fs::remove_dir_all(dir.join(name))?;
         }
-        Ok(Generations { dir: dir.to_path_buf(), current, largest_rows: 0 })
+        Ok(CheckpointGenerations { dir: dir.to_path_buf(), current, largest_rows: 0 })
     }
 
-    fn merge(&mut self) -> Result<(), Failure> {
+    fn merge(&mut self) -> Result<(), CheckpointFailure> {
         let Some(current) = self.current.take() else { return Ok(()) };
         current.merge()?;
         // fjall ignores it if it cannot delete a merged table. When it opens the database, that is an error.
         let number = current.number;
         drop(current);
-        self.current = Some(Generation::open(&self.dir, number, Depth::Manifests)?);
+        self.current = Some(CheckpointGeneration::open(&self.dir, number, VerificationDepth::Manifests)?);
         self.largest_rows = 0;
         Ok(())
     }
 
     /// If it does not fit, it stops before it has taken the last free space from the checkpoints of deletions.
-    fn compact(&mut self, free: u64) -> Result<(), Failure> {
-        let piece_bytes = self.current.as_ref().map_or(0, Generation::piece_bytes);
+    fn compact(&mut self, free: u64) -> Result<(), CheckpointFailure> {
+        let piece_bytes = self.current.as_ref().map_or(0, CheckpointGeneration::piece_bytes);
         self.compact_in_pieces(piece_bytes, free.saturating_sub(limits::DELETION_RESERVE + piece_bytes), &mut || Ok(()))
     }
 
@@ -300,8 +303,8 @@ impl Generations {
         &mut self,
         piece_bytes: u64,
         room: u64,
-        step: &mut dyn FnMut() -> Result<(), Failure>,
-    ) -> Result<(), Failure> {
+        step: &mut dyn FnMut() -> Result<(), CheckpointFailure>,
+    ) -> Result<(), CheckpointFailure> {
         let Some(mut current) = self.current.take() else { return Ok(()) };
         let mut old = Vec::from_iter(current.tables().into_iter().flatten());
         let mut copied = None;
@@ -321,35 +324,35 @@ impl Generations {
                 drop(current);
                 verify::remove_tables(&self.dir.join(number.to_string()), &covered)?;
                 step()?;
-                current = Generation::open(&self.dir, number, Depth::Manifests)?;
+                current = CheckpointGeneration::open(&self.dir, number, VerificationDepth::Manifests)?;
             }
         }
         (self.current, self.largest_rows) = (Some(current), 0);
         Ok(())
     }
 
-    fn load(&self, sink: &mut dyn FnMut(CheckpointRow)) -> Result<Option<Vec<u8>>, Failure> {
+    fn load(&self, sink: &mut dyn FnMut(CheckpointRow)) -> Result<Option<Vec<u8>>, CheckpointFailure> {
         let Some(current) = &self.current else { return Ok(None) };
         let mut rows = current.rows.iter();
         let first = rows.next().map(fjall::Guard::into_inner).transpose()?;
-        let meta: Meta = match first {
+        let meta: StoredCheckpointMeta = match first {
             Some((key, bytes)) if &*key == META => codec::decode(&bytes)?,
-            _ => return Err(Failure::Damaged("its meta row is missing".into())),
+            _ => return Err(CheckpointFailure::Damaged("its meta row is missing".into())),
         };
         for row in rows {
             let (key, bytes) = row.into_inner()?;
             let [ROW, table, key @ ..] = &*key else {
-                return Err(Failure::Damaged(format!("it has a row under the unknown key {key:?}")));
+                return Err(CheckpointFailure::Damaged(format!("it has a row under the unknown key {key:?}")));
             };
             sink(CheckpointRow { table: *table, key: key.to_vec(), row: Some(bytes.to_vec()) });
         }
         Ok(Some(meta.bytes))
     }
 
-    fn install(&mut self, meta: Vec<u8>, rows: &dyn Rows) -> Result<(), Failure> {
+    fn install(&mut self, meta: Vec<u8>, rows: &dyn CheckpointRowSource) -> Result<(), CheckpointFailure> {
         let number = self.current.as_ref().map_or(1, |current| current.number + 1);
         let new = self.dir.join(format!("{number}{NEW}"));
-        let created = Generation::create(number, &new)?;
+        let created = CheckpointGeneration::create(number, &new)?;
         created.ingest(meta, rows)?;
         // Only moves the one run to the last level, where later merges need not rewrite all of it.
         created.merge()?;
@@ -358,7 +361,7 @@ impl Generations {
         std::fs::rename(&new, self.dir.join(number.to_string()))?;
         sync_dir(&self.dir)?;
         // From here on this generation is the checkpoint, also after a power loss.
-        let next = Generation::open(&self.dir, number, Depth::Manifests)?;
+        let next = CheckpointGeneration::open(&self.dir, number, VerificationDepth::Manifests)?;
         self.largest_rows = 0;
         if let Some(old) = self.current.replace(next) {
             let path = self.dir.join(old.number.to_string());
@@ -369,8 +372,8 @@ impl Generations {
     }
 }
 
-impl Generation {
-    fn open(dir: &Path, number: u64, depth: Depth) -> Result<Self, Failure> {
+impl CheckpointGeneration {
+    fn open(dir: &Path, number: u64, depth: VerificationDepth) -> Result<Self, CheckpointFailure> {
         let path = dir.join(number.to_string());
         verify::prepare(&path, depth)?;
         // A manifest can be visible but not on disk, after a kill or a failed sync. fjall deletes what the one before it
@@ -378,18 +381,18 @@ impl Generation {
         sync_dirs(&path)?;
         let db = open_database(&path)?;
         if !db.keyspace_exists(ROWS) {
-            return Err(Failure::Damaged(format!("generation {number} has no rows")));
+            return Err(CheckpointFailure::Damaged(format!("generation {number} has no rows")));
         }
         let rows = db.keyspace(ROWS, keyspace_options)?;
-        Ok(Generation { number, db, rows })
+        Ok(CheckpointGeneration { number, db, rows })
     }
 
     /// Creates an empty database. Everything but its own name is on disk.
-    fn create(number: u64, path: &Path) -> Result<Self, Failure> {
+    fn create(number: u64, path: &Path) -> Result<Self, CheckpointFailure> {
         let db = open_database(path)?;
         let rows = db.keyspace(ROWS, keyspace_options)?;
         sync_dirs(path)?;
-        Ok(Generation { number, db, rows })
+        Ok(CheckpointGeneration { number, db, rows })
     }
 
     fn runs(&self) -> usize {
@@ -427,7 +430,7 @@ impl Generation {
     }
 
     /// Ingests the next live rows again. Returns the last key, or `None` if no rows follow it.
-    fn copy_piece(&self, after: Option<Slice>, piece_bytes: u64) -> Result<Option<Slice>, Failure> {
+    fn copy_piece(&self, after: Option<Slice>, piece_bytes: u64) -> Result<Option<Slice>, CheckpointFailure> {
         let start = after.map_or(Bound::Unbounded, Bound::Excluded);
         let mut rows = self.rows.range::<Slice, _>((start, Bound::Unbounded)).peekable();
         let mut ingestion = self.rows.start_ingestion()?;
@@ -449,7 +452,7 @@ impl Generation {
     }
 
     /// Merges until fjall's strategy finds nothing to do.
-    fn merge(&self) -> Result<(), Failure> {
+    fn merge(&self) -> Result<(), CheckpointFailure> {
         let tree = &self.rows.tree;
         loop {
             let before = tree.current_version();
@@ -469,14 +472,14 @@ impl Generation {
         }
         match self.runs() {
             runs if runs < limits::CHECKPOINT_MERGE_RUNS => Ok(()),
-            runs => Err(Failure::Bug(format!("fjall has left {runs} runs"))),
+            runs => Err(CheckpointFailure::Bug(format!("fjall has left {runs} runs"))),
         }
     }
 
     /// Writes the meta bytes and ascending rows. They become visible together, and are on disk when this returns.
     /// Returns the size of the largest row.
-    fn ingest(&self, meta: Vec<u8>, rows: &dyn Rows) -> Result<u64, Failure> {
-        let meta = codec::encode(&Meta { bytes: meta })?;
+    fn ingest(&self, meta: Vec<u8>, rows: &dyn CheckpointRowSource) -> Result<u64, CheckpointFailure> {
+        let meta = codec::encode(&StoredCheckpointMeta { bytes: meta })?;
         let mut ingestion = self.rows.start_ingestion()?;
         ingestion.write(META, meta)?;
         let mut put = |key: &[u8], row: Option<Vec<u8>>| match row {
@@ -514,24 +517,24 @@ fn keyspace_options() -> KeyspaceCreateOptions {
         .filter_policy(FilterPolicy::disabled())
 }
 
-type Put<'a> = dyn FnMut(&[u8], Option<Vec<u8>>) -> fjall::Result<()> + 'a;
+type PutRowFn<'a> = dyn FnMut(&[u8], Option<Vec<u8>>) -> fjall::Result<()> + 'a;
 
-fn put_row(put: &mut Put<'_>, last: &mut Vec<u8>, row: CheckpointRow) -> Result<(), Failure> {
+fn put_row(put: &mut PutRowFn<'_>, last: &mut Vec<u8>, row: CheckpointRow) -> Result<(), CheckpointFailure> {
     let CheckpointRow { table, key, row } = row;
     if key.len() > limits::MAX_CHECKPOINT_KEY {
-        return Err(Failure::Bug(format!("a key of table {table} has {} bytes", key.len())));
+        return Err(CheckpointFailure::Bug(format!("a key of table {table} has {} bytes", key.len())));
     }
     let key = [&[ROW, table], key.as_slice()].concat();
     // fjall panics if keys are not ascending.
     if key <= *last {
-        return Err(Failure::Bug(format!("the rows of table {table} are not in ascending order")));
+        return Err(CheckpointFailure::Bug(format!("the rows of table {table} are not in ascending order")));
     }
     put(&key, row)?;
     *last = key;
     Ok(())
 }
 
-enum Failure {
+enum CheckpointFailure {
     Fjall(fjall::Error),
     Damaged(String),
     Newer(String),
@@ -540,44 +543,52 @@ enum Failure {
     Lost,
 }
 
-impl From<fjall::Error> for Failure {
+impl From<fjall::Error> for CheckpointFailure {
     fn from(error: fjall::Error) -> Self {
-        Failure::Fjall(error)
+        CheckpointFailure::Fjall(error)
     }
 }
 
-impl From<fjall::LsmError> for Failure {
+impl From<fjall::LsmError> for CheckpointFailure {
     fn from(error: fjall::LsmError) -> Self {
-        Failure::Fjall(error.into())
+        CheckpointFailure::Fjall(error.into())
     }
 }
 
-impl From<io::Error> for Failure {
+impl From<io::Error> for CheckpointFailure {
     fn from(error: io::Error) -> Self {
-        Failure::Fjall(if error.kind() == io::ErrorKind::WouldBlock { fjall::Error::Locked } else { error.into() })
+        CheckpointFailure::Fjall(if error.kind() == io::ErrorKind::WouldBlock {
+            fjall::Error::Locked
+        } else {
+            error.into()
+        })
     }
 }
 
-impl From<CodecError> for Failure {
+impl From<CodecError> for CheckpointFailure {
     fn from(error: CodecError) -> Self {
         match error {
-            CodecError::TooLarge(..) => Failure::Bug(error.to_string()),
-            CodecError::Version { .. } | CodecError::Unknown(..) => Failure::Newer(error.to_string()),
-            _ => Failure::Damaged(error.to_string()),
+            CodecError::TooLarge(..) => CheckpointFailure::Bug(error.to_string()),
+            CodecError::Version { .. } | CodecError::Unknown(..) => CheckpointFailure::Newer(error.to_string()),
+            _ => CheckpointFailure::Damaged(error.to_string()),
         }
     }
 }
 
-impl Failure {
+impl CheckpointFailure {
     /// The message for the operator.
     fn explain(self, doing: &str, dir: &Path) -> Error {
         let dir = dir.display();
         let reason = match self {
-            Failure::Bug(what) => return Error::Bug(format!("cannot {doing} the checkpoint in {dir}: {what}")),
-            Failure::Damaged(what) => damaged(what),
-            Failure::Newer(what) => format!("{what}; nothing in it is damaged"),
-            Failure::Lost => format!("it stopped half-way. If it does so at every start, it is damaged. {CURE}"),
-            Failure::Fjall(error) => match &error {
+            CheckpointFailure::Bug(what) => {
+                return Error::Bug(format!("cannot {doing} the checkpoint in {dir}: {what}"));
+            }
+            CheckpointFailure::Damaged(what) => damaged(what),
+            CheckpointFailure::Newer(what) => format!("{what}; nothing in it is damaged"),
+            CheckpointFailure::Lost => {
+                format!("it stopped half-way. If it does so at every start, it is damaged. {CURE}")
+            }
+            CheckpointFailure::Fjall(error) => match &error {
                 fjall::Error::Io(io) | fjall::Error::Storage(fjall::LsmError::Io(io)) => explain_io(io),
                 fjall::Error::Locked => {
                     "another process has it open; stop that process, or use another data directory".into()
@@ -616,7 +627,7 @@ fn explain_io(error: &io::Error) -> String {
 mod tests {
     use super::*;
 
-    fn succeeds<T>(result: Result<T, Failure>) -> T {
+    fn succeeds<T>(result: Result<T, CheckpointFailure>) -> T {
         result.map_err(|failure| failure.explain("use", Path::new("the test"))).unwrap()
     }
 
@@ -630,7 +641,7 @@ mod tests {
         };
         for runs in [255, 256, 260] {
             let dir = tempfile::tempdir().unwrap();
-            let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+            let mut open = succeeds(CheckpointGenerations::open(dir.path(), VerificationDepth::Blocks));
             succeeds(open.install(Vec::new(), &vec![row(999, 999)]));
             for run in 1..=runs {
                 // Each run replaces a row of the one before.
@@ -640,7 +651,7 @@ mod tests {
             assert_eq!(open.current.as_ref().unwrap().runs(), usize::from(runs));
             drop(open);
             let expected = Vec::from_iter((1..=runs).map(|run| row(run, run)).chain([row(runs + 1, 0), row(999, 999)]));
-            let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+            let mut open = succeeds(CheckpointGenerations::open(dir.path(), VerificationDepth::Blocks));
             for _ in ["before the merge", "after it"] {
                 let mut rows = Vec::new();
                 assert_eq!(succeeds(open.load(&mut |row| rows.push(row))), Some(runs.to_be_bytes().into()));
@@ -652,13 +663,13 @@ mod tests {
     }
 
     /// 200 rows of 5 kB in 20 pieces, and above them runs that replace, delete and bring back rows.
-    fn layered(dir: &Path) -> (Generations, Vec<CheckpointRow>) {
+    fn layered(dir: &Path) -> (CheckpointGenerations, Vec<CheckpointRow>) {
         let row = |key: u8, value: Option<u8>| CheckpointRow {
             table: 1,
             key: vec![key],
             row: value.map(|it| vec![it; 5_000]),
         };
-        let mut open = succeeds(Generations::open(dir, Depth::Blocks));
+        let mut open = succeeds(CheckpointGenerations::open(dir, VerificationDepth::Blocks));
         succeeds(open.install(Vec::new(), &Vec::from_iter((0..200).map(|key| row(key, Some(0))))));
         succeeds(open.compact_in_pieces(PIECE, u64::MAX, &mut || Ok(())));
         let runs = [
@@ -677,7 +688,7 @@ mod tests {
 
     const PIECE: u64 = 50_000;
 
-    fn loaded(open: &Generations) -> Vec<CheckpointRow> {
+    fn loaded(open: &CheckpointGenerations) -> Vec<CheckpointRow> {
         let mut rows = Vec::new();
         assert_eq!(succeeds(open.load(&mut |row| rows.push(row))), Some(vec![7]));
         rows
@@ -704,13 +715,13 @@ mod tests {
     #[test]
     fn a_compaction_that_does_not_fit_stops_at_its_room() {
         let dir = tempfile::tempdir().unwrap();
-        let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+        let mut open = succeeds(CheckpointGenerations::open(dir.path(), VerificationDepth::Blocks));
         let rows = (0..200).map(|key| CheckpointRow { table: 1, key: vec![key], row: Some(vec![0; 5_000]) });
         succeeds(open.install(vec![7], &Vec::from_iter(rows)));
         let before = size_of_dir(dir.path());
         assert!(open.compact_in_pieces(PIECE, 2 * PIECE, &mut || Ok(())).is_err());
         assert!(size_of_dir(dir.path()) < before + 4 * PIECE);
-        assert_eq!(loaded(&succeeds(Generations::open(dir.path(), Depth::Blocks))).len(), 200);
+        assert_eq!(loaded(&succeeds(CheckpointGenerations::open(dir.path(), VerificationDepth::Blocks))).len(), 200);
     }
 
     #[test]
@@ -719,9 +730,10 @@ mod tests {
             let dir = tempfile::tempdir().unwrap();
             let (mut open, mut rows) = layered(dir.path());
             let mut left = 0..steps;
-            let _ = open.compact_in_pieces(PIECE, u64::MAX, &mut || left.next().map(drop).ok_or(Failure::Lost));
+            let _ =
+                open.compact_in_pieces(PIECE, u64::MAX, &mut || left.next().map(drop).ok_or(CheckpointFailure::Lost));
             drop(open);
-            let mut open = succeeds(Generations::open(dir.path(), Depth::Blocks));
+            let mut open = succeeds(CheckpointGenerations::open(dir.path(), VerificationDepth::Blocks));
             assert!(loaded(&open) == rows, "after {steps} steps");
             let removal = CheckpointRow { row: None, ..rows.remove(0) };
             succeeds(open.current.as_ref().unwrap().ingest(vec![7], &vec![removal]));
@@ -749,7 +761,7 @@ mod tests {
     #[test]
     fn nobody_is_told_to_remove_what_a_newer_version_wrote() {
         let error = CodecError::Version { name: "checkpoint pointer", found: 2, known: 1 };
-        let text = Failure::from(error).explain("open", Path::new("data")).to_string();
+        let text = CheckpointFailure::from(error).explain("open", Path::new("data")).to_string();
         assert!(text.contains("start the version that wrote it") && !text.contains("remove"), "{text}");
     }
 }

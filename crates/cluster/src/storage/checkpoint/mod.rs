@@ -40,13 +40,13 @@ pub struct CheckpointRow {
 }
 
 /// Rows that a blocking thread can visit: a state, or the difference of two states.
-pub trait Rows: Send + Sync {
+pub trait CheckpointRowSource: Send + Sync {
     /// Visits each row once, in the order of (table, key).
     fn each(&self, visit: &mut dyn FnMut(CheckpointRow));
 }
 
 /// The rows must already be in order.
-impl Rows for Vec<CheckpointRow> {
+impl CheckpointRowSource for Vec<CheckpointRow> {
     fn each(&self, visit: &mut dyn FnMut(CheckpointRow)) {
         self.iter().cloned().for_each(visit);
     }
@@ -65,10 +65,10 @@ pub trait CheckpointStore: Send + Sync {
     async fn load(&self, sink: Box<dyn FnMut(CheckpointRow) + Send>) -> Result<Option<Vec<u8>>>;
     /// Changes rows and meta bytes of the current checkpoint. Atomic, and on disk when it returns. If there is no
     /// checkpoint, the changes become the first one.
-    async fn write(&self, meta: Vec<u8>, changes: Box<dyn Rows>) -> Result<()>;
+    async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()>;
     /// Replaces the whole checkpoint. Atomic, and on disk when it returns. Until then the old one stays current, so
     /// both need room on the disk.
-    async fn install(&self, meta: Vec<u8>, rows: Box<dyn Rows>) -> Result<()>;
+    async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()>;
     /// The room that the checkpoint takes, with replaced rows that only an install or a compaction removes for
     /// certain. `None` if the store has no such rows, or does not know.
     async fn disk_bytes(&self) -> Option<u64> {

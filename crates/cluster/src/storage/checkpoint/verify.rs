@@ -40,7 +40,7 @@ const TABLE_ENTRY_BYTES: usize = 33;
 const MAX_RUNS: usize = u8::MAX as usize;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Depth {
+pub(super) enum VerificationDepth {
     /// Enough to know which files fjall may delete.
     Manifests,
     /// Reads every table, too.
@@ -51,16 +51,16 @@ pub(super) enum Depth {
 ///
 /// # Errors
 /// `InvalidData`, `UnexpectedEof` or `NotFound` for damage, and `WouldBlock` if the database is open.
-pub(super) fn prepare(dir: &Path, depth: Depth) -> io::Result<()> {
-    let _lock = Lock::acquire(&dir.join("lock"))?;
+pub(super) fn prepare(dir: &Path, depth: VerificationDepth) -> io::Result<()> {
+    let _lock = FjallLock::acquire(&dir.join("lock"))?;
     in_file(&dir.join("version"), |path| fs::metadata(path))?;
     let mut manifests = Vec::new();
     for keyspace in KEYSPACES {
-        let manifest = Manifest::read(dir.join(keyspace))?;
+        let manifest = LsmManifest::read(dir.join(keyspace))?;
         for id in manifest.tables() {
             in_file(&manifest.dir.join(format!("tables/{id}")), |path| match depth {
-                Depth::Manifests => fs::metadata(path).map(drop),
-                Depth::Blocks => verify_table(File::open(path)?),
+                VerificationDepth::Manifests => fs::metadata(path).map(drop),
+                VerificationDepth::Blocks => verify_table(File::open(path)?),
             })?;
         }
         manifests.push(manifest);
@@ -70,14 +70,14 @@ pub(super) fn prepare(dir: &Path, depth: Depth) -> io::Result<()> {
         // It is always empty, but without it fjall shows no rows.
         File::create(dir.join("0.jnl"))?;
     }
-    manifests.into_iter().filter(Manifest::has_overflowed).try_for_each(Manifest::repair)
+    manifests.into_iter().filter(LsmManifest::has_overflowed).try_for_each(LsmManifest::repair)
 }
 
 /// Takes tables out of the rows of the closed generation in `dir`, in one atomic step. fjall deletes their files when it opens
 /// the database. If a single run is left, it goes to the last level, where later merges need not rewrite all of it.
 pub(super) fn remove_tables(dir: &Path, ids: &BTreeSet<u64>) -> io::Result<()> {
-    let _lock = Lock::acquire(&dir.join("lock"))?;
-    let mut manifest = Manifest::read(dir.join(KEYSPACES[1]))?;
+    let _lock = FjallLock::acquire(&dir.join("lock"))?;
+    let mut manifest = LsmManifest::read(dir.join(KEYSPACES[1]))?;
     let stays = |entry: &&[u8]| table_id(entry).is_none_or(|id| !ids.contains(&id));
     for runs in &mut manifest.levels {
         runs.iter_mut().for_each(|run| *run = run.chunks(TABLE_ENTRY_BYTES).filter(stays).flatten().copied().collect());
@@ -94,14 +94,14 @@ fn table_id(entry: &[u8]) -> Option<u64> {
 }
 
 /// fjall's own lock. While another process holds it, the files can change.
-struct Lock(File);
+struct FjallLock(File);
 
-impl Lock {
-    fn acquire(path: &Path) -> io::Result<Lock> {
+impl FjallLock {
+    fn acquire(path: &Path) -> io::Result<FjallLock> {
         let file = in_file(path, |path| File::options().read(true).write(true).open(path))?;
         for _ in 0..limits::CHECKPOINT_LOCK_RETRIES {
             match file.try_lock() {
-                Ok(()) => return Ok(Lock(file)),
+                Ok(()) => return Ok(FjallLock(file)),
                 Err(TryLockError::WouldBlock) => std::thread::sleep(limits::CHECKPOINT_LOCK_PAUSE),
                 Err(TryLockError::Error(error)) => return Err(error),
             }
@@ -110,7 +110,7 @@ impl Lock {
     }
 }
 
-impl Drop for Lock {
+impl Drop for FjallLock {
     fn drop(&mut self) {
         // Closing is not enough while a child process that is being started has a copy of the file.
         let _ = self.0.unlock();
@@ -118,18 +118,18 @@ impl Drop for Lock {
 }
 
 /// The entries of a run's tables.
-type Run = Vec<u8>;
+type LsmRun = Vec<u8>;
 
-struct Manifest {
+struct LsmManifest {
     /// The directory of the keyspace.
     dir: PathBuf,
     number: u64,
     bytes: Vec<u8>,
-    levels: Vec<Vec<Run>>,
+    levels: Vec<Vec<LsmRun>>,
 }
 
-impl Manifest {
-    fn read(dir: PathBuf) -> io::Result<Manifest> {
+impl LsmManifest {
+    fn read(dir: PathBuf) -> io::Result<LsmManifest> {
         let (number, checksum) = in_file(&dir.join("current"), |path| {
             let mut file = File::open(path)?;
             Ok((u64::from_le_bytes(array(&mut file)?), array(&mut file)?))
@@ -144,7 +144,7 @@ impl Manifest {
             let mut hidden_runs = (0..list.len() / TABLE_ENTRY_BYTES + 1).step_by(MAX_RUNS + 1);
             let levels = hidden_runs.find_map(|hidden| decode_levels(list, hidden));
             let levels = levels.ok_or_else(|| invalid("its list of tables is unreadable"))?;
-            Ok(Manifest { dir, number, bytes, levels })
+            Ok(LsmManifest { dir, number, bytes, levels })
         })
     }
 
@@ -210,7 +210,7 @@ fn replace_section(file: &[u8], replaced: &[u8], content: &[u8]) -> io::Result<V
 }
 
 /// `None` unless level 0 has `hidden` runs more than its count says.
-fn decode_levels(mut list: &[u8], mut hidden: usize) -> Option<Vec<Vec<Run>>> {
+fn decode_levels(mut list: &[u8], mut hidden: usize) -> Option<Vec<Vec<LsmRun>>> {
     let mut levels = Vec::new();
     for _ in 0..*list.split_off_first()? {
         let mut runs = Vec::new();

@@ -11,19 +11,19 @@ use std::path::Path;
 use quorate_base::probe::expensive_check;
 
 use super::frame::{self, ALIGN, FrameHeader, SegmentHeader};
-use super::record::Record;
-use super::segment::Name;
-use super::{LogEntry, Position};
+use super::record::WalRecord;
+use super::segment::WalFileName;
+use super::{LogEntry, LogPosition};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{OpenMode, World};
 
 #[derive(Default)]
-pub(super) struct Extents {
+pub(super) struct LogExtentIndex {
     /// In the order of their entries.
-    extents: VecDeque<Extent>,
+    extents: VecDeque<LogExtent>,
     /// The last entry on disk. `None` after a truncation.
-    pub(super) written: Option<Position>,
+    pub(super) written: Option<LogPosition>,
     /// Nobody reads the entries below this index any more.
     floor: u64,
     /// The segments that recovery no longer needs, and whose files are still there.
@@ -31,7 +31,7 @@ pub(super) struct Extents {
 }
 
 #[derive(Clone)]
-pub(super) struct Extent {
+pub(super) struct LogExtent {
     segment: SegmentHeader,
     offsets: Range<u64>,
     /// Its frames can also have entries that were truncated since.
@@ -40,13 +40,13 @@ pub(super) struct Extent {
     bytes_before: u64,
 }
 
-impl Extents {
+impl LogExtentIndex {
     /// Adds a frame that is on disk.
-    pub(super) fn add(&mut self, segment: SegmentHeader, frame: Range<u64>, records: &[Record]) {
+    pub(super) fn add(&mut self, segment: SegmentHeader, frame: Range<u64>, records: &[WalRecord]) {
         for record in records {
             match record {
-                Record::Entry(entry) => self.add_entry(segment, frame.clone(), entry.at),
-                Record::Truncate(after) => {
+                WalRecord::Entry(entry) => self.add_entry(segment, frame.clone(), entry.at),
+                WalRecord::Truncate(after) => {
                     let end = after.map_or(0, |index| index.saturating_add(1));
                     self.extents.truncate(self.extents.partition_point(|extent| extent.indexes.start < end));
                     if let Some(last) = self.extents.back_mut() {
@@ -59,9 +59,9 @@ impl Extents {
         }
     }
 
-    fn add_entry(&mut self, segment: SegmentHeader, offsets: Range<u64>, at: Position) {
+    fn add_entry(&mut self, segment: SegmentHeader, offsets: Range<u64>, at: LogPosition) {
         let indexes = at.index..at.index.saturating_add(1);
-        let fits = |last: &Extent| {
+        let fits = |last: &LogExtent| {
             last.offsets.end == offsets.end || offsets.end - last.offsets.start <= limits::LOG_EXTENT_BYTES
         };
         let bytes_before = self.total_bytes();
@@ -70,7 +70,7 @@ impl Extents {
                 last.offsets.end = offsets.end;
                 last.indexes.end = indexes.end;
             }
-            _ => self.extents.push_back(Extent { segment, offsets, indexes, bytes_before }),
+            _ => self.extents.push_back(LogExtent { segment, offsets, indexes, bytes_before }),
         }
         self.written = Some(at);
     }
@@ -103,7 +103,7 @@ impl Extents {
         }
     }
 
-    pub(super) fn find(&self, index: u64) -> Option<Extent> {
+    pub(super) fn find(&self, index: u64) -> Option<LogExtent> {
         self.extents
             .get(self.count_below(index))
             .filter(|extent| index >= extent.indexes.start.max(self.floor))
@@ -131,10 +131,10 @@ impl Extents {
     }
 }
 
-impl Extent {
+impl LogExtent {
     /// Its entries among the `wanted` ones. Other threads read and verify them.
     pub(super) async fn read(self, world: &World, dir: &Path, wanted: Range<u64>) -> Result<Vec<LogEntry>> {
-        let path = Name::Segment(self.segment.sequence).in_dir(dir);
+        let path = WalFileName::Segment(self.segment.sequence).in_dir(dir);
         let reading = async {
             let file = world.disk.open(&path, OpenMode::Read).await?;
             let bytes = file.read_at(self.offsets.start, (self.offsets.end - self.offsets.start) as usize).await?;
@@ -153,7 +153,7 @@ impl Extent {
             offset += (body.end as u64).next_multiple_of(ALIGN);
             for record in frame::records(&rest[body])? {
                 // Of two entries with one index, the first was truncated.
-                if let Record::Entry(entry) = record {
+                if let WalRecord::Entry(entry) = record {
                     entries.insert(entry.at.index, entry);
                 }
             }

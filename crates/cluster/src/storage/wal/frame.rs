@@ -7,7 +7,7 @@
 
 use std::ops::Range;
 
-use super::record::Record;
+use super::record::WalRecord;
 
 /// The version of the format. It is in the segment's header, so a segment has only one format.
 pub(super) const VERSION: u32 = 1;
@@ -132,10 +132,10 @@ pub(super) fn finish(buffer: &mut Vec<u8>, salt: u64, offset: u64, batch: u64) {
 }
 
 /// The records in a frame's body. `None` if they cannot be decoded although the checksum is right.
-pub(super) fn records(mut body: &[u8]) -> Option<Vec<Record>> {
+pub(super) fn records(mut body: &[u8]) -> Option<Vec<WalRecord>> {
     let mut records = Vec::new();
     while !body.is_empty() {
-        records.push(Record::decode(&mut body)?);
+        records.push(WalRecord::decode(&mut body)?);
     }
     Some(records)
 }
@@ -180,7 +180,7 @@ mod tests {
     fn a_frame_is_believed_only_at_its_place_in_its_segment() {
         let mut frame = Vec::new();
         begin(&mut frame);
-        Record::Truncate(Some(4)).encode(&mut frame);
+        WalRecord::Truncate(Some(4)).encode(&mut frame);
         finish(&mut frame, 0xfeed, 128, 9);
         assert_eq!(frame.len() % ALIGN as usize, 0);
         let mut segment = vec![0; 512];
@@ -189,10 +189,10 @@ mod tests {
 
         let header = FrameHeader::read(&segment, 128, 0xfeed).unwrap();
         let body = header.body(&segment, 128).unwrap();
-        assert_eq!((header.batch, records(&segment[body])), (9, Some(vec![Record::Truncate(Some(4))])));
+        assert_eq!((header.batch, records(&segment[body])), (9, Some(vec![WalRecord::Truncate(Some(4))])));
         assert_eq!(FrameHeader::read(&segment, 128, 0xbeef), None, "another salt");
         assert_eq!(FrameHeader::read(&segment, 256, 0xfeed), None, "another place");
-        for bit in 128 * 8..(128 + FRAME_HEADER + Record::Truncate(None).size()) * 8 {
+        for bit in 128 * 8..(128 + FRAME_HEADER + WalRecord::Truncate(None).size()) * 8 {
             let mut bad = segment.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             let body = FrameHeader::read(&bad, 128, 0xfeed).and_then(|header| header.body(&bad, 128));

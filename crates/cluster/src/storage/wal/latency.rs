@@ -8,13 +8,13 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Clock, Instant};
 
-pub(super) struct Latency {
+pub(super) struct WalWriteLatency {
     clock: Arc<dyn Clock>,
-    writes: Mutex<Writes>,
+    writes: Mutex<WalWriteTimes>,
 }
 
 #[derive(Default)]
-struct Writes {
+struct WalWriteTimes {
     /// When the current one began.
     current: Option<Instant>,
     /// When the last one ended, and how long it took.
@@ -23,7 +23,7 @@ struct Writes {
     peaks: VecDeque<(Instant, Duration)>,
 }
 
-impl Writes {
+impl WalWriteTimes {
     fn stall(&self, now: Instant) -> Duration {
         self.current.map_or(Duration::ZERO, |began| now.since(began))
     }
@@ -50,12 +50,12 @@ impl Writes {
     }
 }
 
-impl Latency {
+impl WalWriteLatency {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Self {
-        Latency { clock, writes: Mutex::default() }
+        WalWriteLatency { clock, writes: Mutex::default() }
     }
 
-    fn writes(&self) -> MutexGuard<'_, Writes> {
+    fn writes(&self) -> MutexGuard<'_, WalWriteTimes> {
         self.writes.locked()
     }
 
@@ -89,9 +89,9 @@ mod tests {
     fn a_slow_write_counts_while_it_runs_and_for_a_while_after_it() {
         let [zero, two, three] = [0, 2, 3].map(Duration::from_secs);
         let began = Instant::default() + three;
-        let running = Writes { current: Some(began), ..Writes::default() };
+        let running = WalWriteTimes { current: Some(began), ..WalWriteTimes::default() };
         assert_eq!((running.stall(began + two), running.recent(began + two)), (two, two));
-        let ended = Writes { last: (began, three), ..Writes::default() };
+        let ended = WalWriteTimes { last: (began, three), ..WalWriteTimes::default() };
         assert_eq!((ended.stall(began + two), ended.recent(began + two)), (zero, three));
         assert_eq!(ended.recent(began + limits::SLOW_SYNC_MEMORY), zero);
     }

@@ -1,84 +1,84 @@
 //! The ledger: a summary of the segments on disk, which tells which of them are still needed.
 //!
 //! The writer adds each record that it writes, and recovery adds each record that it reads. At the beginning of a new
-//! segment, the writer repeats the ledger's summary ([`Ledger::head`]). So older segments without a live entry are no
-//! longer needed.
+//! segment, the writer repeats the ledger's summary ([`SegmentLedger::head`]). So older segments without a live entry
+//! are no longer needed.
 
 use std::collections::VecDeque;
 
 use quorate_base::probe::expensive_check;
 
-use super::record::Record;
-use super::{Durable, Position, Vote};
+use super::record::WalRecord;
+use super::{DurableLogState, LogPosition, WalVote};
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Ledger {
-    vote: Option<Vote>,
-    purged: Option<Position>,
-    pub(super) committed: Option<Position>,
+pub(super) struct SegmentLedger {
+    vote: Option<WalVote>,
+    purged: Option<LogPosition>,
+    pub(super) committed: Option<LogPosition>,
     /// The highest index that the log ever had, purged entries included.
     last_index: Option<u64>,
     /// The last purge record says that no segment before this one is needed. They can be removed only when this record
     /// is on disk, because recovery needs them until then.
     oldest_on_record: u64,
     /// Without gaps. The last segment is the one that is being written.
-    segments: VecDeque<Coverage>,
+    segments: VecDeque<SegmentCoverage>,
 }
 
 /// The content of a segment.
 #[derive(Debug, Clone, Copy)]
-struct Coverage {
+struct SegmentCoverage {
     sequence: u64,
     /// The segment has no live entry above this index.
     highest: Option<u64>,
 }
 
-/// The largest size of the records of [`Ledger::head`].
+/// The largest size of the records of [`SegmentLedger::head`].
 pub(super) const HEAD_BYTES: usize = 128;
 
-impl Ledger {
+impl SegmentLedger {
     /// The next records are in this new segment.
     pub(super) fn begin(&mut self, sequence: u64) {
         debug_assert!(
             self.segments.back().is_none_or(|last| last.sequence + 1 == sequence),
             "segment {sequence} leaves a gap"
         );
-        self.segments.push_back(Coverage { sequence, highest: None });
+        self.segments.push_back(SegmentCoverage { sequence, highest: None });
     }
 
     /// Adds the next record of the newest segment.
-    pub(super) fn note(&mut self, record: &Record) {
+    pub(super) fn note(&mut self, record: &WalRecord) {
         match record {
-            Record::Entry(entry) => {
+            WalRecord::Entry(entry) => {
                 self.last_index = Some(entry.at.index);
                 if let Some(newest) = self.segments.back_mut() {
                     newest.highest = Some(entry.at.index);
                 }
             }
-            Record::Vote(vote) => self.vote = Some(*vote),
+            WalRecord::Vote(vote) => self.vote = Some(*vote),
             // `None` is less than every index, so `min` covers all cases.
-            Record::Truncate(after) => {
+            WalRecord::Truncate(after) => {
                 self.last_index = self.last_index.min(*after).max(self.purged.map(|purged| purged.index));
                 self.segments.iter_mut().for_each(|segment| segment.highest = segment.highest.min(*after));
             }
-            Record::Purge { upto, oldest } => {
+            WalRecord::Purge { upto, oldest } => {
                 self.oldest_on_record = self.oldest_on_record.max(*oldest);
                 if upto.map(|upto| upto.index) > self.purged.map(|purged| purged.index) {
                     self.purged = *upto;
                     self.last_index = self.last_index.max(upto.map(|upto| upto.index));
                 }
             }
-            Record::Committed(at) => self.committed = Some(*at),
+            WalRecord::Committed(at) => self.committed = Some(*at),
         }
     }
 
     /// What is on disk when this batch is.
-    pub(super) fn durable(&self, batch: u64) -> Durable {
-        Durable { batch, vote: self.vote, last: self.last_index }
+    pub(super) fn durable(&self, batch: u64) -> DurableLogState {
+        DurableLogState { batch, vote: self.vote, last: self.last_index }
     }
 
     /// Whether the log contains this committed entry.
-    pub(super) fn holds(&self, at: Position) -> bool {
+    pub(super) fn holds(&self, at: LogPosition) -> bool {
         Some(at.index) <= self.last_index
     }
 
@@ -95,14 +95,14 @@ impl Ledger {
     }
 
     /// The purge as a record. It says which segments are no longer needed, now that all earlier records are written.
-    pub(super) fn purge(&self) -> Record {
-        Record::Purge { upto: self.purged, oldest: self.oldest() }
+    pub(super) fn purge(&self) -> WalRecord {
+        WalRecord::Purge { upto: self.purged, oldest: self.oldest() }
     }
 
     /// The records at the beginning of each segment.
-    pub(super) fn head(&self) -> Vec<Record> {
-        let vote = self.vote.map(Record::Vote);
-        let committed = self.committed.map(Record::Committed);
+    pub(super) fn head(&self) -> Vec<WalRecord> {
+        let vote = self.vote.map(WalRecord::Vote);
+        let committed = self.committed.map(WalRecord::Committed);
         vote.into_iter().chain([self.purge()]).chain(committed).collect()
     }
 
@@ -128,20 +128,20 @@ mod tests {
     use super::*;
     use crate::storage::wal::{EntryKind, LogEntry};
 
-    fn at(index: u64) -> Position {
-        Position { term: 1, index }
+    fn at(index: u64) -> LogPosition {
+        LogPosition { term: 1, index }
     }
 
-    fn append(ledger: &mut Ledger, indexes: std::ops::Range<u64>) {
+    fn append(ledger: &mut SegmentLedger, indexes: std::ops::Range<u64>) {
         for index in indexes {
             let bytes = bytes::Bytes::new();
-            ledger.note(&Record::Entry(LogEntry { at: at(index), kind: EntryKind::Blank, bytes }));
+            ledger.note(&WalRecord::Entry(LogEntry { at: at(index), kind: EntryKind::Blank, bytes }));
         }
     }
 
     /// Segment 1 has the entries 0..10, segment 2 has 10..20, segment 3 has 20..30.
-    fn three() -> Ledger {
-        let mut ledger = Ledger::default();
+    fn three() -> SegmentLedger {
+        let mut ledger = SegmentLedger::default();
         for sequence in 1..=3 {
             ledger.begin(sequence);
             append(&mut ledger, (sequence - 1) * 10..sequence * 10);
@@ -149,8 +149,8 @@ mod tests {
         ledger
     }
 
-    fn purge(ledger: &mut Ledger, upto: u64) -> Vec<u64> {
-        ledger.note(&Record::Purge { upto: Some(at(upto)), oldest: 0 });
+    fn purge(ledger: &mut SegmentLedger, upto: u64) -> Vec<u64> {
+        ledger.note(&WalRecord::Purge { upto: Some(at(upto)), oldest: 0 });
         ledger.note(&ledger.purge());
         ledger.release()
     }
@@ -167,7 +167,7 @@ mod tests {
     #[test]
     fn truncated_entries_need_no_segment_but_it_stays_until_a_record_says_so() {
         let mut ledger = three();
-        ledger.note(&Record::Truncate(None));
+        ledger.note(&WalRecord::Truncate(None));
         append(&mut ledger, 0..2);
         assert_eq!((ledger.oldest(), ledger.release()), (3, vec![]));
         ledger.note(&ledger.purge());
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn a_segment_between_needed_ones_is_kept() {
         let mut ledger = three();
-        ledger.note(&Record::Truncate(Some(9)));
+        ledger.note(&WalRecord::Truncate(Some(9)));
         append(&mut ledger, 10..12);
         assert_eq!((purge(&mut ledger, 3), ledger.oldest()), (vec![], 1));
     }
@@ -185,11 +185,11 @@ mod tests {
     #[test]
     fn a_head_never_outgrows_its_room() {
         let mut ledger = three();
-        ledger.note(&Record::Vote(Vote::default()));
-        ledger.note(&Record::Committed(at(3)));
-        ledger.note(&Record::Purge { upto: Some(at(2)), oldest: 0 });
+        ledger.note(&WalRecord::Vote(WalVote::default()));
+        ledger.note(&WalRecord::Committed(at(3)));
+        ledger.note(&WalRecord::Purge { upto: Some(at(2)), oldest: 0 });
         let head = ledger.head();
         assert_eq!(head.len(), 3);
-        assert!(head.iter().map(Record::size).sum::<usize>() <= HEAD_BYTES);
+        assert!(head.iter().map(WalRecord::size).sum::<usize>() <= HEAD_BYTES);
     }
 }

@@ -98,15 +98,15 @@ use futures_util::future::BoxFuture;
 use quorate_base::probe;
 use tokio::sync::mpsc;
 
-use self::extents::Extents;
-use self::latency::Latency;
-use self::ledger::Ledger;
-use self::record::Record;
+use self::extents::LogExtentIndex;
+use self::latency::WalWriteLatency;
+use self::ledger::SegmentLedger;
+use self::record::WalRecord;
 use self::recover::OnFullDisk;
-use self::segment::{MIN_CAPACITY, Order, SegmentManager};
-use self::shared::Shared;
-use self::tail::Tail;
-use self::writer::Writer;
+use self::segment::{MIN_CAPACITY, SegmentCommand, SegmentManager};
+use self::shared::SharedWalState;
+use self::tail::InMemoryLog;
+use self::writer::WalWriter;
 use crate::budget::Memory;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -116,7 +116,7 @@ use crate::world::{Task, World};
 
 /// The position of an entry: raft's log id.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
-pub struct Position {
+pub struct LogPosition {
     /// The term of the leader that proposed it.
     pub term: u64,
     /// Counts from 0.
@@ -124,7 +124,7 @@ pub struct Position {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Vote {
+pub struct WalVote {
     pub term: u64,
     /// The node that got the vote.
     pub candidate: u128,
@@ -134,17 +134,17 @@ pub struct Vote {
 
 /// What is on disk, and survives any crash.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Durable {
+pub struct DurableLogState {
     /// The number of the last batch. It rises with every write, also after a restart.
     pub batch: u64,
-    pub vote: Option<Vote>,
+    pub vote: Option<WalVote>,
     /// The index of the last entry, even if it is purged.
     pub last: Option<u64>,
 }
 
 /// The sizes of the log at one moment, counted as in [`Wal::bytes`].
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Usage {
+pub(crate) struct WalUsage {
     /// The entries that are not evicted, and those of them that are not unloaded either.
     pub total: u64,
     pub loaded: u64,
@@ -172,7 +172,7 @@ pub enum EntryKind {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LogEntry {
-    pub at: Position,
+    pub at: LogPosition,
     pub kind: EntryKind,
     /// Cloning an entry does not copy the bytes.
     pub bytes: Bytes,
@@ -180,27 +180,27 @@ pub struct LogEntry {
 
 /// Called when the change is on disk, or has failed for good. The writer calls it, or the caller itself if the log has
 /// already failed. It must be short, and can call the log.
-pub type Done = Box<dyn FnOnce(Result<()>) + Send>;
+pub type WalWriteCallback = Box<dyn FnOnce(Result<()>) + Send>;
 
 /// Cloning it returns another handle. When the last handle is dropped, the writer still writes all queued changes.
 #[derive(Clone)]
 pub struct Wal {
-    handle: Arc<Handle>,
+    handle: Arc<WalInner>,
 }
 
-struct Handle {
+struct WalInner {
     world: World,
     dir: PathBuf,
     /// Weak, because the segment manager ends with the writer.
-    manager: mpsc::WeakUnboundedSender<Order>,
-    shared: Arc<Shared>,
+    manager: mpsc::WeakUnboundedSender<SegmentCommand>,
+    shared: Arc<SharedWalState>,
     segment_bytes: usize,
     max_entry: usize,
-    latency: Arc<Latency>,
+    latency: Arc<WalWriteLatency>,
     writer: Mutex<Option<Task<()>>>,
 }
 
-impl Drop for Handle {
+impl Drop for WalInner {
     fn drop(&mut self) {
         self.shared.close();
     }
@@ -213,9 +213,9 @@ impl Wal {
     /// [`Error::Operator`] if the directory cannot be read.
     pub async fn exists(world: &World, dir: &Path) -> Result<bool> {
         match world.disk.list(dir).await {
-            Ok(names) => {
-                Ok(names.iter().any(|name| matches!(segment::Name::parse(name), Some(segment::Name::Segment(_)))))
-            }
+            Ok(names) => Ok(names
+                .iter()
+                .any(|name| matches!(segment::WalFileName::parse(name), Some(segment::WalFileName::Segment(_))))),
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(false),
             Err(error) => Err(Error::io(format!("the log's directory {}", dir.display()), &error)),
         }
@@ -250,24 +250,25 @@ impl Wal {
         let to_manager = orders.downgrade();
         let (shared, writer) = match recovered.log {
             Some(log) => {
-                let shared = Arc::new(Shared::new(log.tail, log.extents));
+                let shared = Arc::new(SharedWalState::new(log.tail, log.extents));
                 let writer =
-                    Writer::start(shared.clone(), log.ledger, log.segment, log.end, log.batch, orders, clock).await?;
+                    WalWriter::start(shared.clone(), log.ledger, log.segment, log.end, log.batch, orders, clock)
+                        .await?;
                 (shared, writer)
             }
             None => {
                 let segment = manager.prepare(1, capacity).await?;
-                let mut ledger = Ledger::default();
+                let mut ledger = SegmentLedger::default();
                 ledger.begin(1);
-                let shared = Arc::new(Shared::new(Tail::default(), Extents::default()));
+                let shared = Arc::new(SharedWalState::new(InMemoryLog::default(), LogExtentIndex::default()));
                 let writer =
-                    Writer::start(shared.clone(), ledger, segment, frame::FIRST_FRAME, 1, orders, clock).await?;
+                    WalWriter::start(shared.clone(), ledger, segment, frame::FIRST_FRAME, 1, orders, clock).await?;
                 (shared, writer)
             }
         };
         let manager = world.spawn(manager.run(ordered, shared.clone()));
         let batch_bytes = world.entropy.portion(limits::BATCH_BYTES);
-        let latency = Arc::new(Latency::new(world.clock.clone()));
+        let latency = Arc::new(WalWriteLatency::new(world.clock.clone()));
         let measured = latency.clone();
         let writer = world.spawn(async move {
             writer.run(batch_bytes, &measured).await;
@@ -277,7 +278,7 @@ impl Wal {
         let max_entry = writer::max_record(capacity).max(limits::MAX_LOG_RECORD);
         let segment_bytes = usize::try_from(capacity).unwrap_or(usize::MAX);
         let writer = Mutex::new(Some(writer));
-        let handle = Handle {
+        let handle = WalInner {
             world: world.clone(),
             dir: dir.into(),
             manager: to_manager,
@@ -294,26 +295,26 @@ impl Wal {
         self.handle.segment_bytes
     }
 
-    pub fn vote(&self) -> Option<Vote> {
+    pub fn vote(&self) -> Option<WalVote> {
         self.shared().lock().tail.vote
     }
 
     /// The last entry, even if it is purged.
-    pub fn last(&self) -> Option<Position> {
+    pub fn last(&self) -> Option<LogPosition> {
         self.shared().lock().tail.last()
     }
 
     /// The last purged or evicted entry.
-    pub fn purged(&self) -> Option<Position> {
+    pub fn purged(&self) -> Option<LogPosition> {
         self.shared().lock().tail.purged
     }
 
     /// The last entry that is known to be committed. After a restart it can be an earlier one.
-    pub fn committed(&self) -> Option<Position> {
+    pub fn committed(&self) -> Option<LogPosition> {
         self.shared().lock().tail.committed
     }
 
-    pub fn durable(&self) -> Durable {
+    pub fn durable(&self) -> DurableLogState {
         self.shared().lock().durable
     }
 
@@ -330,35 +331,35 @@ impl Wal {
     /// `done` gets [`Error::TooLarge`] if an entry is larger than a segment and than any encoded value. Nothing is
     /// appended then. It gets
     /// [`Error::Bug`] if an entry does not follow the last one, and the log stops.
-    pub fn append(&self, entries: Vec<LogEntry>, done: Done) {
+    pub fn append(&self, entries: Vec<LogEntry>, done: WalWriteCallback) {
         let largest = entries.iter().map(|entry| tail::weight(entry) as usize).max().unwrap_or(0);
         if largest > self.handle.max_entry {
             let limit = self.handle.max_entry;
             return done(Err(Error::TooLarge(format!("a log entry of {largest} bytes: the limit is {limit}"))));
         }
-        self.shared().change(entries.into_iter().map(Record::Entry), done);
+        self.shared().change(entries.into_iter().map(WalRecord::Entry), done);
     }
 
-    pub fn save_vote(&self, vote: Vote, done: Done) {
-        self.shared().change([Record::Vote(vote)], done);
+    pub fn save_vote(&self, vote: WalVote, done: WalWriteCallback) {
+        self.shared().change([WalRecord::Vote(vote)], done);
     }
 
     /// Written with the next batch, never synced for its own sake. `None` is ignored.
-    pub fn save_committed(&self, committed: Option<Position>) {
+    pub fn save_committed(&self, committed: Option<LogPosition>) {
         if committed.is_some() {
             self.shared().lock().tail.committed = committed;
         }
     }
 
     /// Removes all entries above this index, or all entries if it is `None`.
-    pub fn truncate_after(&self, index: Option<u64>, done: Done) {
-        self.shared().change([Record::Truncate(index)], done);
+    pub fn truncate_after(&self, index: Option<u64>, done: WalWriteCallback) {
+        self.shared().change([WalRecord::Truncate(index)], done);
     }
 
     /// Removes all entries up to this one, and releases their segments. The position can be after the last entry, when
     /// a snapshot was installed. Then the log is empty and continues after this position. If the log is already purged
     /// up to a later entry, nothing changes.
-    pub fn purge(&self, upto: Position, done: Done) {
+    pub fn purge(&self, upto: LogPosition, done: WalWriteCallback) {
         let unneeded = {
             let extents = &mut self.shared().lock().extents;
             extents.discard(upto.index);
@@ -367,14 +368,14 @@ impl Wal {
         };
         // The files of evicted entries do not wait for the writer, which may be waiting for their room.
         if let Some(manager) = self.handle.manager.upgrade() {
-            unneeded.into_iter().for_each(|sequence| _ = manager.send(Order::Retire(sequence)));
+            unneeded.into_iter().for_each(|sequence| _ = manager.send(SegmentCommand::Retire(sequence)));
         }
-        self.shared().change([Record::Purge { upto: Some(upto), oldest: 0 }], done);
+        self.shared().change([WalRecord::Purge { upto: Some(upto), oldest: 0 }], done);
     }
 
     /// Frees the memory of the entries up to an index, as far as they are on disk and in a durable `checkpoint`. Until
     /// they are purged, [`Wal::read_evicted`] returns them.
-    pub(crate) fn evict(&self, upto: u64, checkpoint: Position) {
+    pub(crate) fn evict(&self, upto: u64, checkpoint: LogPosition) {
         let state = self.shared().lock();
         let upto = state.written_upto(checkpoint).and_then(|written| state.tail.position(upto.min(written)));
         drop(state);
@@ -383,12 +384,12 @@ impl Wal {
                 upto.is_some_and(|upto| upto.index <= checkpoint.index),
                 "an entry after the checkpoint is evicted"
             );
-            self.shared().change([Record::Purge { upto, oldest: 0 }], Box::new(|_| ()));
+            self.shared().change([WalRecord::Purge { upto, oldest: 0 }], Box::new(|_| ()));
         }
     }
 
     /// Frees the memory of the entries up to an `applied` one, as far as they are on disk, until `keep` bytes are left.
-    pub(crate) fn unload(&self, applied: Position, keep: u64) {
+    pub(crate) fn unload(&self, applied: LogPosition, keep: u64) {
         let mut state = self.shared().lock();
         if let Some(upto) = state.written_upto(applied) {
             debug_assert!(upto <= applied.index, "an entry is unloaded before it is applied");
@@ -470,10 +471,10 @@ impl Wal {
         self.shared().lock().tail.loaded_bytes()
     }
 
-    pub(crate) fn usage(&self, recent_after: u64) -> Usage {
+    pub(crate) fn usage(&self, recent_after: u64) -> WalUsage {
         let tail = &self.shared().lock().tail;
         let (total, loaded, memory) = (tail.bytes(), tail.loaded_bytes(), tail.memory());
-        Usage { total, loaded, memory, recent: tail.bytes_after(recent_after) }
+        WalUsage { total, loaded, memory, recent: tail.bytes_after(recent_after) }
     }
 
     /// The size of the entries after this index, also of unloaded ones.
@@ -554,7 +555,7 @@ impl Wal {
         }
     }
 
-    fn shared(&self) -> &Shared {
+    fn shared(&self) -> &SharedWalState {
         &self.handle.shared
     }
 }

@@ -6,22 +6,22 @@
 
 use bytes::Bytes;
 
-use super::{EntryKind, LogEntry, Position, Vote};
+use super::{EntryKind, LogEntry, LogPosition, WalVote};
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Record {
+pub(super) enum WalRecord {
     Entry(LogEntry),
-    Vote(Vote),
+    Vote(WalVote),
     /// Removes the entries above this index, or all entries.
     Truncate(Option<u64>),
     /// Removes the entries up to this one. No segment before `oldest` is needed any more. The writer fills in `oldest`,
     /// because only it knows where the entries are.
     Purge {
-        upto: Option<Position>,
+        upto: Option<LogPosition>,
         oldest: u64,
     },
     /// All entries up to this one are committed.
-    Committed(Position),
+    Committed(LogPosition),
 }
 
 const ENTRY: u8 = 1;
@@ -34,21 +34,21 @@ const POSITION_BYTES: usize = 16;
 /// The size of an entry without its payload.
 pub(super) const ENTRY_OVERHEAD: usize = 2 + POSITION_BYTES + 4;
 
-impl Record {
-    /// The number of bytes that [`Record::encode`] adds.
+impl WalRecord {
+    /// The number of bytes that [`WalRecord::encode`] adds.
     pub(super) fn size(&self) -> usize {
         match self {
-            Record::Entry(entry) => ENTRY_OVERHEAD + entry.bytes.len(),
-            Record::Vote(_) => 1 + 8 + 16 + 1,
-            Record::Truncate(_) => 1 + 1 + 8,
-            Record::Purge { .. } => 1 + 1 + POSITION_BYTES + 8,
-            Record::Committed(_) => 1 + POSITION_BYTES,
+            WalRecord::Entry(entry) => ENTRY_OVERHEAD + entry.bytes.len(),
+            WalRecord::Vote(_) => 1 + 8 + 16 + 1,
+            WalRecord::Truncate(_) => 1 + 1 + 8,
+            WalRecord::Purge { .. } => 1 + 1 + POSITION_BYTES + 8,
+            WalRecord::Committed(_) => 1 + POSITION_BYTES,
         }
     }
 
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         match self {
-            Record::Entry(entry) => {
+            WalRecord::Entry(entry) => {
                 let kind = match entry.kind {
                     EntryKind::Blank => 0,
                     EntryKind::Command => 1,
@@ -60,22 +60,22 @@ impl Record {
                 out.extend(len.to_le_bytes());
                 out.extend_from_slice(&entry.bytes);
             }
-            Record::Vote(vote) => {
+            WalRecord::Vote(vote) => {
                 out.push(VOTE);
                 out.extend(vote.term.to_le_bytes());
                 out.extend(vote.candidate.to_le_bytes());
                 out.push(u8::from(vote.committed));
             }
-            Record::Truncate(after) => {
+            WalRecord::Truncate(after) => {
                 out.extend([TRUNCATE, u8::from(after.is_some())]);
                 out.extend(after.unwrap_or_default().to_le_bytes());
             }
-            Record::Purge { upto, oldest } => {
+            WalRecord::Purge { upto, oldest } => {
                 out.extend([PURGE, u8::from(upto.is_some())]);
                 put_position(out, &upto.unwrap_or_default());
                 out.extend(oldest.to_le_bytes());
             }
-            Record::Committed(at) => {
+            WalRecord::Committed(at) => {
                 out.push(COMMITTED);
                 put_position(out, at);
             }
@@ -83,7 +83,7 @@ impl Record {
     }
 
     /// Removes one record from the front of `bytes`. `None` if there is no complete and known record.
-    pub(super) fn decode(bytes: &mut &[u8]) -> Option<Record> {
+    pub(super) fn decode(bytes: &mut &[u8]) -> Option<WalRecord> {
         Some(match take_u8(bytes)? {
             ENTRY => {
                 let kind = match take_u8(bytes)? {
@@ -97,9 +97,9 @@ impl Record {
                 let (payload, rest) = bytes.split_at_checked(len)?;
                 *bytes = rest;
                 // Copies the payload, because a slice would keep the whole segment in memory.
-                Record::Entry(LogEntry { at, kind, bytes: Bytes::copy_from_slice(payload) })
+                WalRecord::Entry(LogEntry { at, kind, bytes: Bytes::copy_from_slice(payload) })
             }
-            VOTE => Record::Vote(Vote {
+            VOTE => WalRecord::Vote(WalVote {
                 term: take_u64(bytes)?,
                 candidate: u128::from_le_bytes(take(bytes)?),
                 committed: take_bool(bytes)?,
@@ -107,20 +107,20 @@ impl Record {
             TRUNCATE => {
                 let some = take_bool(bytes)?;
                 let after = take_u64(bytes)?;
-                Record::Truncate(some.then_some(after))
+                WalRecord::Truncate(some.then_some(after))
             }
             PURGE => {
                 let some = take_bool(bytes)?;
                 let upto = take_position(bytes)?;
-                Record::Purge { upto: some.then_some(upto), oldest: take_u64(bytes)? }
+                WalRecord::Purge { upto: some.then_some(upto), oldest: take_u64(bytes)? }
             }
-            COMMITTED => Record::Committed(take_position(bytes)?),
+            COMMITTED => WalRecord::Committed(take_position(bytes)?),
             _ => return None,
         })
     }
 }
 
-fn put_position(out: &mut Vec<u8>, at: &Position) {
+fn put_position(out: &mut Vec<u8>, at: &LogPosition) {
     out.extend(at.term.to_le_bytes());
     out.extend(at.index.to_le_bytes());
 }
@@ -147,25 +147,25 @@ fn take_u64(bytes: &mut &[u8]) -> Option<u64> {
     take(bytes).map(u64::from_le_bytes)
 }
 
-fn take_position(bytes: &mut &[u8]) -> Option<Position> {
-    Some(Position { term: take_u64(bytes)?, index: take_u64(bytes)? })
+fn take_position(bytes: &mut &[u8]) -> Option<LogPosition> {
+    Some(LogPosition { term: take_u64(bytes)?, index: take_u64(bytes)? })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn samples() -> Vec<Record> {
-        let at = Position { term: 3, index: 41 };
+    fn samples() -> Vec<WalRecord> {
+        let at = LogPosition { term: 3, index: 41 };
         vec![
-            Record::Entry(LogEntry { at, kind: EntryKind::Membership, bytes: Bytes::from_static(b"payload") }),
-            Record::Entry(LogEntry { at, kind: EntryKind::Blank, bytes: Bytes::new() }),
-            Record::Vote(Vote { term: 9, candidate: 7, committed: true }),
-            Record::Truncate(None),
-            Record::Truncate(Some(5)),
-            Record::Purge { upto: None, oldest: 1 },
-            Record::Purge { upto: Some(at), oldest: 8 },
-            Record::Committed(at),
+            WalRecord::Entry(LogEntry { at, kind: EntryKind::Membership, bytes: Bytes::from_static(b"payload") }),
+            WalRecord::Entry(LogEntry { at, kind: EntryKind::Blank, bytes: Bytes::new() }),
+            WalRecord::Vote(WalVote { term: 9, candidate: 7, committed: true }),
+            WalRecord::Truncate(None),
+            WalRecord::Truncate(Some(5)),
+            WalRecord::Purge { upto: None, oldest: 1 },
+            WalRecord::Purge { upto: Some(at), oldest: 8 },
+            WalRecord::Committed(at),
         ]
     }
 
@@ -179,7 +179,7 @@ mod tests {
         }
         let mut rest = out.as_slice();
         for record in samples() {
-            assert_eq!(Record::decode(&mut rest), Some(record));
+            assert_eq!(WalRecord::decode(&mut rest), Some(record));
         }
         assert!(rest.is_empty());
     }
@@ -190,7 +190,7 @@ mod tests {
             let mut out = Vec::new();
             record.encode(&mut out);
             for len in 0..out.len() {
-                assert_eq!(Record::decode(&mut &out[..len]), None, "{record:?} cut at {len}");
+                assert_eq!(WalRecord::decode(&mut &out[..len]), None, "{record:?} cut at {len}");
             }
         }
     }

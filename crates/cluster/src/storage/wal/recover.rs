@@ -11,12 +11,12 @@ use futures_util::future::BoxFuture;
 use quorate_base::probe;
 
 use super::Wal;
-use super::extents::Extents;
+use super::extents::LogExtentIndex;
 use super::frame::{self, ALIGN, FIRST_FRAME, FrameHeader, HeaderFault, SegmentHeader};
-use super::ledger::Ledger;
-use super::record::Record;
-use super::segment::{Name, Segment};
-use super::tail::Tail;
+use super::ledger::SegmentLedger;
+use super::record::WalRecord;
+use super::segment::{WalFileName, WalSegment};
+use super::tail::InMemoryLog;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::{CURE, is_out_of_space};
@@ -40,7 +40,7 @@ pub fn open_server_log<'a>(world: &'a World, dir: &'a Path, segment_bytes: usize
 /// The content of a directory.
 pub(super) struct RecoveredFiles {
     /// `None` if there is no log yet.
-    pub(super) log: Option<Log>,
+    pub(super) log: Option<RecoveredLog>,
     /// Segments that are no longer needed.
     pub(super) unneeded: Vec<u64>,
     /// Files that can be reused.
@@ -48,11 +48,11 @@ pub(super) struct RecoveredFiles {
 }
 
 /// A log, and the place where the writer continues.
-pub(super) struct Log {
-    pub(super) tail: Tail,
-    pub(super) ledger: Ledger,
-    pub(super) extents: Extents,
-    pub(super) segment: Segment,
+pub(super) struct RecoveredLog {
+    pub(super) tail: InMemoryLog,
+    pub(super) ledger: SegmentLedger,
+    pub(super) extents: LogExtentIndex,
+    pub(super) segment: WalSegment,
     pub(super) end: u64,
     pub(super) batch: u64,
 }
@@ -64,11 +64,11 @@ pub(super) struct Log {
 pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> Result<RecoveredFiles> {
     let names = world.disk.list(dir).await.map_err(|error| Error::io(dir.display(), &error))?;
     let (mut segments, mut spares) = (Vec::new(), Vec::new());
-    for name in names.iter().filter_map(|name| Name::parse(name)) {
+    for name in names.iter().filter_map(|name| WalFileName::parse(name)) {
         match name {
-            Name::Segment(sequence) => segments.push(sequence),
-            Name::Spare(sequence) => spares.push(sequence),
-            Name::New => {
+            WalFileName::Segment(sequence) => segments.push(sequence),
+            WalFileName::Spare(sequence) => spares.push(sequence),
+            WalFileName::New => {
                 probe!("a start finds a half-made segment");
                 let path = name.in_dir(dir);
                 world.disk.remove(&path).await.map_err(|error| Error::io(path.display(), &error))?;
@@ -76,7 +76,7 @@ pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> R
         }
     }
     segments.sort_unstable();
-    let reader = Reader { world, dir, segments, on_full };
+    let reader = WalRecoveryReader { world, dir, segments, on_full };
     let Some(newest) = reader.newest().await? else {
         return Ok(RecoveredFiles { log: None, unneeded: reader.segments, spares });
     };
@@ -86,7 +86,7 @@ pub(super) async fn recover(world: &World, dir: &Path, on_full: OnFullDisk) -> R
     Ok(RecoveredFiles { log: Some(log), unneeded, spares })
 }
 
-struct Reader<'a> {
+struct WalRecoveryReader<'a> {
     world: &'a World,
     dir: &'a Path,
     /// Ascending.
@@ -94,9 +94,9 @@ struct Reader<'a> {
     on_full: OnFullDisk,
 }
 
-impl Reader<'_> {
+impl WalRecoveryReader<'_> {
     /// The newest segment with a frame, or `None` if no frame was ever written.
-    async fn newest(&self) -> Result<Option<Contents>> {
+    async fn newest(&self) -> Result<Option<SegmentContents>> {
         let Some(&last) = self.segments.last() else { return Ok(None) };
         let contents = self.read(last).await?;
         if !contents.frames.is_empty() {
@@ -117,19 +117,19 @@ impl Reader<'_> {
     }
 
     /// Reads the log back from its newest segment.
-    async fn log(&self, newest: Contents) -> Result<Log> {
+    async fn log(&self, newest: SegmentContents) -> Result<RecoveredLog> {
         let sequence = newest.segment.header.sequence;
         let damage = |what| Err(damaged(&newest.segment.path, FIRST_FRAME, what));
         let oldest = newest.frames.iter().flat_map(|frame| &frame.records).rev().find_map(|record| match record {
-            Record::Purge { oldest, .. } => Some(*oldest),
+            WalRecord::Purge { oldest, .. } => Some(*oldest),
             _ => None,
         });
         let Some(oldest) = oldest.filter(|oldest| (1..=sequence).contains(oldest)) else {
             return damage("it does not say which segments belong to it");
         };
-        let (mut tail, mut ledger) = (Tail::default(), Ledger::default());
-        let mut extents = Extents::default();
-        let mut before: Option<Contents> = None;
+        let (mut tail, mut ledger) = (InMemoryLog::default(), SegmentLedger::default());
+        let mut extents = LogExtentIndex::default();
+        let mut before: Option<SegmentContents> = None;
         for sequence in oldest..sequence {
             let contents = self.read(sequence).await?;
             contents.follows(before.as_ref())?;
@@ -154,13 +154,13 @@ impl Reader<'_> {
         if let Some(upto) = purged {
             extents.discard(upto);
         }
-        Ok(Log { tail, ledger, extents, end: newest.end, batch, segment: newest.segment })
+        Ok(RecoveredLog { tail, ledger, extents, end: newest.end, batch, segment: newest.segment })
     }
 
     /// Syncs the last batch again, because it may be only in the page cache. Writing the same bytes again is safe.
     /// After the batch comes an empty header, so that the rest of a removed batch cannot mix with a later one.
-    async fn settle(&self, newest: &Contents) -> Result<()> {
-        let Contents { segment, frames, end, last_frame, torn, .. } = newest;
+    async fn settle(&self, newest: &SegmentContents) -> Result<()> {
+        let SegmentContents { segment, frames, end, last_frame, torn, .. } = newest;
         let doing = || format!("{}: making the last batch durable", segment.path.display());
         if torn.is_some() {
             probe!("a server finds a torn write in its log");
@@ -184,14 +184,14 @@ impl Reader<'_> {
         Ok(())
     }
 
-    async fn write_durably(&self, segment: &Segment, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
+    async fn write_durably(&self, segment: &WalSegment, offset: u64, bytes: Vec<u8>) -> io::Result<()> {
         segment.file.write_and_sync(offset, bytes).await?;
         self.world.disk.sync_dir(self.dir).await
     }
 
     /// Reads and checks one segment.
-    async fn read(&self, sequence: u64) -> Result<Contents> {
-        let path = Name::Segment(sequence).in_dir(self.dir);
+    async fn read(&self, sequence: u64) -> Result<SegmentContents> {
+        let path = WalFileName::Segment(sequence).in_dir(self.dir);
         if self.segments.binary_search(&sequence).is_err() {
             return Err(Error::Operator(format!("the log segment {} is missing. {CURE}", path.display())));
         }
@@ -216,14 +216,14 @@ impl Reader<'_> {
         }
         let size = usize::try_from(len).map_err(|error| io_error(io::Error::other(error)))?;
         let bytes = file.read_at(0, size).await.map_err(io_error)?;
-        Contents::parse(Segment { header, file, path }, &bytes)
+        SegmentContents::parse(WalSegment { header, file, path }, &bytes)
     }
 }
 
 /// The content of a segment.
-struct Contents {
-    segment: Segment,
-    frames: Vec<Frame>,
+struct SegmentContents {
+    segment: WalSegment,
+    frames: Vec<RecoveredFrame>,
     /// The end of the last valid frame.
     end: u64,
     /// The number of an incomplete batch.
@@ -232,18 +232,18 @@ struct Contents {
     last_frame: Vec<u8>,
 }
 
-struct Frame {
+struct RecoveredFrame {
     offset: u64,
     batch: u64,
-    records: Vec<Record>,
+    records: Vec<WalRecord>,
 }
 
-impl Contents {
+impl SegmentContents {
     /// Reads the frames up to the first invalid one, which must be the last frame of the log. Any sign of a later frame
     /// proves damage.
-    fn parse(segment: Segment, bytes: &[u8]) -> Result<Contents> {
+    fn parse(segment: WalSegment, bytes: &[u8]) -> Result<SegmentContents> {
         let salt = segment.header.salt;
-        let (mut frames, mut end, mut torn) = (Vec::<Frame>::new(), FIRST_FRAME, None);
+        let (mut frames, mut end, mut torn) = (Vec::<RecoveredFrame>::new(), FIRST_FRAME, None);
         let mut last: Range<usize> = 0..0;
         while let Some(header) = FrameHeader::read(bytes, end, salt) {
             if frames.last().is_some_and(|before| before.batch.checked_add(1) != Some(header.batch)) {
@@ -259,13 +259,13 @@ impl Contents {
             let offset = end;
             end = (body.end as u64).next_multiple_of(ALIGN).min(bytes.len() as u64);
             last = body.start - frame::FRAME_HEADER..usize::try_from(end).unwrap_or(bytes.len());
-            frames.push(Frame { offset, batch: header.batch, records });
+            frames.push(RecoveredFrame { offset, batch: header.batch, records });
         }
         let behind = (end + ALIGN..bytes.len() as u64).step_by(ALIGN as usize);
         if behind.into_iter().any(|offset| FrameHeader::read(bytes, offset, salt).is_some()) {
             return Err(damaged(&segment.path, end, "a synced batch cannot be read: a later one stands behind it"));
         }
-        Ok(Contents { last_frame: bytes[last].to_vec(), segment, frames, end, torn })
+        Ok(SegmentContents { last_frame: bytes[last].to_vec(), segment, frames, end, torn })
     }
 
     fn next_batch(&self) -> Option<u64> {
@@ -273,7 +273,7 @@ impl Contents {
     }
 
     /// Checks that nothing is missing between this segment and the one before.
-    fn follows(&self, before: Option<&Contents>) -> Result<()> {
+    fn follows(&self, before: Option<&SegmentContents>) -> Result<()> {
         let Some(before) = before else { return Ok(()) };
         if before.next_batch().is_some() && before.next_batch() == self.frames.first().map(|first| first.batch) {
             return Ok(());
@@ -281,7 +281,7 @@ impl Contents {
         Err(damaged(&before.segment.path, before.end, "a synced batch cannot be read: the next segment begins later"))
     }
 
-    fn replay(&self, tail: &mut Tail, ledger: &mut Ledger, extents: &mut Extents) -> Result<()> {
+    fn replay(&self, tail: &mut InMemoryLog, ledger: &mut SegmentLedger, extents: &mut LogExtentIndex) -> Result<()> {
         ledger.begin(self.segment.header.sequence);
         let ends = self.frames.iter().skip(1).map(|next| next.offset).chain([self.end]);
         for (frame, end) in self.frames.iter().zip(ends) {
@@ -296,7 +296,7 @@ impl Contents {
     }
 
     /// Drops the entries, because the tail has them.
-    fn without_records(mut self) -> Contents {
+    fn without_records(mut self) -> SegmentContents {
         self.frames.iter_mut().for_each(|frame| frame.records = Vec::new());
         self
     }

@@ -18,7 +18,7 @@ use quorate_base::probe;
 use tokio::sync::{mpsc, oneshot};
 
 use super::frame::{FIRST_FRAME, SegmentHeader};
-use super::shared::Shared;
+use super::shared::SharedWalState;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::is_out_of_space;
@@ -29,7 +29,7 @@ const NEW: &str = "new.tmp";
 
 /// The meaning of a file name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Name {
+pub(super) enum WalFileName {
     Segment(u64),
     /// An old segment that can be reused.
     Spare(u64),
@@ -37,17 +37,17 @@ pub(super) enum Name {
     New,
 }
 
-impl Name {
+impl WalFileName {
     /// `None` if the file does not belong to the log.
-    pub(super) fn parse(name: &str) -> Option<Name> {
+    pub(super) fn parse(name: &str) -> Option<WalFileName> {
         if name == NEW {
-            return Some(Name::New);
+            return Some(WalFileName::New);
         }
         let (stem, kind) = name.split_once('.')?;
         let sequence = stem.parse().ok()?;
         let name_is = match kind {
-            "wal" => Name::Segment(sequence),
-            "spare" => Name::Spare(sequence),
+            "wal" => WalFileName::Segment(sequence),
+            "spare" => WalFileName::Spare(sequence),
             _ => return None,
         };
         (name_is.to_string() == name).then_some(name_is)
@@ -58,23 +58,23 @@ impl Name {
     }
 }
 
-impl std::fmt::Display for Name {
+impl std::fmt::Display for WalFileName {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Name::Segment(sequence) => write!(f, "{sequence:012}.wal"),
-            Name::Spare(sequence) => write!(f, "{sequence:012}.spare"),
-            Name::New => f.write_str(NEW),
+            WalFileName::Segment(sequence) => write!(f, "{sequence:012}.wal"),
+            WalFileName::Spare(sequence) => write!(f, "{sequence:012}.spare"),
+            WalFileName::New => f.write_str(NEW),
         }
     }
 }
 
-pub(super) struct Segment {
+pub(super) struct WalSegment {
     pub(super) header: SegmentHeader,
     pub(super) file: Arc<dyn File>,
     pub(super) path: PathBuf,
 }
 
-impl Segment {
+impl WalSegment {
     /// The message for clients, if the blocks of this file cannot be overwritten for lack of room.
     pub(super) fn out_of_space(&self, error: &io::Error) -> Error {
         let dir = self.path.parent().unwrap_or(&self.path).display();
@@ -85,9 +85,9 @@ impl Segment {
 }
 
 /// The writer's orders to the segment manager.
-pub(super) enum Order {
+pub(super) enum SegmentCommand {
     /// Prepare this segment, with at least this capacity.
-    Prepare(u64, u64, oneshot::Sender<Segment>),
+    Prepare(u64, u64, oneshot::Sender<WalSegment>),
     /// This segment is no longer needed.
     Retire(u64),
 }
@@ -107,21 +107,25 @@ impl SegmentManager {
 
     /// Executes orders until the writer is gone. If it cannot prepare a segment, it says so and tries again. Meanwhile
     /// it removes old segments, which can free the room that it needs.
-    pub(super) async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>, shared: Arc<Shared>) {
-        let mut wanted: Option<(u64, u64, oneshot::Sender<Segment>)> = None;
+    pub(super) async fn run(
+        mut self,
+        mut orders: mpsc::UnboundedReceiver<SegmentCommand>,
+        shared: Arc<SharedWalState>,
+    ) {
+        let mut wanted: Option<(u64, u64, oneshot::Sender<WalSegment>)> = None;
         loop {
             let order = match &wanted {
                 None => Some(orders.recv().await),
                 Some(_) => self.world.timeout(limits::FULL_DISK_RETRY, orders.recv()).await,
             };
             debug_assert!(
-                wanted.is_none() || !matches!(order, Some(Some(Order::Prepare(..)))),
+                wanted.is_none() || !matches!(order, Some(Some(SegmentCommand::Prepare(..)))),
                 "two segments are ordered at once"
             );
             match order {
                 Some(None) => return,
-                Some(Some(Order::Retire(sequence))) => self.retire(sequence).await,
-                Some(Some(Order::Prepare(sequence, least, reply))) => wanted = Some((sequence, least, reply)),
+                Some(Some(SegmentCommand::Retire(sequence))) => self.retire(sequence).await,
+                Some(Some(SegmentCommand::Prepare(sequence, least, reply))) => wanted = Some((sequence, least, reply)),
                 None => {}
             }
             let Some((sequence, least, reply)) = wanted.take() else { continue };
@@ -144,7 +148,7 @@ impl SegmentManager {
     ///
     /// # Errors
     /// With the message for clients.
-    pub(super) async fn prepare(&mut self, sequence: u64, capacity: u64) -> Result<Segment> {
+    pub(super) async fn prepare(&mut self, sequence: u64, capacity: u64) -> Result<WalSegment> {
         self.try_prepare(sequence, capacity).await.map_err(|error| {
             let dir = self.dir.display();
             match is_out_of_space(&error) {
@@ -159,14 +163,14 @@ impl SegmentManager {
         })
     }
 
-    async fn try_prepare(&mut self, sequence: u64, capacity: u64) -> io::Result<Segment> {
+    async fn try_prepare(&mut self, sequence: u64, capacity: u64) -> io::Result<WalSegment> {
         let spare = if capacity == self.capacity { self.take_spare().await? } else { None };
-        let from = spare.unwrap_or_else(|| Name::New.in_dir(&self.dir));
+        let from = spare.unwrap_or_else(|| WalFileName::New.in_dir(&self.dir));
         let result = self.turn_into(&from, sequence, capacity).await;
         if result.is_err() {
             // The file has one of these two names. The next attempt uses another file.
             let _ = self.world.disk.remove(&from).await;
-            let _ = self.world.disk.remove(&Name::Segment(sequence).in_dir(&self.dir)).await;
+            let _ = self.world.disk.remove(&WalFileName::Segment(sequence).in_dir(&self.dir)).await;
         }
         result
     }
@@ -174,7 +178,7 @@ impl SegmentManager {
     /// Returns a spare file of the right size, and removes the others.
     async fn take_spare(&mut self) -> io::Result<Option<PathBuf>> {
         while let Some(spare) = self.spares.pop() {
-            let path = Name::Spare(spare).in_dir(&self.dir);
+            let path = WalFileName::Spare(spare).in_dir(&self.dir);
             let file = self.world.disk.open(&path, OpenMode::Read).await?;
             if file.size().await? == self.capacity {
                 // After a power loss, the file could have its old name again. It must not have a new header then.
@@ -188,7 +192,7 @@ impl SegmentManager {
     }
 
     /// Turns a spare or new file into a segment.
-    async fn turn_into(&self, from: &Path, sequence: u64, capacity: u64) -> io::Result<Segment> {
+    async fn turn_into(&self, from: &Path, sequence: u64, capacity: u64) -> io::Result<WalSegment> {
         let disk = &self.world.disk;
         let file = if from.ends_with(NEW) {
             self.create(from, capacity).await?
@@ -197,11 +201,11 @@ impl SegmentManager {
         };
         let header = SegmentHeader { sequence, salt: self.world.entropy.u64(), capacity };
         file.write_and_sync(0, header.encode()).await?;
-        let path = Name::Segment(sequence).in_dir(&self.dir);
+        let path = WalFileName::Segment(sequence).in_dir(&self.dir);
         disk.rename(from, &path).await?;
         probe!(sequence > 2, "a segment has its name, and the directory is not synced yet");
         disk.sync_dir(&self.dir).await?;
-        Ok(Segment { header, file, path })
+        Ok(WalSegment { header, file, path })
     }
 
     /// Creates a file of full size. It syncs in small steps, so that a batch does not have to wait for megabytes of
@@ -231,10 +235,10 @@ impl SegmentManager {
     /// Keeps a segment for reuse, or removes it if there are enough. It does not matter if a crash undoes this:
     /// recovery ignores segments that are not needed.
     pub(super) async fn retire(&mut self, sequence: u64) {
-        let from = Name::Segment(sequence).in_dir(&self.dir);
+        let from = WalFileName::Segment(sequence).in_dir(&self.dir);
         let kept = self.spares.len() < limits::SPARE_SEGMENTS;
         let result = if kept {
-            self.world.disk.rename(&from, &Name::Spare(sequence).in_dir(&self.dir)).await
+            self.world.disk.rename(&from, &WalFileName::Spare(sequence).in_dir(&self.dir)).await
         } else {
             self.world.disk.remove(&from).await
         };
@@ -260,13 +264,14 @@ mod tests {
 
     #[test]
     fn only_our_own_names_are_ours() {
-        for name in [Name::Segment(1), Name::Segment(u64::MAX), Name::Spare(77), Name::New] {
-            assert_eq!(Name::parse(&name.to_string()), Some(name));
+        for name in [WalFileName::Segment(1), WalFileName::Segment(u64::MAX), WalFileName::Spare(77), WalFileName::New]
+        {
+            assert_eq!(WalFileName::parse(&name.to_string()), Some(name));
         }
         for other in
             ["lost+found", "1.wal", "000000000001.wal~", "000000000001", "-00000000001.wal", "+00000000001.wal"]
         {
-            assert_eq!(Name::parse(other), None, "{other}");
+            assert_eq!(WalFileName::parse(other), None, "{other}");
         }
     }
 }

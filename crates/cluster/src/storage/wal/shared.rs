@@ -8,30 +8,30 @@ use std::collections::VecDeque;
 use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
-use super::extents::Extents;
-use super::record::Record;
-use super::tail::{Gap, Tail, weight};
-use super::{Done, Durable, Position};
+use super::extents::LogExtentIndex;
+use super::record::WalRecord;
+use super::tail::{InMemoryLog, LogIndexGap, weight};
+use super::{DurableLogState, LogPosition, WalWriteCallback};
 use crate::error::{Error, Result};
 use crate::meter::LatencyMeter;
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 
 /// A record to write, and its callback.
-struct Item {
-    record: Record,
-    done: Option<Done>,
+struct QueuedWalRecord {
+    record: WalRecord,
+    done: Option<WalWriteCallback>,
 }
 
 #[derive(Default)]
-pub(super) struct Batch {
-    pub(super) records: Vec<Record>,
-    pub(super) committed: Option<Position>,
+pub(super) struct WalWriteBatch {
+    pub(super) records: Vec<WalRecord>,
+    pub(super) committed: Option<LogPosition>,
     /// The callbacks, in order.
-    pub(super) dones: Vec<Done>,
+    pub(super) dones: Vec<WalWriteCallback>,
 }
 
-pub(super) struct Shared {
-    state: Mutex<State>,
+pub(super) struct SharedWalState {
+    state: Mutex<WalState>,
     /// Wakes the writer when something is queued, the log closes, or the disk is full.
     wake: Notify,
     /// Wakes everybody who waits for a failure.
@@ -40,11 +40,11 @@ pub(super) struct Shared {
     pub(super) syncs: LatencyMeter,
 }
 
-pub(super) struct State {
-    pub(super) tail: Tail,
-    pub(super) extents: Extents,
+pub(super) struct WalState {
+    pub(super) tail: InMemoryLog,
+    pub(super) extents: LogExtentIndex,
     /// What the writer has synced.
-    pub(super) durable: Durable,
+    pub(super) durable: DurableLogState,
     pub(super) appended: u64,
     pub(super) failure: Option<Error>,
     /// Why there is no next segment.
@@ -54,16 +54,16 @@ pub(super) struct State {
     /// The bytes that are left in the segment that is being written.
     pub(super) segment_room: u64,
     /// These entries are also in `tail` and share their bytes, so the limit of the log in memory also limits the queue.
-    queue: VecDeque<Item>,
+    queue: VecDeque<QueuedWalRecord>,
     closing: bool,
 }
 
-impl Shared {
-    pub(super) fn new(tail: Tail, extents: Extents) -> Self {
-        let state = State {
+impl SharedWalState {
+    pub(super) fn new(tail: InMemoryLog, extents: LogExtentIndex) -> Self {
+        let state = WalState {
             tail,
             extents,
-            durable: Durable::default(),
+            durable: DurableLogState::default(),
             appended: 0,
             failure: None,
             full: None,
@@ -72,42 +72,51 @@ impl Shared {
             queue: VecDeque::new(),
             closing: false,
         };
-        Shared { state: Mutex::new(state), wake: Notify::new(), failed: Notify::new(), syncs: LatencyMeter::default() }
+        SharedWalState {
+            state: Mutex::new(state),
+            wake: Notify::new(),
+            failed: Notify::new(),
+            syncs: LatencyMeter::default(),
+        }
     }
 
     /// A panic cannot leave the state half changed, so a poisoned lock is still usable.
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, WalState> {
         self.state.locked()
     }
 
     /// Changes the log in memory and queues the changes. Calls `done` when the last one is on disk, or at once if the
     /// log has failed. Without changes, `done` still keeps its place in the order.
-    pub(super) fn change(&self, records: impl IntoIterator<Item = Record>, done: Done) {
+    pub(super) fn change(&self, records: impl IntoIterator<Item = WalRecord>, done: WalWriteCallback) {
         if let Err((error, done)) = self.try_change(records, done) {
             done(Err(error));
         }
         self.wake.notify_one();
     }
 
-    fn try_change(&self, records: impl IntoIterator<Item = Record>, done: Done) -> Result<(), (Error, Done)> {
+    fn try_change(
+        &self,
+        records: impl IntoIterator<Item = WalRecord>,
+        done: WalWriteCallback,
+    ) -> Result<(), (Error, WalWriteCallback)> {
         let mut state = self.lock();
         if let Some(error) = state.refusal() {
             return Err((error, done));
         }
         for record in records {
-            if let Err(Gap) = state.apply(&record) {
+            if let Err(LogIndexGap) = state.apply(&record) {
                 let error = Error::Bug(format!("an entry was appended out of order: {:?}", state.tail.last()));
                 return Err((state.failure.insert(error).clone(), done));
             }
-            state.queue.push_back(Item { record, done: None });
+            state.queue.push_back(QueuedWalRecord { record, done: None });
         }
         match state.queue.back_mut() {
             // This is the caller's own record, because both steps hold the same lock.
             Some(item) if item.done.is_none() => item.done = Some(done),
             _ => {
                 // There is no change to write. A purge of nothing changes nothing, but carries the callback.
-                let record = Record::Purge { upto: None, oldest: 0 };
-                state.queue.push_back(Item { record, done: Some(done) });
+                let record = WalRecord::Purge { upto: None, oldest: 0 };
+                state.queue.push_back(QueuedWalRecord { record, done: Some(done) });
             }
         }
         debug_assert!(
@@ -119,7 +128,7 @@ impl Shared {
 
     /// Waits for changes, and returns up to `limit` bytes of them. A larger record is a batch of its own. `None` if the
     /// log is closed and everything is written, or if it has failed.
-    pub(super) async fn next_batch(&self, limit: usize) -> Option<Batch> {
+    pub(super) async fn next_batch(&self, limit: usize) -> Option<WalWriteBatch> {
         loop {
             {
                 let mut state = self.lock();
@@ -209,7 +218,7 @@ impl Shared {
     }
 }
 
-impl State {
+impl WalState {
     /// While the writer is idle, the ledger and the extents describe the log in memory.
     fn assert_written(&self) {
         assert!(self.queue.is_empty(), "the writer rests while changes are queued");
@@ -225,9 +234,9 @@ impl State {
     }
 
     /// The last index up to this entry that is on disk.
-    pub(super) fn written_upto(&self, at: Position) -> Option<u64> {
+    pub(super) fn written_upto(&self, at: LogPosition) -> Option<u64> {
         // A snapshot can be of another log than this one, and so can the files while a truncation is queued.
-        let is_in_log = |at: Position| self.tail.position(at.index) == Some(at);
+        let is_in_log = |at: LogPosition| self.tail.position(at.index) == Some(at);
         let written = self.extents.written.filter(|written| is_in_log(*written) && is_in_log(at))?;
         Some(written.index.min(at.index))
     }
@@ -238,13 +247,13 @@ impl State {
         self.failure.clone().or_else(closed)
     }
 
-    fn apply(&mut self, record: &Record) -> Result<(), Gap> {
-        if let Record::Entry(entry) = record {
+    fn apply(&mut self, record: &WalRecord) -> Result<(), LogIndexGap> {
+        if let WalRecord::Entry(entry) = record {
             // The first entry after a purge must follow it. Recovery can see older entries, so `tail` does not check
             // this.
             let last = self.tail.last();
             if last.is_some_and(|last| last.index.checked_add(1) != Some(entry.at.index)) {
-                return Err(Gap);
+                return Err(LogIndexGap);
             }
             expensive_check(|| {
                 assert!(last < Some(entry.at), "the terms of the log go back");
@@ -255,8 +264,8 @@ impl State {
         self.tail.apply(record)
     }
 
-    fn take(&mut self, limit: usize) -> Option<Batch> {
-        let mut batch = Batch { committed: self.tail.committed, ..Batch::default() };
+    fn take(&mut self, limit: usize) -> Option<WalWriteBatch> {
+        let mut batch = WalWriteBatch { committed: self.tail.committed, ..WalWriteBatch::default() };
         let mut size = 0;
         while let Some(item) = self.queue.front() {
             size += item.record.size();
@@ -269,7 +278,7 @@ impl State {
             batch.dones.extend(item.done);
         }
         debug_assert!(
-            batch.records.len() < 2 || batch.records.iter().map(Record::size).sum::<usize>() <= limit,
+            batch.records.len() < 2 || batch.records.iter().map(WalRecord::size).sum::<usize>() <= limit,
             "a batch exceeds its limit"
         );
         (!batch.records.is_empty()).then_some(batch)

@@ -1,63 +1,63 @@
 //! The log in memory.
 //!
-//! Callers and recovery use the same [`Tail::apply`]. So the log after a restart is the same as before.
+//! Callers and recovery use the same [`InMemoryLog::apply`]. So the log after a restart is the same as before.
 
 use std::collections::VecDeque;
 
 use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
-use super::record::{ENTRY_OVERHEAD, Record};
-use super::{EntryKind, LogEntry, Position, Vote};
+use super::record::{ENTRY_OVERHEAD, WalRecord};
+use super::{EntryKind, LogEntry, LogPosition, WalVote};
 
 #[derive(Debug, Clone, Default)]
-pub(super) struct Tail {
-    entries: VecDeque<Held>,
+pub(super) struct InMemoryLog {
+    entries: VecDeque<InMemoryLogEntry>,
     /// `through` of the last purged entry.
     base: u64,
     /// So many of the first entries have their bytes only on disk.
     unloaded: usize,
-    pub(super) vote: Option<Vote>,
-    pub(super) purged: Option<Position>,
-    pub(super) committed: Option<Position>,
+    pub(super) vote: Option<WalVote>,
+    pub(super) purged: Option<LogPosition>,
+    pub(super) committed: Option<LogPosition>,
 }
 
 /// An entry, and the total size of all entries up to it. So the size of a range is one subtraction.
 #[derive(Debug, Clone)]
-struct Held {
+struct InMemoryLogEntry {
     entry: LogEntry,
     through: u64,
 }
 
 /// The index of an entry does not follow the last one.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Gap;
+pub(super) struct LogIndexGap;
 
 /// The size of an entry: its payload and its overhead.
 pub(super) fn weight(entry: &LogEntry) -> u64 {
     (entry.bytes.len() + ENTRY_OVERHEAD) as u64
 }
 
-impl Tail {
+impl InMemoryLog {
     /// Changes the log. An entry must follow the last one, if there is one.
-    pub(super) fn apply(&mut self, record: &Record) -> Result<(), Gap> {
+    pub(super) fn apply(&mut self, record: &WalRecord) -> Result<(), LogIndexGap> {
         match record {
-            Record::Entry(entry) => {
+            WalRecord::Entry(entry) => {
                 if self.entries.back().is_some_and(|last| last.entry.at.index.checked_add(1) != Some(entry.at.index)) {
-                    return Err(Gap);
+                    return Err(LogIndexGap);
                 }
                 let through = self.through() + weight(entry);
-                self.entries.push_back(Held { entry: entry.clone(), through });
+                self.entries.push_back(InMemoryLogEntry { entry: entry.clone(), through });
             }
-            Record::Vote(vote) => self.vote = Some(*vote),
-            Record::Truncate(after) => {
+            WalRecord::Vote(vote) => self.vote = Some(*vote),
+            WalRecord::Truncate(after) => {
                 let keep = after.map_or(0, |index| self.count_through(index));
                 self.entries.truncate(keep);
                 self.unloaded = self.unloaded.min(keep);
                 debug_assert!(self.entries.back().map(|last| last.entry.at.index) <= *after, "a truncated entry stays");
                 expensive_check(|| self.assert_sizes());
             }
-            Record::Purge { upto: Some(upto), .. } if self.purged.is_none_or(|purged| purged.index < upto.index) => {
+            WalRecord::Purge { upto: Some(upto), .. } if self.purged.is_none_or(|purged| purged.index < upto.index) => {
                 let gone = self.count_through(upto.index);
                 if let Some(last) = self.entries.drain(..gone).next_back() {
                     self.base = last.through;
@@ -67,8 +67,8 @@ impl Tail {
                 debug_assert!(self.first_index().is_none_or(|first| first > upto.index), "a purged entry stays");
                 expensive_check(|| self.assert_sizes());
             }
-            Record::Purge { .. } => {}
-            Record::Committed(at) => self.committed = Some(*at),
+            WalRecord::Purge { .. } => {}
+            WalRecord::Committed(at) => self.committed = Some(*at),
         }
         Ok(())
     }
@@ -78,13 +78,13 @@ impl Tail {
         assert!(self.unloaded <= self.entries.len(), "more entries are unloaded than the log has");
         let loaded: u64 = self.entries.range(self.unloaded..).map(|held| weight(&held.entry)).sum();
         assert_eq!(self.loaded_bytes(), loaded, "the size of the loaded entries is wrong");
-        for Held { entry, .. } in self.entries.range(..self.unloaded) {
+        for InMemoryLogEntry { entry, .. } in self.entries.range(..self.unloaded) {
             assert_eq!(entry.bytes.is_empty(), entry.kind != EntryKind::Membership, "only a membership stays loaded");
         }
     }
 
     /// The last entry, even if it is purged.
-    pub(super) fn last(&self) -> Option<Position> {
+    pub(super) fn last(&self) -> Option<LogPosition> {
         self.entries.back().map(|held| held.entry.at).or(self.purged)
     }
 
@@ -92,7 +92,7 @@ impl Tail {
         self.entries.front().map(|held| held.entry.at.index)
     }
 
-    pub(super) fn position(&self, index: u64) -> Option<Position> {
+    pub(super) fn position(&self, index: u64) -> Option<LogPosition> {
         let offset = usize::try_from(index.checked_sub(self.first_index()?)?).ok()?;
         self.entries.get(offset).map(|held| held.entry.at)
     }
@@ -113,7 +113,7 @@ impl Tail {
     }
 
     /// The last entry that is not in memory.
-    pub(super) fn last_absent(&self) -> Option<Position> {
+    pub(super) fn last_absent(&self) -> Option<LogPosition> {
         self.unloaded.checked_sub(1).map(|last| self.entries[last].entry.at).or(self.purged)
     }
 
@@ -147,7 +147,7 @@ impl Tail {
 
     /// About how much memory the entries take. An unloaded one keeps its place.
     pub(super) fn memory(&self) -> u64 {
-        self.loaded_bytes() + (self.entries.len() * size_of::<Held>()) as u64
+        self.loaded_bytes() + (self.entries.len() * size_of::<InMemoryLogEntry>()) as u64
     }
 
     pub(super) fn bytes_after(&self, index: u64) -> u64 {
@@ -184,18 +184,18 @@ impl Tail {
 mod tests {
     use super::*;
 
-    fn entry(index: u64, len: usize) -> Record {
-        let at = Position { term: 1, index };
-        Record::Entry(LogEntry { at, kind: EntryKind::Command, bytes: vec![7; len].into() })
+    fn entry(index: u64, len: usize) -> WalRecord {
+        let at = LogPosition { term: 1, index };
+        WalRecord::Entry(LogEntry { at, kind: EntryKind::Command, bytes: vec![7; len].into() })
     }
 
-    fn tail_of(indexes: std::ops::Range<u64>) -> Tail {
-        let mut tail = Tail::default();
+    fn tail_of(indexes: std::ops::Range<u64>) -> InMemoryLog {
+        let mut tail = InMemoryLog::default();
         indexes.for_each(|index| tail.apply(&entry(index, 100 - ENTRY_OVERHEAD)).unwrap());
         tail
     }
 
-    fn indexes(tail: &Tail, start: u64, end: u64) -> Vec<u64> {
+    fn indexes(tail: &InMemoryLog, start: u64, end: u64) -> Vec<u64> {
         tail.range(start, end).iter().map(|entry| entry.at.index).collect()
     }
 
@@ -212,15 +212,15 @@ mod tests {
     #[test]
     fn an_entry_that_does_not_follow_is_refused() {
         let mut tail = tail_of(10..15);
-        assert_eq!(tail.apply(&entry(16, 1)), Err(Gap));
-        assert_eq!(tail.apply(&entry(14, 1)), Err(Gap));
+        assert_eq!(tail.apply(&entry(16, 1)), Err(LogIndexGap));
+        assert_eq!(tail.apply(&entry(14, 1)), Err(LogIndexGap));
         assert_eq!(tail.apply(&entry(15, 1)), Ok(()));
     }
 
     #[test]
     fn index_keeping_names_the_last_entry_that_may_go() {
         let mut tail = tail_of(10..15);
-        tail.apply(&Record::Purge { upto: Some(Position { term: 1, index: 10 }), oldest: 1 }).unwrap();
+        tail.apply(&WalRecord::Purge { upto: Some(LogPosition { term: 1, index: 10 }), oldest: 1 }).unwrap();
         assert_eq!((tail.bytes(), tail.index_keeping(400)), (400, None));
         assert_eq!(tail.index_keeping(399), Some(11));
         assert_eq!(tail.index_keeping(200), Some(12));
@@ -230,12 +230,12 @@ mod tests {
     #[test]
     fn truncation_and_purge_count_the_bytes_that_stay() {
         let mut tail = tail_of(10..15);
-        tail.apply(&Record::Truncate(Some(12))).unwrap();
+        tail.apply(&WalRecord::Truncate(Some(12))).unwrap();
         assert_eq!((tail.bytes(), tail.last().unwrap().index), (300, 12));
         tail.apply(&entry(13, 0)).unwrap();
-        tail.apply(&Record::Purge { upto: Some(Position { term: 1, index: 12 }), oldest: 1 }).unwrap();
+        tail.apply(&WalRecord::Purge { upto: Some(LogPosition { term: 1, index: 12 }), oldest: 1 }).unwrap();
         assert_eq!((tail.bytes(), indexes(&tail, 0, 99)), (ENTRY_OVERHEAD as u64, vec![13]));
-        tail.apply(&Record::Purge { upto: Some(Position { term: 2, index: 90 }), oldest: 1 }).unwrap();
+        tail.apply(&WalRecord::Purge { upto: Some(LogPosition { term: 2, index: 90 }), oldest: 1 }).unwrap();
         assert_eq!((tail.bytes(), tail.last().unwrap().index), (0, 90));
     }
 }

@@ -12,13 +12,13 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 use tokio::sync::{mpsc, oneshot};
 
-use super::Position;
+use super::LogPosition;
 use super::frame::{self, ALIGN, FIRST_FRAME, FRAME_HEADER};
-use super::latency::Latency;
-use super::ledger::{HEAD_BYTES, Ledger};
-use super::record::Record;
-use super::segment::{Order, Segment};
-use super::shared::{Batch, Shared};
+use super::latency::WalWriteLatency;
+use super::ledger::{HEAD_BYTES, SegmentLedger};
+use super::record::WalRecord;
+use super::segment::{SegmentCommand, WalSegment};
+use super::shared::{SharedWalState, WalWriteBatch};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::storage::is_out_of_space;
@@ -33,23 +33,23 @@ pub(super) fn max_record(capacity: u64) -> usize {
     room.saturating_sub(FRAME_OVERHEAD)
 }
 
-pub(super) struct Writer {
-    shared: Arc<Shared>,
-    ledger: Ledger,
-    segment: Segment,
+pub(super) struct WalWriter {
+    shared: Arc<SharedWalState>,
+    ledger: SegmentLedger,
+    segment: WalSegment,
     /// The position of the next frame.
     end: u64,
     /// The number of the next frame.
     batch: u64,
     /// Reused for each frame.
     buffer: Vec<u8>,
-    orders: mpsc::UnboundedSender<Order>,
+    orders: mpsc::UnboundedSender<SegmentCommand>,
     /// Returns the next segment when it is ready.
-    next: oneshot::Receiver<Segment>,
+    next: oneshot::Receiver<WalSegment>,
     clock: Arc<dyn Clock>,
 }
 
-impl Writer {
+impl WalWriter {
     /// Creates a writer that continues at `end` in a segment, which must be the ledger's last. It orders the next
     /// segment at once.
     ///
@@ -57,16 +57,16 @@ impl Writer {
     /// If the first frame of an empty segment cannot be written. Every segment needs a frame before the next segment
     /// begins. Otherwise recovery could not tell a new segment from a damaged one.
     pub(super) async fn start(
-        shared: Arc<Shared>,
-        ledger: Ledger,
-        segment: Segment,
+        shared: Arc<SharedWalState>,
+        ledger: SegmentLedger,
+        segment: WalSegment,
         end: u64,
         batch: u64,
-        orders: mpsc::UnboundedSender<Order>,
+        orders: mpsc::UnboundedSender<SegmentCommand>,
         clock: Arc<dyn Clock>,
-    ) -> Result<Writer> {
+    ) -> Result<WalWriter> {
         let next = oneshot::channel().1;
-        let mut writer = Writer { shared, ledger, segment, end, batch, buffer: Vec::new(), orders, next, clock };
+        let mut writer = WalWriter { shared, ledger, segment, end, batch, buffer: Vec::new(), orders, next, clock };
         if end == FIRST_FRAME {
             writer.write(&[], None).await?;
         } else {
@@ -78,9 +78,9 @@ impl Writer {
     }
 
     /// Writes until the log is closed and everything is written, or until it fails.
-    pub(super) async fn run(mut self, batch_bytes: usize, latency: &Latency) {
+    pub(super) async fn run(mut self, batch_bytes: usize, latency: &WalWriteLatency) {
         let limit = max_record(self.segment.header.capacity).min(batch_bytes);
-        while let Some(Batch { records, committed, dones }) = self.shared.next_batch(limit).await {
+        while let Some(WalWriteBatch { records, committed, dones }) = self.shared.next_batch(limit).await {
             latency.begin();
             let written = self.write(&records, committed).await;
             latency.end();
@@ -103,8 +103,8 @@ impl Writer {
         }
     }
 
-    async fn write(&mut self, records: &[Record], committed: Option<Position>) -> Result<()> {
-        let size: usize = records.iter().map(Record::size).sum();
+    async fn write(&mut self, records: &[WalRecord], committed: Option<LogPosition>) -> Result<()> {
+        let size: usize = records.iter().map(WalRecord::size).sum();
         if self.end + (FRAME_OVERHEAD + size) as u64 > self.segment.header.capacity && self.end > FIRST_FRAME {
             self.roll().await?;
         }
@@ -118,7 +118,12 @@ impl Writer {
     }
 
     /// The first frame of a segment orders the next segment, with at least `next_capacity`.
-    async fn write_frame(&mut self, records: &[Record], committed: Option<Position>, next_capacity: u64) -> Result<()> {
+    async fn write_frame(
+        &mut self,
+        records: &[WalRecord],
+        committed: Option<LogPosition>,
+        next_capacity: u64,
+    ) -> Result<()> {
         let first = self.end == FIRST_FRAME;
         let ledger = self.ledger.clone();
         // A failed sync may have dropped any part of the frame, and a second sync would not tell. So each attempt encodes
@@ -144,13 +149,18 @@ impl Writer {
                 assert!(sequence < self.ledger.first(), "segment {sequence} is removed while recovery needs it")
             });
             probe!("a purge is on disk, and its segment is not removed yet");
-            self.order(Order::Retire(sequence));
+            self.order(SegmentCommand::Retire(sequence));
         }
         Ok(())
     }
 
     /// Encodes the next frame, writes it and syncs it. After a success, the buffer has the frame.
-    async fn try_frame(&mut self, records: &[Record], committed: Option<Position>, first: bool) -> io::Result<()> {
+    async fn try_frame(
+        &mut self,
+        records: &[WalRecord],
+        committed: Option<LogPosition>,
+        first: bool,
+    ) -> io::Result<()> {
         self.encode(records, committed, first);
         assert!(
             self.end + self.buffer.len() as u64 <= self.segment.header.capacity,
@@ -189,22 +199,22 @@ impl Writer {
     }
 
     /// Recovery reads from the encoded frame what the callers have queued.
-    fn assert_readable(&self, queued: &[Record], first: bool) {
+    fn assert_readable(&self, queued: &[WalRecord], first: bool) {
         let header = frame::FrameHeader::decode(&self.buffer, self.end, self.segment.header.salt);
         let body = header.filter(|header| header.batch == self.batch).and_then(|header| header.body(&self.buffer, 0));
         let Some(read) = body.and_then(|body| frame::records(&self.buffer[body])) else {
             panic!("frame {} cannot be read back", self.batch);
         };
-        let changes_entries = |record: &&Record| matches!(record, Record::Entry(_) | Record::Truncate(_));
+        let changes_entries = |record: &&WalRecord| matches!(record, WalRecord::Entry(_) | WalRecord::Truncate(_));
         assert!(
             read.iter().filter(changes_entries).eq(queued.iter().filter(changes_entries)),
             "a frame has other entries than its batch"
         );
-        let has_purge = |records: &[Record]| records.iter().any(|record| matches!(record, Record::Purge { .. }));
+        let has_purge = |records: &[WalRecord]| records.iter().any(|record| matches!(record, WalRecord::Purge { .. }));
         assert_eq!(has_purge(&read), first || has_purge(queued), "a frame must say which segments are needed");
         let on_disk = self.ledger.durable(self.batch);
         assert!(
-            !first || on_disk.vote.is_none_or(|vote| read.contains(&Record::Vote(vote))),
+            !first || on_disk.vote.is_none_or(|vote| read.contains(&WalRecord::Vote(vote))),
             "a segment begins without the vote"
         );
         assert!(self.ledger.committed.map(|at| at.index) <= on_disk.last, "the commit on disk is beyond the log");
@@ -221,7 +231,7 @@ impl Writer {
     }
 
     /// Builds the frame, and adds its records to the ledger.
-    fn encode(&mut self, records: &[Record], committed: Option<Position>, first: bool) {
+    fn encode(&mut self, records: &[WalRecord], committed: Option<LogPosition>, first: bool) {
         frame::begin(&mut self.buffer);
         if first {
             for record in self.ledger.head() {
@@ -230,7 +240,7 @@ impl Writer {
         }
         for record in records {
             match record {
-                Record::Purge { .. } => {
+                WalRecord::Purge { .. } => {
                     self.ledger.note(record);
                     self.put(&self.ledger.purge());
                 }
@@ -241,12 +251,12 @@ impl Writer {
         // restart would look for missing entries.
         let new_commit = committed.filter(|at| Some(*at) != self.ledger.committed && self.ledger.holds(*at));
         if let Some(at) = new_commit {
-            self.put(&Record::Committed(at));
+            self.put(&WalRecord::Committed(at));
         }
         frame::finish(&mut self.buffer, self.segment.header.salt, self.end, self.batch);
     }
 
-    fn put(&mut self, record: &Record) {
+    fn put(&mut self, record: &WalRecord) {
         record.encode(&mut self.buffer);
         self.ledger.note(record);
     }
@@ -268,10 +278,10 @@ impl Writer {
     fn order_next(&mut self, least_capacity: u64) {
         let (reply, next) = oneshot::channel();
         self.next = next;
-        self.order(Order::Prepare(self.segment.header.sequence + 1, least_capacity, reply));
+        self.order(SegmentCommand::Prepare(self.segment.header.sequence + 1, least_capacity, reply));
     }
 
-    fn order(&self, order: Order) {
+    fn order(&self, order: SegmentCommand) {
         // If the segment manager is gone, the world has stopped, and `roll` will notice that.
         let _ = self.orders.send(order);
     }

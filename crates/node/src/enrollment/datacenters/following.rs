@@ -162,7 +162,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::rpc::lineage::Stay;
+    use crate::rpc::lineage::ReasonNotToFollow;
 
     #[test]
     fn a_fork_is_told_from_its_original_although_they_share_a_key() {
@@ -180,14 +180,14 @@ mod tests {
         let (drill, declared) = (|| vec![response(1, Some((9, false)))], || vec![response(1, Some((9, true)))]);
         let another = roll(&[1, 5], 8);
         let cases = [
-            ("a drill, while the original is down", &recovered, vec![], drill(), Err(Stay::Undeclared)),
-            ("a recovery at an old address", &recovered, drill(), drill(), Err(Stay::Undeclared)),
+            ("a drill, while the original is down", &recovered, vec![], drill(), Err(ReasonNotToFollow::Undeclared)),
+            ("a recovery at an old address", &recovered, drill(), drill(), Err(ReasonNotToFollow::Undeclared)),
             (
                 "a rebuild at an old address",
                 &rebuilt,
                 vec![response(3, Some((0, false)))],
                 vec![],
-                Err(Stay::Undeclared),
+                Err(ReasonNotToFollow::Undeclared),
             ),
             ("a declared recovery elsewhere", &recovered, vec![], declared(), Ok(())),
             (
@@ -195,22 +195,28 @@ mod tests {
                 &recovered,
                 vec![response(1, Some((0, false)))],
                 declared(),
-                Err(Stay::OriginalResponds),
+                Err(ReasonNotToFollow::OriginalResponds),
             ),
-            ("an original is starting", &recovered, vec![response(2, None)], declared(), Err(Stay::OriginalResponds)),
+            (
+                "an original is starting",
+                &recovered,
+                vec![response(2, None)],
+                declared(),
+                Err(ReasonNotToFollow::OriginalResponds),
+            ),
             (
                 "a stranger has the old address",
                 &rebuilt,
                 vec![response(4, Some((0, true)))],
                 vec![],
-                Err(Stay::Undeclared),
+                Err(ReasonNotToFollow::Undeclared),
             ),
             (
                 "the fork names a declared stranger",
                 &rebuilt,
                 vec![],
                 vec![response(4, Some((0, true)))],
-                Err(Stay::Undeclared),
+                Err(ReasonNotToFollow::Undeclared),
             ),
         ];
         for (name, fork, dialed, offered, expected) in cases {

@@ -26,7 +26,7 @@ use super::messages::{Base64Encoded, EnrollError};
 use super::rivals;
 use crate::gossip::{Gossip, Keyring, Life};
 use crate::limits;
-use crate::rpc::enrollment::hosts::Federation;
+use crate::rpc::enrollment::hosts::FederationHandler;
 use crate::state::State;
 use crate::state::enrollment::datacenters::{DatacenterRow, Datacenters, Report};
 use crate::state::enrollment::view::EnrollmentView;
@@ -51,7 +51,7 @@ pub(super) struct OtherDatacenters {
 }
 
 #[async_trait]
-impl Federation for OtherDatacenters {
+impl FederationHandler for OtherDatacenters {
     async fn handle(&self, proof: &Proof, request: &[u8]) -> Option<Vec<u8>> {
         let response = match serde_json::from_slice(request).ok()? {
             DatacenterRequest::Apply(application) => self.admit(proof, application).await,
@@ -80,7 +80,7 @@ impl OtherDatacenters {
             primary,
             offers: Mutex::default(),
         });
-        guards.hosts.set_federation(Arc::downgrade(&(datacenters.clone() as Arc<dyn Federation>)));
+        guards.hosts.set_federation(Arc::downgrade(&(datacenters.clone() as Arc<dyn FederationHandler>)));
         datacenters
     }
 

@@ -16,7 +16,7 @@ use crate::enrollment::{leader, server_name};
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::limits;
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::secret::Secret;
 use crate::state::Command;
@@ -75,7 +75,7 @@ impl Host {
         let request =
             serde_json::to_vec(&DatacenterRequest::Apply(Application { datacenter, id: self.id, join_secret, ticket }));
         let request = request.map_err(|error| Error::Bug(error.to_string()))?;
-        let own = HostCertificate::new(&self.guards.presented().key, "", &Endorsements::default().encode(), true)?;
+        let own = HostCertificate::new(&self.guards.presented().key, "", &EndorsementChain::default().encode(), true)?;
         let (name, mut failures) = (server_name(primary), Vec::new());
         let check = |proof: &Proof| proof.objection.clone().map_or(Ok(()), Err);
         for text in &token.addresses {

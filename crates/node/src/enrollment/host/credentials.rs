@@ -12,7 +12,7 @@ use crate::config::{HostIdentity, Managed};
 use crate::enrollment::attestation::Attestation;
 use crate::enrollment::messages::Base64Encoded;
 use crate::error::{Error, Result};
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
 use crate::state::enrollment::datacenters::Report;
 use crate::state::enrollment::roll::Roll;
@@ -66,7 +66,7 @@ pub(super) struct Credentials {
     /// The cluster that has issued `roll`.
     pub cluster: Option<Uuid>,
     pub attestation: Option<Base64Encoded<Attestation>>,
-    pub endorsements: Option<Base64Encoded<Endorsements>>,
+    pub endorsements: Option<Base64Encoded<EndorsementChain>>,
     /// `None` while it is the one that follows from `secret`.
     pub agent_token: Option<Secret>,
     /// The join token that this host had at its last enrollment.

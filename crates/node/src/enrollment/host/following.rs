@@ -7,7 +7,7 @@
 use std::net::SocketAddr;
 
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
-use crate::rpc::lineage::{ForkSighting, Stay};
+use crate::rpc::lineage::{ForkSighting, ReasonNotToFollow};
 use crate::state::enrollment::roll::Roll;
 use crate::tls::enrollment::host::Proof;
 
@@ -68,7 +68,7 @@ impl Round {
     }
 
     /// Whether the host takes the credentials that a fork offers after this round.
-    pub fn may_follow(&self, is_declared: bool, is_rejected: bool) -> Result<(), Stay> {
+    pub fn may_follow(&self, is_declared: bool, is_rejected: bool) -> Result<(), ReasonNotToFollow> {
         ForkSighting { has_original: self.has_original, is_dialed: false, is_declared, is_rejected }.may_follow()
     }
 }

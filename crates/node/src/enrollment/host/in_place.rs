@@ -10,7 +10,7 @@ use super::credentials::Credentials;
 use crate::enrollment::names::server_name;
 use crate::error::Result;
 use crate::raft;
-use crate::rpc::enrollment::hosts::Hosts;
+use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::rpc::guard::InPlace;
 use crate::tls::issue;
 
@@ -26,7 +26,7 @@ impl Host {
         self.credentials.in_place
     }
 
-    pub fn hosts(&self) -> Hosts {
+    pub fn hosts(&self) -> HostTrustStore {
         self.guards.hosts.clone()
     }
 

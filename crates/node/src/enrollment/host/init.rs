@@ -21,7 +21,7 @@ use crate::enrollment::{leader, messages};
 use crate::error::{Error, Result};
 use crate::gossip::Keyring;
 use crate::gossip::keyring::KEYRING_FILE;
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
 use crate::state::enrollment::roll::RollChange;
 use crate::state::enrollment::view::EnrollmentView;
@@ -144,7 +144,7 @@ impl Host {
         config.bootstrap = true;
         if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
             probe!("a server rebuilds a cluster with the CA of a backup");
-            let own = Endorsements::default().extended(&signer, self.id, self.guards.presented().key.public(), 0);
+            let own = EndorsementChain::default().extended(&signer, self.id, self.guards.presented().key.public(), 0);
             self.update(|credentials| credentials.endorsements = Some(Base64Encoded(own))).await?;
         }
         let mut key = vec![0; 32];

@@ -44,7 +44,7 @@ use crate::http::OriginalCheck;
 use crate::raft::membership::cluster::NODE_ID_FILE;
 use crate::raft::{self, Observer};
 use crate::rpc::Guard;
-use crate::rpc::enrollment::hosts::Hosts;
+use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::secret::Secret;
 use crate::storage::small;
 use crate::store::Store;
@@ -100,7 +100,7 @@ impl Host {
                     HostKey::from_pem(&chain).ok_or(error)?;
                 }
             }
-            let hosts = if config.server { Hosts::of_server() } else { Hosts::default() };
+            let hosts = if config.server { HostTrustStore::of_server() } else { HostTrustStore::default() };
             credentials.roll.iter().for_each(|roll| hosts.set_issued(roll.0.clone()));
             if credentials.roll.is_some() && !config.server {
                 // Gossip reports a file that cannot be read.

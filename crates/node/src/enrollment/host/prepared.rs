@@ -12,7 +12,7 @@ use crate::config::enrollment::init_file::InitFile;
 use crate::enrollment::names::server_name;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::world::World;
@@ -36,7 +36,7 @@ pub(super) async fn creates_cluster(world: &World, config: &Config, file: &InitF
     }
     let (token, join) = (&file.for_servers, &config.join);
     let name = server_name(&token.datacenter);
-    let own = HostCertificate::new(&HostKey::generate(world), "", &Endorsements::default().encode(), true)?;
+    let own = HostCertificate::new(&HostKey::generate(world), "", &EndorsementChain::default().encode(), true)?;
     // The handshake is the response, so no request is sent. Any CA counts, because the cluster may have replaced this
     // one.
     let has_responded = AtomicBool::new(false);

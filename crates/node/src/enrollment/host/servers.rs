@@ -13,7 +13,7 @@ use crate::enrollment::messages::{EnrollError, EnrollRequest, EnrollResponse};
 use crate::enrollment::names::server_name;
 use crate::error::Error;
 use crate::gossip::known::FormerCluster;
-use crate::rpc::enrollment::endorsements::Endorsements;
+use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::enroll_host;
 use crate::tls::enrollment::host::{HostCertificate, HostKey, Proof};
 use crate::{limits, rpc};
@@ -28,7 +28,7 @@ impl Host {
         key: &HostKey,
         mut request: EnrollRequest,
     ) -> Outcome {
-        let own = HostCertificate::new(key, "", &Endorsements::default().encode(), true)?;
+        let own = HostCertificate::new(key, "", &EndorsementChain::default().encode(), true)?;
         let (mut failures, mut round) = (Vec::new(), Round::default());
         let dialed = self.dialed_addresses(&mut failures).await;
         let invitation = self.guards.hosts.invitation();

@@ -21,7 +21,7 @@ use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollRes
 use super::names::{common_names, other_servers};
 use crate::gossip::{Gossip, Keyring, Member, Members};
 use crate::lineage::lineage;
-use crate::rpc::enrollment::hosts::Registrar;
+use crate::rpc::enrollment::hosts::EnrollmentHandler;
 use crate::secret::Secret;
 use crate::state::enrollment::roll::{PublicKey, RollChange};
 use crate::state::enrollment::rotation::OtherCas;
@@ -42,7 +42,7 @@ pub(crate) struct Issuer {
 }
 
 #[async_trait]
-impl Registrar for Issuer {
+impl EnrollmentHandler for Issuer {
     async fn enroll(&self, source: IpAddr, key: PublicKey, request: &[u8]) -> Vec<u8> {
         let Ok(request) = serde_json::from_slice(request) else { return Vec::new() };
         serde_json::to_vec(&self.issue(source.to_canonical(), key, request).await).unwrap_or_default()
@@ -67,7 +67,7 @@ impl Issuer {
     ) -> Arc<Issuer> {
         let (store, members, keyring) = (store.clone(), gossip.follow(), keyring.clone());
         let issuer = Arc::new(Issuer { store, members, keyring, domain, primary, guards: guards.clone() });
-        guards.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn Registrar>)));
+        guards.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn EnrollmentHandler>)));
         issuer
     }
 

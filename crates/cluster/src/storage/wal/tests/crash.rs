@@ -11,7 +11,7 @@ use futures_util::FutureExt;
 use proptest::prelude::*;
 use quorate_testkit::disk::Overwrite;
 
-use super::super::Vote;
+use super::super::WalVote;
 use super::*;
 
 #[derive(Debug, Clone)]
@@ -61,8 +61,8 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
 
 #[derive(Debug, Clone, PartialEq, Default)]
 struct State {
-    vote: Option<Vote>,
-    purged: Option<Position>,
+    vote: Option<WalVote>,
+    purged: Option<LogPosition>,
     entries: Vec<LogEntry>,
 }
 
@@ -71,7 +71,7 @@ impl State {
         State { vote: wal.vote(), purged: wal.purged(), entries: wal.entries(0, u64::MAX) }
     }
 
-    fn last(&self) -> Option<Position> {
+    fn last(&self) -> Option<LogPosition> {
         self.entries.last().map(|entry| entry.at).or(self.purged)
     }
 }
@@ -85,7 +85,7 @@ struct Run {
     acked: Arc<AtomicUsize>,
     asked: usize,
     completed: Arc<AtomicUsize>,
-    committed: Option<Position>,
+    committed: Option<LogPosition>,
     term: u64,
 }
 
@@ -102,7 +102,7 @@ impl Run {
     }
 
     /// The callback of a change that leads to the newest state.
-    fn done(&mut self) -> Done {
+    fn done(&mut self) -> WalWriteCallback {
         let (state, acked, completed) = (self.states.len() - 1, self.acked.clone(), self.completed.clone());
         self.asked += 1;
         let number = self.asked;
@@ -133,7 +133,7 @@ impl Run {
                 self.wal.append(entries, done);
             }
             Step::Vote(term) if !failed => {
-                let vote = Vote { term, candidate: 3, committed: term % 2 == 0 };
+                let vote = WalVote { term, candidate: 3, committed: term % 2 == 0 };
                 self.states.push(State { vote: Some(vote), ..state });
                 let done = self.done();
                 self.wal.save_vote(vote, done);

@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use quorate_testkit::rng::Rng;
 
 use super::super::frame::{self, FIRST_FRAME, FrameHeader, SegmentHeader};
-use super::super::record::Record;
-use super::super::segment::Name;
+use super::super::record::WalRecord;
+use super::super::segment::WalFileName;
 use super::disk::SECTOR;
 use super::*;
 
@@ -40,8 +40,11 @@ async fn build(batches: u64, last: usize) -> Built {
     let frames = frames(&disk);
     if let Some((path, range)) = frames.last().filter(|(_, range)| range.start == FIRST_FRAME as usize) {
         // After a crash, no segment would follow the damaged batch. The next segment proves that it was synced.
-        let Some(Name::Segment(sequence)) = Name::parse(&path.file_name().unwrap().to_string_lossy()) else { panic!() };
-        disk.forget(&Name::Segment(sequence + 1).in_dir(dir()));
+        let Some(WalFileName::Segment(sequence)) = WalFileName::parse(&path.file_name().unwrap().to_string_lossy())
+        else {
+            panic!()
+        };
+        disk.forget(&WalFileName::Segment(sequence + 1).in_dir(dir()));
         assert!(range.end < SEGMENT);
     }
     Built { disk, full, cut, frames }
@@ -50,8 +53,8 @@ async fn build(batches: u64, last: usize) -> Built {
 /// The positions of all frames.
 pub(super) fn frames(disk: &FaultyDisk) -> Vec<(PathBuf, Range<usize>)> {
     let mut frames = Vec::new();
-    for name in disk.names().iter().filter_map(|name| Name::parse(name)) {
-        let Name::Segment(_) = name else { continue };
+    for name in disk.names().iter().filter_map(|name| WalFileName::parse(name)) {
+        let WalFileName::Segment(_) = name else { continue };
         let path = name.in_dir(dir());
         let bytes = disk.bytes(&path);
         let salt = SegmentHeader::decode(&bytes).unwrap().salt;
@@ -66,7 +69,7 @@ pub(super) fn frames(disk: &FaultyDisk) -> Vec<(PathBuf, Range<usize>)> {
 }
 
 /// The records in all frames.
-pub(super) fn records(disk: &FaultyDisk) -> Vec<Record> {
+pub(super) fn records(disk: &FaultyDisk) -> Vec<WalRecord> {
     let body = |(path, range): (PathBuf, Range<usize>)| {
         let bytes = disk.bytes(&path);
         let salt = SegmentHeader::decode(&bytes).unwrap().salt;
@@ -258,7 +261,7 @@ fn a_value_that_looks_like_the_log_is_only_a_value() {
         // Frames as a client could make them: from another log, or from an earlier life of this file, at every position
         // in a sector.
         let other = build(3, 10).await;
-        let forged = other.disk.bytes(&Name::Segment(1).in_dir(dir()))[FIRST_FRAME as usize..][..1200].to_vec();
+        let forged = other.disk.bytes(&WalFileName::Segment(1).in_dir(dir()))[FIRST_FRAME as usize..][..1200].to_vec();
         let mut full = vec![entry(1, 0, "first")];
         for shift in 0..8 {
             let index = full.len() as u64;

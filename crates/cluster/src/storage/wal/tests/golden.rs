@@ -7,10 +7,10 @@ use goldenscript::{Command, Runner};
 use quorate_testkit::script::Arguments;
 use tokio::runtime::Runtime;
 
-use super::super::Vote;
+use super::super::WalVote;
 use super::super::frame::{FIRST_FRAME, FrameHeader, SegmentHeader, records};
-use super::super::record::Record;
-use super::super::segment::Name;
+use super::super::record::WalRecord;
+use super::super::segment::WalFileName;
 use super::damage::frames;
 use super::*;
 
@@ -57,7 +57,7 @@ impl Runner for Script {
             "vote" => {
                 let term = args.next_pos().ok_or("which term?")?.parse()?;
                 let (done, result) = waiter();
-                self.wal().save_vote(Vote { term, candidate: 5, committed: false }, done);
+                self.wal().save_vote(WalVote { term, candidate: 5, committed: false }, done);
                 self.runtime.block_on(result)?;
                 String::new()
             }
@@ -108,7 +108,7 @@ impl Script {
 
     fn status(&self) -> String {
         let wal = self.wal();
-        let index = |at: Option<Position>| at.map_or("-".into(), |at| at.index.to_string());
+        let index = |at: Option<LogPosition>| at.map_or("-".into(), |at| at.index.to_string());
         let entries: Vec<_> =
             wal.entries(0, u64::MAX).iter().map(|e| format!("{}@{}", e.at.index, e.at.term)).collect();
         let vote = wal.vote().map_or("-".into(), |vote| vote.term.to_string());
@@ -121,7 +121,7 @@ impl Script {
         let mut out = String::new();
         for name in self.disk.names() {
             writeln!(out, "{name}")?;
-            let Some(Name::Segment(_)) = Name::parse(&name) else { continue };
+            let Some(WalFileName::Segment(_)) = WalFileName::parse(&name) else { continue };
             let bytes = self.disk.bytes(&dir().join(name));
             let salt = SegmentHeader::decode(&bytes).map_err(|fault| format!("{fault:?}"))?.salt;
             let mut at = FIRST_FRAME;
@@ -161,13 +161,13 @@ impl Script {
     }
 }
 
-fn brief(record: &Record) -> String {
+fn brief(record: &WalRecord) -> String {
     match record {
-        Record::Entry(entry) => format!("entry {}@{}", entry.at.index, entry.at.term),
-        Record::Vote(vote) => format!("vote {}", vote.term),
-        Record::Truncate(after) => format!("truncate {after:?}"),
-        Record::Purge { upto, oldest } => format!("purge {:?} needs {oldest}", upto.map(|upto| upto.index)),
-        Record::Committed(at) => format!("committed {}", at.index),
+        WalRecord::Entry(entry) => format!("entry {}@{}", entry.at.index, entry.at.term),
+        WalRecord::Vote(vote) => format!("vote {}", vote.term),
+        WalRecord::Truncate(after) => format!("truncate {after:?}"),
+        WalRecord::Purge { upto, oldest } => format!("purge {:?} needs {oldest}", upto.map(|upto| upto.index)),
+        WalRecord::Committed(at) => format!("committed {}", at.index),
     }
 }
 

@@ -12,7 +12,7 @@ use std::path::Path;
 use tokio::sync::oneshot;
 
 use self::disk::FaultyDisk;
-use super::{Done, EntryKind, LogEntry, Position, Wal};
+use super::{EntryKind, LogEntry, LogPosition, Wal, WalWriteCallback};
 use crate::error::{Error, Result};
 
 fn dir() -> &'static Path {
@@ -30,8 +30,8 @@ async fn open(disk: &FaultyDisk) -> Result<Wal> {
     Wal::open(&disk.world(), dir(), SEGMENT).await
 }
 
-fn position(term: u64, index: u64) -> Position {
-    Position { term, index }
+fn position(term: u64, index: u64) -> LogPosition {
+    LogPosition { term, index }
 }
 
 fn entry(term: u64, index: u64, bytes: impl Into<Vec<u8>>) -> LogEntry {
@@ -39,9 +39,9 @@ fn entry(term: u64, index: u64, bytes: impl Into<Vec<u8>>) -> LogEntry {
 }
 
 /// A callback, and a future with its result.
-fn waiter() -> (Done, impl Future<Output = Result<()>>) {
+fn waiter() -> (WalWriteCallback, impl Future<Output = Result<()>>) {
     let (send, receive) = oneshot::channel();
-    let done: Done = Box::new(move |result| drop(send.send(result)));
+    let done: WalWriteCallback = Box::new(move |result| drop(send.send(result)));
     (done, async { receive.await.unwrap_or(Err(Error::Bug("the callback was dropped".into()))) })
 }
 
@@ -51,7 +51,7 @@ async fn append(wal: &Wal, entries: Vec<LogEntry>) -> Result<()> {
     result.await
 }
 
-async fn purge(wal: &Wal, upto: Position) -> Result<()> {
+async fn purge(wal: &Wal, upto: LogPosition) -> Result<()> {
     let (done, result) = waiter();
     wal.purge(upto, done);
     result.await

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use futures_util::FutureExt;
 use quorate_testkit::disk::Overwrite;
 
-use super::super::record::{ENTRY_OVERHEAD, Record};
+use super::super::record::{ENTRY_OVERHEAD, WalRecord};
 use super::super::recover::open_server_log;
 use super::*;
 
@@ -226,7 +226,7 @@ fn a_failure_that_meets_nobody_is_told() {
         let mut failed = pin!(wal.failed());
         assert!(failed.as_mut().now_or_never().is_none(), "nothing is wrong yet");
         disk.set_faults(|faults| faults.fail_sync_in = Some(0));
-        wal.purge(Position { term: 1, index: 0 }, Box::new(|_| ()));
+        wal.purge(LogPosition { term: 1, index: 0 }, Box::new(|_| ()));
         assert!(failed.await.to_string().contains("the disk failed"));
         assert!(wal.failed().now_or_never().is_some(), "it is known ever after");
     });
@@ -316,8 +316,8 @@ fn what_is_committed_never_runs_ahead_of_the_entries_on_disk() {
         all.await.unwrap_err();
         disk.kill();
         let said = damage::records(&disk);
-        assert!(said.iter().any(|record| matches!(record, Record::Entry(_))));
-        assert!(!said.iter().any(|record| matches!(record, Record::Committed(_))), "{said:?}");
+        assert!(said.iter().any(|record| matches!(record, WalRecord::Entry(_))));
+        assert!(!said.iter().any(|record| matches!(record, WalRecord::Committed(_))), "{said:?}");
         let wal = open(&disk).await.unwrap();
         assert!(wal.last() < Some(position(1, 39)), "the test needs a crash in between");
         assert!(wal.committed() <= wal.last(), "{:?} {:?}", wal.committed(), wal.last());
