@@ -8,7 +8,7 @@ use shuttle::thread;
 use crate::raft::Observer;
 use crate::state::{Subject, Touched};
 use crate::sync::Mutex;
-use crate::watch::{Scope, WatchIndex};
+use crate::watch::{WatchIndex, WatchScope};
 
 fn touched(revision: u64) -> Touched {
     Touched { revision, subject: Subject::Kv, key: "k".into() }
@@ -30,9 +30,9 @@ pub fn against_writer(register_first: bool) {
     };
     let other = {
         let index = index.clone();
-        thread::spawn(move || drop(index.wait(Scope::Prefix(Subject::Kv, "".into())).unwrap()))
+        thread::spawn(move || drop(index.wait(WatchScope::Prefix(Subject::Kv, "".into())).unwrap()))
     };
-    let wait = || index.wait(Scope::Key(Subject::Kv, "k".into())).unwrap();
+    let wait = || index.wait(WatchScope::Key(Subject::Kv, "k".into())).unwrap();
     let first = register_first.then(wait);
     let mut seen = *state.lock().unwrap();
     let wait = first.unwrap_or_else(wait);
@@ -58,7 +58,7 @@ pub fn body_against_writer() {
         })
     };
     let seen = *state.lock().unwrap();
-    let unchanged = index.unchanged_between(&Scope::Key(Subject::Kv, "k".into()), 0, seen);
+    let unchanged = index.unchanged_between(&WatchScope::Key(Subject::Kv, "k".into()), 0, seen);
     assert_eq!(unchanged, seen == 0, "an old body is served for a new state");
     writer.join().unwrap();
 }

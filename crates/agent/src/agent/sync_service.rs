@@ -37,7 +37,8 @@ use crate::secret::Secret;
 use crate::state::catalog::{NodeDelta, watch_node};
 use crate::state::{Catalog, Command, Reply, State, Subject};
 use crate::store::{
-    AccessError, AuthorizedStore, Caller, Confirm, Consistency, ReadOptions, ReadResult, Scope, WriteError,
+    AccessError, AuthorizedStore, Caller, ConfirmWithLeader, ReadConsistency, ReadOptions, ReadResult, WatchScope,
+    WriteError,
 };
 
 /// Responds to the agents on one server.
@@ -220,8 +221,8 @@ impl SyncService {
             return Err(SyncError::Refused(format!("the name of a node has at most {} bytes", limits::MAX_NAME)));
         }
         let (consistency, confirm, query) = match stale {
-            true => (Consistency::Stale, Confirm::IfPossible, "?stale"),
-            false => (Consistency::Default, Confirm::Always, ""),
+            true => (ReadConsistency::Stale, ConfirmWithLeader::IfPossible, "?stale"),
+            false => (ReadConsistency::Default, ConfirmWithLeader::Always, ""),
         };
         let caller = self.admit(sender).await?.confirming(confirm);
         let reading = async {
@@ -318,10 +319,10 @@ impl SyncService {
 }
 
 /// What a wait for a node watches: the node with its services, and its checks.
-fn node_scopes(node: &str) -> [Scope; 2] {
+fn node_scopes(node: &str) -> [WatchScope; 2] {
     [
-        Scope::Key(Subject::NodeServices, node.to_ascii_lowercase().as_str().into()),
-        Scope::Prefix(Subject::Check, watch_node(node)),
+        WatchScope::Key(Subject::NodeServices, node.to_ascii_lowercase().as_str().into()),
+        WatchScope::Prefix(Subject::Check, watch_node(node)),
     ]
 }
 

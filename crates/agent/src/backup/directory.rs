@@ -26,7 +26,7 @@ use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::room::DiskNeeds;
-use crate::store::Backup;
+use crate::store::BackupSource;
 use crate::telemetry::log;
 use crate::world::{OpenMode, WallTime, World};
 
@@ -175,7 +175,7 @@ impl BackupDirectory {
     /// The directory is never created: if it is missing, its disk may not be mounted.
     pub async fn write(
         &self,
-        backup: Box<Backup>,
+        backup: Box<BackupSource>,
         time: WallTime,
         progress: ProgressCallback<'_>,
     ) -> Result<(StoredBackup, u64)> {
@@ -198,7 +198,12 @@ impl BackupDirectory {
         written
     }
 
-    async fn write_verified(&self, path: &Path, backup: Box<Backup>, progress: ProgressCallback<'_>) -> Result<u64> {
+    async fn write_verified(
+        &self,
+        path: &Path,
+        backup: Box<BackupSource>,
+        progress: ProgressCallback<'_>,
+    ) -> Result<u64> {
         let unwritten = |error: io::Error| self.failed("write", path, &error);
         let mut allowance = self.allowance().await;
         if let Some(allowance) = &mut allowance {

@@ -35,7 +35,7 @@ use crate::backoff::Backoff;
 use crate::config::{BackupSchedule, Config};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::store::{Backup, Consistency, ReadOptions, Store};
+use crate::store::{BackupSource, ReadConsistency, ReadOptions, Store};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge, Seconds};
@@ -172,7 +172,7 @@ impl BackupScheduler {
     /// backup.
     async fn resume(&self) -> (Duration, Duration) {
         let cluster = loop {
-            match self.read(Consistency::Stale).await {
+            match self.read(ReadConsistency::Stale).await {
                 Ok(backup) => break backup.origin.cluster,
                 // This server has not joined a cluster yet.
                 Err(_) => self.world.sleep(limits::BACKUP_RETRY).await,
@@ -208,7 +208,7 @@ impl BackupScheduler {
 
     async fn save(&self, progress: ProgressCallback<'_>) -> Result<()> {
         let (began, time) = (self.world.clock.now(), self.world.clock.wall());
-        let backup = self.read(Consistency::Consistent).await?;
+        let backup = self.read(ReadConsistency::Consistent).await?;
         let directory = self.directory(backup.origin.cluster);
         // A lower `retain` must make room also on a full disk. An error comes again below.
         let _ = directory.prune(self.schedule.retain, None).await;
@@ -262,7 +262,7 @@ impl BackupScheduler {
         Ok(listing)
     }
 
-    async fn read(&self, consistency: Consistency) -> Result<Box<Backup>> {
+    async fn read(&self, consistency: ReadConsistency) -> Result<Box<BackupSource>> {
         let response = self.store.backup(&ReadOptions { consistency, ..ReadOptions::default() }).await?;
         response.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))
     }

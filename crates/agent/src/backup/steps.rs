@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::import::{self, DecodedBackup};
 use crate::limits;
 use crate::login;
-use crate::store::Backup;
+use crate::store::BackupSource;
 use crate::world::{File, OpenMode, World};
 
 /// A value that moves to a thread for blocking work and back.
@@ -54,7 +54,7 @@ pub struct AsyncBackupEncoder {
 
 impl AsyncBackupEncoder {
     /// Makes the first pass over the state. `progress` is called after each step.
-    pub async fn new(world: &World, backup: Box<Backup>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
+    pub async fn new(world: &World, backup: Box<BackupSource>, progress: impl Fn()) -> Result<AsyncBackupEncoder> {
         let mut sizer = BlockingStepper::new(world, BackupSizer::new(backup.state, backup.origin));
         while sizer.step(BackupSizer::step).await? {
             progress();

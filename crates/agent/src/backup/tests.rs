@@ -19,7 +19,7 @@ use crate::archive::{self, BackupOrigin};
 use crate::config::recipients::{RecipientError, Recipients};
 use crate::raft::room::DiskNeeds;
 use crate::state::{self, Command, Key, LogTime, State};
-use crate::store::Backup;
+use crate::store::BackupSource;
 use crate::world::{Disk, File, Lock, MemoryDisk, OpenMode, WallTime, World, real};
 
 const CLUSTER: Uuid = Uuid::from_u128(0xc1 << 120);
@@ -27,7 +27,7 @@ const CLUSTER: Uuid = Uuid::from_u128(0xc1 << 120);
 const MORNING: u64 = 1_800_000_000_000;
 
 /// A backup of a state after this many writes.
-fn backup(writes: u64) -> Box<Backup> {
+fn backup(writes: u64) -> Box<BackupSource> {
     let mut state = State::default();
     for number in 0..writes {
         let (key, value) = (Key::from(&b"k"[..]), Bytes::from(number.to_string()));
@@ -35,7 +35,7 @@ fn backup(writes: u64) -> Box<Backup> {
         state.apply(1, &state::Entry::new(LogTime(number), command), &mut Vec::new());
     }
     let origin = BackupOrigin { cluster: CLUSTER, index: writes, term: 1, servers: Vec::new() };
-    Box::new(Backup { state: state.backup(), origin })
+    Box::new(BackupSource { state: state.backup(), origin })
 }
 
 fn directory(world: &World, disk: impl Disk + 'static) -> BackupDirectory {

@@ -25,7 +25,7 @@ use crate::state::enrollment::view::EnrollmentView;
 use crate::state::folder::Protection;
 use crate::state::replica::{Dataset, Item, Position, Record, Update};
 use crate::state::{Digest, Key, State, Subject};
-use crate::store::{Event, ReadOptions, ReadResult, Scope, Store};
+use crate::store::{KeyStreamEvent, ReadOptions, ReadResult, Store, WatchScope};
 
 /// Serves the replicas of other datacenters.
 pub struct Source {
@@ -195,7 +195,7 @@ impl Source {
             let options = ReadOptions { index, wait: Some(limits::REPLICA_CHECK), ..ReadOptions::default() };
             let look =
                 |state: &State| ReadResult { value: Some(Box::new(state.clone())), index: state.index_of(subject) };
-            let response = self.store.read(&options, Scope::Prefix(subject, "".into()), look).await?;
+            let response = self.store.read(&options, WatchScope::Prefix(subject, "".into()), look).await?;
             let Some(state) = response.value else { continue };
             self.authorize(subscription, &state)?;
             let position = self.at(response.index)?;
@@ -262,12 +262,12 @@ impl Source {
                 return Ok(sent);
             }
             let updates = match event {
-                Some(Event::Changes { changes, .. }) => {
+                Some(KeyStreamEvent::Changes { changes, .. }) => {
                     changes.iter().map(|change| Update::of_key(&change.key, change.after.as_deref())).collect()
                 }
-                Some(Event::Gone { .. } | Event::Restored { .. }) => return Ok(sent),
+                Some(KeyStreamEvent::Gone { .. } | KeyStreamEvent::Restored { .. }) => return Ok(sent),
                 // It keeps the replica within the history while other keys change.
-                Some(Event::Bookmark(_)) => Vec::new(),
+                Some(KeyStreamEvent::Bookmark(_)) => Vec::new(),
                 None if world.clock.now().since(checked) < limits::REPLICA_CHECK => {
                     world.timeout(limits::REPLICA_CHECK, events.changed()).await;
                     continue;

@@ -18,7 +18,7 @@ use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
 use crate::secret::Secret;
 use crate::state::State;
-use crate::store::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
+use crate::store::{AccessError, AuthorizedStore, Caller, ReadConsistency, ReadOptions, Store};
 
 struct ExecuteQuery;
 
@@ -84,7 +84,7 @@ pub async fn fail_over(
         query: serde_json::to_string(&query).unwrap_or_default(),
         token: Secret(exported(caller.token())),
         limit: limit as u64,
-        stale: options.consistency == Consistency::Stale,
+        stale: options.consistency == ReadConsistency::Stale,
         max_stale: options.max_stale,
     };
     for (datacenter, link) in wan.failover(&query.service.failover) {
@@ -117,7 +117,7 @@ pub async fn handle(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     let caller = Caller::client(token, None, "".into(), "".into());
     store.wait_for_token(&caller).await?;
     resolve_token((store.unchecked(), store.access()), &|_| Some(query.token.clone())).await?;
-    let consistency = if stale { Consistency::Stale } else { Consistency::Default };
+    let consistency = if stale { ReadConsistency::Stale } else { ReadConsistency::Default };
     // The client is not near any node here.
     let order = (Asking { agent: "", client: None }, store.unchecked().world().entropy.u64(), limit as usize);
     let find = |state: &State, authorizer: &Authorizer| {

@@ -10,62 +10,68 @@ use crate::state::etcd::{End, KeyRange};
 
 /// The first key behind a range.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Limit {
+enum IntervalEnd {
     Before(Key),
     Open,
 }
 
-impl Limit {
+impl IntervalEnd {
     fn is_above(&self, key: &Key) -> bool {
         match self {
-            Limit::Before(end) => key < end,
-            Limit::Open => true,
+            IntervalEnd::Before(end) => key < end,
+            IntervalEnd::Open => true,
         }
     }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Interval(Key, Limit);
+pub(super) struct KeyInterval(Key, IntervalEnd);
 
-impl From<&KeyRange> for Interval {
-    fn from(KeyRange { from, end }: &KeyRange) -> Interval {
+impl From<&KeyRange> for KeyInterval {
+    fn from(KeyRange { from, end }: &KeyRange) -> KeyInterval {
         let end = match end {
-            End::Single => Limit::Before([from.as_bytes(), &[0]].concat().as_slice().into()),
-            End::Before(end) => Limit::Before(end.clone()),
-            End::Open => Limit::Open,
+            End::Single => IntervalEnd::Before([from.as_bytes(), &[0]].concat().as_slice().into()),
+            End::Before(end) => IntervalEnd::Before(end.clone()),
+            End::Open => IntervalEnd::Open,
         };
-        Interval(from.clone(), end)
+        KeyInterval(from.clone(), end)
     }
 }
 
-pub(super) struct Intervals<V>(Option<Box<Node<V>>>);
+pub(super) struct IntervalTree<V>(Option<Box<IntervalTreeNode<V>>>);
 
-struct Node<V> {
-    interval: Interval,
+struct IntervalTreeNode<V> {
+    interval: KeyInterval,
     value: V,
     /// The lower and the higher intervals.
-    children: [Intervals<V>; 2],
+    children: [IntervalTree<V>; 2],
     height: u8,
     /// Of this interval and all below it.
-    highest_end: Limit,
+    highest_end: IntervalEnd,
 }
 
-impl<V> Default for Intervals<V> {
+impl<V> Default for IntervalTree<V> {
     fn default() -> Self {
-        Intervals(None)
+        IntervalTree(None)
     }
 }
 
-impl<V: Default> Intervals<V> {
+impl<V: Default> IntervalTree<V> {
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
     /// Changes the value of an interval, which begins as the default. The interval stays only if `change` returns true.
-    pub fn update(&mut self, interval: &Interval, change: impl FnOnce(&mut V) -> bool) {
+    pub fn update(&mut self, interval: &KeyInterval, change: impl FnOnce(&mut V) -> bool) {
         let node = self.0.get_or_insert_with(|| {
             let (interval, highest_end) = (interval.clone(), interval.1.clone());
-            Box::new(Node { interval, value: V::default(), children: Default::default(), height: 1, highest_end })
+            Box::new(IntervalTreeNode {
+                interval,
+                value: V::default(),
+                children: Default::default(),
+                height: 1,
+                highest_end,
+            })
         });
         match interval.cmp(&node.interval) {
             Ordering::Equal => {
@@ -86,7 +92,7 @@ impl<V: Default> Intervals<V> {
             return;
         }
         quorate_base::visits::record();
-        let Interval(start, end) = &node.interval;
+        let KeyInterval(start, end) = &node.interval;
         node.children[0].containing(keys, visit);
         let later = &keys[keys.partition_point(|key| *key < start)..];
         if later.first().is_some_and(|key| end.is_above(key)) {
@@ -112,13 +118,13 @@ impl<V: Default> Intervals<V> {
         *self = match higher.pop_first() {
             Some(mut next) => {
                 next.children = [lower, higher];
-                Intervals(Some(next))
+                IntervalTree(Some(next))
             }
             None => lower,
         };
     }
 
-    fn pop_first(&mut self) -> Option<Box<Node<V>>> {
+    fn pop_first(&mut self) -> Option<Box<IntervalTreeNode<V>>> {
         if let Some(first) = self.0.as_mut()?.children[0].pop_first() {
             self.rebalance();
             return Some(first);
@@ -131,7 +137,7 @@ impl<V: Default> Intervals<V> {
     /// Repairs the root after a child's height has changed by at most one.
     fn rebalance(&mut self) {
         let Some(node) = &mut self.0 else { return };
-        let [lower, higher] = node.children.each_ref().map(Intervals::height);
+        let [lower, higher] = node.children.each_ref().map(IntervalTree::height);
         if lower.abs_diff(higher) < 2 {
             return node.summarize();
         }
@@ -150,12 +156,12 @@ impl<V: Default> Intervals<V> {
         root.children[side] = std::mem::take(&mut other.children[1 - side]);
         root.summarize();
         std::mem::swap(root, &mut other);
-        root.children[1 - side] = Intervals(Some(other));
+        root.children[1 - side] = IntervalTree(Some(other));
         root.summarize();
     }
 }
 
-impl<V> Node<V> {
+impl<V> IntervalTreeNode<V> {
     fn summarize(&mut self) {
         let children = || self.children.iter().filter_map(|child| child.0.as_deref());
         let height = children().map(|child| child.height).max().unwrap_or(0) + 1;
@@ -173,9 +179,9 @@ mod tests {
 
     use super::*;
 
-    fn is_balanced(tree: &Intervals<usize>) -> bool {
+    fn is_balanced(tree: &IntervalTree<usize>) -> bool {
         tree.0.as_ref().is_none_or(|node| {
-            let [lower, higher] = node.children.each_ref().map(Intervals::height);
+            let [lower, higher] = node.children.each_ref().map(IntervalTree::height);
             lower.abs_diff(higher) < 2 && node.height == lower.max(higher) + 1 && node.children.iter().all(is_balanced)
         })
     }
@@ -185,11 +191,11 @@ mod tests {
         fn it_finds_what_a_linear_scan_finds(
             steps in vec((vec(0..4_u8, 0..3), vec(0..4_u8, 0..3), 0..400_usize, btree_set(vec(0..4_u8, 0..4), 0..4)), 1..120),
         ) {
-            let (mut tree, mut model) = (Intervals::<usize>::default(), BTreeMap::new());
+            let (mut tree, mut model) = (IntervalTree::<usize>::default(), BTreeMap::new());
             for (number, (from, end, removed, keys)) in steps.into_iter().enumerate() {
                 let range = KeyRange::new(&from, &end);
-                tree.update(&Interval::from(&range), |value| (*value = number, true).1);
-                model.insert(Interval::from(&range), (range, number));
+                tree.update(&KeyInterval::from(&range), |value| (*value = number, true).1);
+                model.insert(KeyInterval::from(&range), (range, number));
                 if let Some(removed) = model.keys().nth(removed % 40).cloned() {
                     tree.update(&removed, |_| false);
                     model.remove(&removed);

@@ -10,7 +10,7 @@ use std::time::Duration;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::watch::Scope;
+use super::watch::WatchScope;
 use super::{Store, WriteError};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -79,9 +79,14 @@ impl Store {
         match asked.reply.map_err(WriteError::Refused)? {
             Reply::Granted { fence } => Ok(Asked::Held(fence)),
             Reply::Done(_) => Ok(Asked::Refused),
-            Reply::Queued { place } => {
-                Ok(Asked::Waits(InLine { store: self, lock, session, place, asked: asked.revision, over: false }))
-            }
+            Reply::Queued { place } => Ok(Asked::Waits(LockQueueGuard {
+                store: self,
+                lock,
+                session,
+                place,
+                asked: asked.revision,
+                over: false,
+            })),
             Reply::PermissionsChanged => Err(WriteError::PermissionsChanged(asked.revision)),
             other => Err(Error::Unknown(format!("the session may or may not wait for the lock: {other:?}")).into()),
         }
@@ -93,11 +98,11 @@ enum Asked {
     /// With this fence.
     Held(u64),
     Refused,
-    Waits(InLine),
+    Waits(LockQueueGuard),
 }
 
 /// A place in a queue. Dropping it before the session's turn leaves the queue.
-struct InLine {
+struct LockQueueGuard {
     store: Store,
     lock: Key,
     session: Uuid,
@@ -107,12 +112,12 @@ struct InLine {
     over: bool,
 }
 
-impl InLine {
+impl LockQueueGuard {
     /// Waits until the session has the lock, or has lost its place.
     async fn turn(&self) -> Result<Option<u64>, WriteError<Error>> {
         let inner = &self.store.inner;
         // Registers the wait before it looks at the state, so that it misses no change.
-        let wait = inner.watch.wait(Scope::Key(Subject::Lock, self.lock.clone()))?;
+        let wait = inner.watch.wait(WatchScope::Key(Subject::Lock, self.lock.clone()))?;
         loop {
             let view = inner.raft.view();
             let state = &view.state;
@@ -136,7 +141,7 @@ impl InLine {
     }
 }
 
-impl Drop for InLine {
+impl Drop for LockQueueGuard {
     fn drop(&mut self) {
         if self.over {
             return;

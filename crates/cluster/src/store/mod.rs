@@ -44,17 +44,19 @@ use crate::world::World;
 
 pub use crate::leader::Condition;
 pub use crate::raft::Server;
-pub use authorized::{AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, Confirm, WriteOptions};
-pub use query::{Consistency, ReadOptions, ReadResponse, ReadResult};
-pub use restore::Backup;
-pub use sessions::Alive;
-pub use stream::{Event, Forgotten, Stream};
-pub use watch::{Scope, WatchIndex};
+pub use authorized::{
+    AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, ConfirmWithLeader, WriteOptions,
+};
+pub use query::{ReadConsistency, ReadOptions, ReadResponse, ReadResult};
+pub use restore::BackupSource;
+pub use sessions::LiveSession;
+pub use stream::{HistoryCompacted, KeyChangeStream, KeyStreamEvent};
+pub use watch::{WatchIndex, WatchScope};
 pub use write_error::{MODIFIED, WriteError};
 
 /// The operator's settings for reads and sessions.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct StoreSettings {
     /// How long a blocking query waits if it has no `wait`.
     pub default_query_time: Duration,
     /// The longest wait of a blocking query.
@@ -63,9 +65,9 @@ pub struct Settings {
     pub session_ttl_min: Duration,
 }
 
-impl Default for Settings {
+impl Default for StoreSettings {
     fn default() -> Self {
-        Settings {
+        StoreSettings {
             default_query_time: limits::DEFAULT_QUERY_TIME,
             max_query_time: limits::MAX_QUERY_TIME,
             session_ttl_min: limits::SESSION_TTL_MIN,
@@ -93,17 +95,17 @@ pub struct Figures {
 /// The data of one cluster, through one of its servers. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Store {
-    inner: Opaque<Inner>,
+    inner: Opaque<StoreInner>,
 }
 
-struct Inner {
+struct StoreInner {
     world: World,
     identity: Identity,
-    settings: Settings,
+    settings: StoreSettings,
     raft: Raft,
     leader: Leader,
     watch: Arc<WatchIndex>,
-    dissent: witnesses::Dissent,
+    dissent: witnesses::RecentlyRefusedHosts,
 }
 
 impl Store {
@@ -111,14 +113,14 @@ impl Store {
     pub fn new(
         world: &World,
         identity: Identity,
-        settings: Settings,
+        settings: StoreSettings,
         (raft, leader): (Raft, Leader),
         watch: Arc<WatchIndex>,
     ) -> Store {
         watch.starting_at(&raft.view());
         watch.report_to(raft.demand().clone());
-        let (world, dissent) = (world.clone(), witnesses::Dissent::default());
-        Store { inner: Opaque::new(Inner { world, identity, settings, raft, leader, watch, dissent }) }
+        let (world, dissent) = (world.clone(), witnesses::RecentlyRefusedHosts::default());
+        Store { inner: Opaque::new(StoreInner { world, identity, settings, raft, leader, watch, dissent }) }
     }
 
     /// Tells the leader the coordinate of a node. If the node is registered, it is stored within a few seconds.
@@ -287,7 +289,7 @@ impl Store {
     }
 
     /// Writes a command to the log, and returns its result. It checks no permissions: the command of a client goes
-    /// through a [`Writer`](authorized::Writer).
+    /// through a [`AuthorizedWriter`](authorized::Writer).
     ///
     /// # Errors
     /// As `Raft::submit`: `Retry` if the command was certainly not applied, `Unknown` if it may have been (R3).

@@ -8,7 +8,7 @@ use futures_util::future::{Either, select};
 use quorate_base::probe;
 
 use super::Store;
-use super::watch::Scope;
+use super::watch::WatchScope;
 use crate::error::Result;
 use crate::limits;
 use crate::raft::View;
@@ -16,7 +16,7 @@ use crate::state::{Key, State};
 use crate::world::FaultPoint;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Consistency {
+pub enum ReadConsistency {
     /// Linearizable (R1). In Consul, this mode can return stale data for a moment after a change of leader.
     #[default]
     Default,
@@ -28,7 +28,7 @@ pub enum Consistency {
 
 #[derive(Debug, Clone, Default)]
 pub struct ReadOptions {
-    pub consistency: Consistency,
+    pub consistency: ReadConsistency,
     /// With `Stale`: if this server has not heard from the leader for longer than this, the read becomes linearizable.
     pub max_stale: Option<Duration>,
     /// Waits until the response's index is above this one. 0 does not wait.
@@ -39,13 +39,13 @@ pub struct ReadOptions {
 
 impl ReadOptions {
     fn accepts_stale(&self) -> bool {
-        self.consistency == Consistency::Stale || self.max_stale.is_some()
+        self.consistency == ReadConsistency::Stale || self.max_stale.is_some()
     }
 
     /// Whether the read must fail if its server lags for long. Consul's clients hold a lock while such a read waits, and
     /// after a failure they repeat it without an index.
     fn ends_with_lag(&self) -> bool {
-        !self.accepts_stale() && (self.index > 0 || self.consistency == Consistency::Consistent)
+        !self.accepts_stale() && (self.index > 0 || self.consistency == ReadConsistency::Consistent)
     }
 }
 
@@ -60,7 +60,7 @@ pub struct ReadResult<T> {
 /// A state, and how fresh it is.
 pub(super) struct Look {
     pub view: Arc<View>,
-    consistency: Consistency,
+    consistency: ReadConsistency,
     /// How old the state could be when it was read. [`Duration::MAX`] if this server has never heard from a leader.
     age: Duration,
 }
@@ -76,7 +76,7 @@ pub struct ReadResponse<T> {
     /// [`Duration::MAX`] if this server has never heard from a leader.
     pub last_contact: Duration,
     /// X-Consul-Effective-Consistency. Can be fresher than the client asked for, if this server was too far behind.
-    pub consistency: Consistency,
+    pub consistency: ReadConsistency,
     /// The revision of the last restored backup, or 0 (R4).
     pub epoch: u64,
 }
@@ -102,7 +102,7 @@ impl Store {
     pub async fn read<T>(
         &self,
         options: &ReadOptions,
-        scope: Scope,
+        scope: WatchScope,
         evaluate: impl Fn(&State) -> ReadResult<T>,
     ) -> Result<ReadResponse<T>> {
         let look = self.look(options).await?;
@@ -150,14 +150,14 @@ impl Store {
     pub(super) async fn look(&self, options: &ReadOptions) -> Result<Look> {
         let stale = options.accepts_stale();
         if stale {
-            let look = self.newest(Consistency::Stale);
+            let look = self.newest(ReadConsistency::Stale);
             if options.max_stale.is_none_or(|max| look.age <= max) {
                 return Ok(look);
             }
             probe!("a stale read becomes linearizable because its server lags");
         }
-        let consistency = if stale { Consistency::Default } else { options.consistency };
-        if consistency == Consistency::Default
+        let consistency = if stale { ReadConsistency::Default } else { options.consistency };
+        if consistency == ReadConsistency::Default
             && let Some(view) = self.inner.raft.leased().await
         {
             return Ok(Look { view, consistency, age: Duration::ZERO });
@@ -178,7 +178,7 @@ impl Store {
     }
 
     /// The newest state of this server.
-    fn newest(&self, consistency: Consistency) -> Look {
+    fn newest(&self, consistency: ReadConsistency) -> Look {
         // First the age: meanwhile, the state can only become newer.
         let age = self.inner.raft.last_contact().unwrap_or(Duration::MAX);
         Look { view: self.inner.raft.view(), consistency, age }
@@ -186,23 +186,23 @@ impl Store {
 
     /// Whether nothing in the scope is newer than `index`. Can be `false` without need, because it does not read the
     /// rows.
-    fn unchanged(&self, view: &View, scope: &Scope, index: u64) -> bool {
+    fn unchanged(&self, view: &View, scope: &WatchScope, index: u64) -> bool {
         view.state.index_of(scope.subject()) <= index || self.inner.watch.changed_since(scope, index) == Some(false)
     }
 
     /// Whether all states from one revision up to another have the same rows in a scope. Can be `false` without need.
-    pub fn unchanged_between(&self, scope: &Scope, from: u64, to: u64) -> bool {
+    pub fn unchanged_between(&self, scope: &WatchScope, from: u64, to: u64) -> bool {
         self.inner.watch.unchanged_between(scope, from, to)
     }
 
     /// The keys of a scope that have changed after one revision and up to another, each with the revision of the change.
     /// `None` if this server does not remember all of them.
-    pub fn changes_between(&self, scope: &Scope, from: u64, to: u64) -> Option<Vec<(Key, u64)>> {
+    pub fn changes_between(&self, scope: &WatchScope, from: u64, to: u64) -> Option<Vec<(Key, u64)>> {
         if from == to { Some(Vec::new()) } else { self.inner.watch.changes_between(scope, from, to) }
     }
 
     /// The last revision up to `to` that can have changed a scope.
-    pub fn last_change(&self, scope: &Scope, to: u64) -> u64 {
+    pub fn last_change(&self, scope: &WatchScope, to: u64) -> u64 {
         self.inner.watch.last_change(scope, to)
     }
 

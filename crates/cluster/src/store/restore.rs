@@ -27,7 +27,7 @@ use crate::world::retry::Retry;
 use crate::{busy, limits};
 
 /// A state to back up, and its origin.
-pub struct Backup {
+pub struct BackupSource {
     /// The part of the state that a backup contains.
     pub state: State,
     pub origin: BackupOrigin,
@@ -35,7 +35,7 @@ pub struct Backup {
 
 /// Who restores a backup.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Restorer {
+pub struct RestoreCaller {
     /// That of the caller's token.
     pub accessor: Option<Uuid>,
     /// Whether the token survives also in a cluster without `-init`. Consul's clients expect that none does, and rely on
@@ -65,7 +65,7 @@ struct Kept {
 pub fn restore_as(
     store: &Store,
     archive: BackupArchive,
-    restorer: Restorer,
+    restorer: RestoreCaller,
 ) -> BoxFuture<'static, Result<(u64, RestoreReport)>> {
     let own = store.clone();
     let restoring = store.inner.world.spawn(async move { Box::pin(own.bring_in(archive, restorer)).await });
@@ -77,7 +77,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`].
-    pub async fn backup(&self, options: &ReadOptions) -> Result<ReadResponse<Backup>> {
+    pub async fn backup(&self, options: &ReadOptions) -> Result<ReadResponse<BackupSource>> {
         // An empty backup would look like the newest one.
         self.require_data().await?;
         let look = self.look(options).await?;
@@ -90,7 +90,7 @@ impl Store {
             term: view.applied_term().unwrap_or_default(),
             servers: raft.voters().into_iter().map(|(id, member)| (id, member.address)).collect(),
         };
-        let backup = Backup { state: view.state.backup(), origin };
+        let backup = BackupSource { state: view.state.backup(), origin };
         let index = view.state.revision();
         Ok(self.read_response(ReadResult { value: Some(backup), index }, &look))
     }
@@ -115,10 +115,10 @@ impl Store {
     /// # Errors
     /// As [`Store::submit`]. [`Error::Unknown`] is possible only for the last entry. Before that, nothing has changed.
     pub async fn restore(&self, archive: BackupArchive) -> Result<u64> {
-        restore_as(self, archive, Restorer::default()).await.map(|(revision, _)| revision)
+        restore_as(self, archive, RestoreCaller::default()).await.map(|(revision, _)| revision)
     }
 
-    async fn bring_in(self, archive: BackupArchive, restorer: Restorer) -> Result<(u64, RestoreReport)> {
+    async fn bring_in(self, archive: BackupArchive, restorer: RestoreCaller) -> Result<(u64, RestoreReport)> {
         let BackupArchive { meta, chunks, state } = archive;
         let position = BackupPosition { cluster: meta.own.cluster, revision: meta.own.revision };
         if self.awaits_newer_backup(position).await? {
@@ -215,7 +215,7 @@ impl Store {
     }
 
     /// Refuses to erase data with the backup of another cluster, or else says what the restore keeps.
-    async fn decide(&self, restorer: Restorer, caller: Option<Uuid>, backup: BackupPosition) -> Result<Kept> {
+    async fn decide(&self, restorer: RestoreCaller, caller: Option<Uuid>, backup: BackupPosition) -> Result<Kept> {
         // This server may lag, so the leader confirms the state that decides.
         let state = &Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?.state;
         let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());

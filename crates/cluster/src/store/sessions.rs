@@ -15,19 +15,19 @@ use crate::state::session::Behavior;
 use crate::state::{Command, Origin, Quota, Reply, Session, SessionRow};
 
 #[derive(Debug, Clone)]
-pub struct Alive {
+pub struct LiveSession {
     pub id: Uuid,
     pub row: SessionRow,
     /// How long its client can rely on the session after it sent the request (G1). `None` without a TTL.
     pub lease: Option<Duration>,
 }
 
-impl Alive {
+impl LiveSession {
     /// The session, if the leader has renewed it.
-    pub(super) fn after(id: Uuid, renewed: RenewResponse) -> Option<Alive> {
+    pub(super) fn after(id: Uuid, renewed: RenewResponse) -> Option<LiveSession> {
         let RenewResponse::Alive(row) = renewed else { return None };
         let lease = (!row.session.ttl.is_zero()).then(|| leases::promised(row.session.life()));
-        Some(Alive { id, row, lease })
+        Some(LiveSession { id, row, lease })
     }
 }
 
@@ -41,7 +41,7 @@ impl Store {
         origin: Origin,
         new: NewSession,
         quota: Option<Quota>,
-    ) -> Result<Option<Alive>, WriteError<Error>> {
+    ) -> Result<Option<LiveSession>, WriteError<Error>> {
         let ttl = self.checked_ttl(&new)?;
         let session = Session {
             node_checks: new.bound_to(),
@@ -103,8 +103,8 @@ impl Store {
     ///
     /// # Errors
     /// [`Error::Retry`] if no leader responds in time.
-    pub async fn renew_session(&self, id: Uuid) -> Result<Option<Alive>> {
-        Ok(Alive::after(id, requests::send(&self.inner.raft, requests::RenewSession(id)).await?))
+    pub async fn renew_session(&self, id: Uuid) -> Result<Option<LiveSession>> {
+        Ok(LiveSession::after(id, requests::send(&self.inner.raft, requests::RenewSession(id)).await?))
     }
 
     /// How long each session lives without another renewal. `None` for a session that needs no renewal, and for all

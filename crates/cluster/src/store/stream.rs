@@ -4,7 +4,7 @@
 //! a slow reader costs no more than a fast one. A reader that falls behind the history is told so. The stream never
 //! skips a change without saying so.
 //!
-//! Start at [`Stream::ready`].
+//! Start at [`KeyChangeStream::ready`].
 
 use std::iter;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
 use super::query::{ReadOptions, ReadResponse};
-use super::watch::{Scope, Wait};
+use super::watch::{WatchRegistration, WatchScope};
 use super::{ReadResult, Store};
 use crate::acl::Authorizer;
 use crate::error::{Error, Result};
@@ -24,13 +24,13 @@ use crate::world::{FaultPoint, Instant};
 
 /// The history no longer reaches back to what was asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Forgotten {
+pub struct HistoryCompacted {
     /// The oldest revision in the history.
     pub oldest: u64,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Event {
+pub enum KeyStreamEvent {
     /// All changes of one revision under the prefix.
     Changes {
         revision: u64,
@@ -43,21 +43,21 @@ pub enum Event {
     Gone {
         /// The last revision that the reader has got.
         after: u64,
-        forgotten: Forgotten,
+        forgotten: HistoryCompacted,
     },
     /// The last event: a backup was restored. No changes lead from the old content to the new one.
     Restored {
         /// The last revision that the reader has got.
         after: u64,
-        forgotten: Forgotten,
+        forgotten: HistoryCompacted,
         /// The revision of the restore.
         epoch: u64,
     },
 }
 
 /// What a reader finds within a bounded scan of the history.
-pub enum Scanned {
-    Event(Event),
+pub enum HistoryScanResult {
+    Event(KeyStreamEvent),
     /// The reader is behind this revision now, and owes its changes.
     Long(Box<LongChanges>),
     /// The scan has ended before the history. The reader goes on without a wait.
@@ -79,7 +79,7 @@ impl LongChanges {
         (after(self.revision - 1) - after(self.revision)) * size_of::<Arc<Change>>()
     }
 
-    /// As in [`Event::Changes`], but there may be none.
+    /// As in [`KeyStreamEvent::Changes`], but there may be none.
     pub fn collect(self) -> Vec<Arc<Change>> {
         let all = self.history.after(self.revision - 1).take_while(|change| change.revision == self.revision);
         let mut changes = history::net(all.filter(|change| change.key.as_bytes().starts_with(self.prefix.as_bytes())));
@@ -107,17 +107,17 @@ impl ScanBudget {
     }
 }
 
-impl Scanned {
+impl HistoryScanResult {
     /// For a scan without a bound, which finds only events.
-    pub(super) fn into_event(self) -> Option<Event> {
-        if let Scanned::Event(event) = self { Some(event) } else { None }
+    pub(super) fn into_event(self) -> Option<KeyStreamEvent> {
+        if let HistoryScanResult::Event(event) = self { Some(event) } else { None }
     }
 }
 
-pub struct Stream {
+pub struct KeyChangeStream {
     store: Store,
     prefix: Key,
-    wait: Wait,
+    wait: WatchRegistration,
     /// The reader has got all changes up to this revision.
     position: u64,
     /// When the next bookmark is due. The first one comes when the reader has all changes from before the stream began.
@@ -131,13 +131,13 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`]. [`Error::Request`] if `since` is no revision of this cluster. If the history has lost the
-    /// changes, the result contains [`Forgotten`].
+    /// changes, the result contains [`HistoryCompacted`].
     pub async fn stream(
         &self,
         options: &ReadOptions,
         prefix: Key,
         since: Option<u64>,
-    ) -> Result<Result<Stream, Forgotten>> {
+    ) -> Result<Result<KeyChangeStream, HistoryCompacted>> {
         let view = self.look(options).await?.view;
         let (position, view) = match since {
             None => (view.state.revision(), view),
@@ -145,11 +145,12 @@ impl Store {
         };
         let floor = view.state.kv().history().floor();
         if position < floor {
-            return Ok(Err(Forgotten { oldest: floor }));
+            return Ok(Err(HistoryCompacted { oldest: floor }));
         }
-        let (epoch, wait) = (view.state.epoch(), self.inner.watch.wait(Scope::Prefix(Subject::Kv, prefix.clone()))?);
+        let (epoch, wait) =
+            (view.state.epoch(), self.inner.watch.wait(WatchScope::Prefix(Subject::Kv, prefix.clone()))?);
         let bookmark = self.inner.world.clock.now();
-        Ok(Ok(Stream { store: self.clone(), prefix, wait, position, bookmark, epoch, over: false }))
+        Ok(Ok(KeyChangeStream { store: self.clone(), prefix, wait, position, bookmark, epoch, over: false }))
     }
 
     /// The keys under a prefix as they were at a revision.
@@ -161,7 +162,7 @@ impl Store {
         options: &ReadOptions,
         prefix: Key,
         at: u64,
-    ) -> Result<Result<ReadResponse<KvTable>, Forgotten>> {
+    ) -> Result<Result<ReadResponse<KvTable>, HistoryCompacted>> {
         let now = match self.remembering(options, at).await? {
             Ok(now) => now,
             forgotten => return Ok(forgotten),
@@ -179,12 +180,12 @@ impl Store {
         &self,
         options: &ReadOptions,
         at: u64,
-    ) -> Result<Result<ReadResponse<KvTable>, Forgotten>> {
+    ) -> Result<Result<ReadResponse<KvTable>, HistoryCompacted>> {
         let mut look = self.look(options).await?;
         look.view = self.reached(look.view, at).await?;
         let table = look.view.state.kv();
         if at < table.history().floor() {
-            return Ok(Err(Forgotten { oldest: table.history().floor() }));
+            return Ok(Err(HistoryCompacted { oldest: table.history().floor() }));
         }
         Ok(Ok(self.read_response(ReadResult { value: Some(table.clone()), index: at }, &look)))
     }
@@ -208,23 +209,24 @@ impl Store {
     }
 }
 
-impl Stream {
+impl KeyChangeStream {
     /// The reader has got all changes up to this revision.
     pub fn position(&self) -> u64 {
         self.position
     }
 
-    /// The next event, if there is one now. No event follows [`Event::Gone`] or [`Event::Restored`].
-    pub fn ready(&mut self) -> Option<Event> {
+    /// The next event, if there is one now. No event follows [`KeyStreamEvent::Gone`] or [`KeyStreamEvent::Restored`].
+    pub fn ready(&mut self) -> Option<KeyStreamEvent> {
         let event = self.scan(&mut ScanBudget::new(usize::MAX))?.into_event()?;
-        if matches!(event, Event::Changes { .. }) {
+        if matches!(event, KeyStreamEvent::Changes { .. }) {
             self.postpone_bookmark();
         }
         Some(event)
     }
 
-    /// [`Stream::ready`] for a caller that may leave changes out. It postpones the bookmark for those that it delivers.
-    pub(super) fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
+    /// [`KeyChangeStream::ready`] for a caller that may leave changes out. It postpones the bookmark for those that it
+    /// delivers.
+    pub(super) fn scan(&mut self, budget: &mut ScanBudget) -> Option<HistoryScanResult> {
         if self.over {
             return None;
         }
@@ -243,18 +245,18 @@ impl Stream {
         let oldest = table.history().floor();
         if self.position < oldest {
             self.over = true;
-            let (after, forgotten, epoch) = (self.position, Forgotten { oldest }, view.state.epoch());
+            let (after, forgotten, epoch) = (self.position, HistoryCompacted { oldest }, view.state.epoch());
             probe!(epoch == self.epoch, "the history overtakes an open event stream");
             probe!(epoch != self.epoch, "a restore ends an event stream");
-            return Some(Scanned::Event(match epoch == self.epoch {
-                true => Event::Gone { after, forgotten },
-                false => Event::Restored { after, forgotten, epoch },
+            return Some(HistoryScanResult::Event(match epoch == self.epoch {
+                true => KeyStreamEvent::Gone { after, forgotten },
+                false => KeyStreamEvent::Restored { after, forgotten, epoch },
             }));
         }
         let mut rest = table.history().after(self.position).peekable();
         while let Some(revision) = rest.peek().map(|change| change.revision) {
             if budget.left == 0 {
-                return Some(Scanned::Paused);
+                return Some(HistoryScanResult::Paused);
             }
             debug_assert!(revision > self.position, "R5: a stream repeats a revision");
             self.position = revision;
@@ -265,10 +267,10 @@ impl Stream {
             budget.left = budget.left.saturating_sub(count);
             if count > budget.most {
                 let (history, prefix, authorizer) = (table.history().clone(), self.prefix.clone(), Authorizer::open());
-                return Some(Scanned::Long(LongChanges { revision, history, prefix, authorizer }.into()));
+                return Some(HistoryScanResult::Long(LongChanges { revision, history, prefix, authorizer }.into()));
             }
             if !changes.is_empty() {
-                return Some(Scanned::Event(Event::Changes { revision, changes }));
+                return Some(HistoryScanResult::Event(KeyStreamEvent::Changes { revision, changes }));
             }
         }
         self.position = self.position.max(view.state.revision());
@@ -276,7 +278,7 @@ impl Stream {
             return None;
         }
         self.rest();
-        Some(Scanned::Event(Event::Bookmark(self.position)))
+        Some(HistoryScanResult::Event(KeyStreamEvent::Bookmark(self.position)))
     }
 
     /// Waits until there may be an event.

@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock};
 use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
-use super::intervals::{Interval, Intervals};
+use super::intervals::{IntervalTree, KeyInterval};
 use crate::error::Result;
 use crate::raft::{Demand, Observer, View};
 use crate::state::etcd::{End, KeyRange};
@@ -27,7 +27,7 @@ use crate::{busy, limits};
 
 /// The rows that a read waits for.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Scope {
+pub enum WatchScope {
     Key(Subject, Key),
     /// All keys with this prefix.
     Prefix(Subject, Key),
@@ -36,18 +36,18 @@ pub enum Scope {
 /// The waits and the recent changes of one node.
 #[derive(Default)]
 pub struct WatchIndex {
-    inner: Mutex<Inner>,
+    inner: Mutex<WatchIndexInner>,
     demand: OnceLock<Demand>,
 }
 
 #[derive(Default)]
-struct Inner {
-    subjects: BTreeMap<Subject, Waiting>,
+struct WatchIndexInner {
+    subjects: BTreeMap<Subject, SubjectWaiters>,
     /// The waits for ranges of etcd's keys.
-    ranges: Intervals<Waits>,
+    ranges: IntervalTree<WaitersById>,
     waiting: usize,
     next_id: u64,
-    recent: Recent,
+    recent: RecentChanges,
     /// All changes up to this revision have been published.
     told: u64,
     /// The same in the revisions of etcd's key space. Waits for its keys count in these.
@@ -60,19 +60,19 @@ struct Inner {
 
 /// The waits for one subject.
 #[derive(Default)]
-struct Waiting {
-    keys: BTreeMap<Key, Waits>,
-    prefixes: BTreeMap<Key, Waits>,
+struct SubjectWaiters {
+    keys: BTreeMap<Key, WaitersById>,
+    prefixes: BTreeMap<Key, WaitersById>,
     /// The lengths of all registered prefixes, with their numbers. Only these prefixes of a changed key must be looked
     /// up.
     lengths: BTreeMap<usize, usize>,
 }
 
 /// The waits for one key or prefix, by id.
-type Waits = BTreeMap<u64, Arc<Waiter>>;
+type WaitersById = BTreeMap<u64, Arc<WatchWaiter>>;
 
 /// The state of one wait. The lock of the index protects its numbers.
-struct Waiter {
+struct WatchWaiter {
     changed: Notify,
     /// All changes up to this revision had been published when the wait was registered, or last
     /// [asked](Wait::quiet_after).
@@ -85,7 +85,7 @@ struct Waiter {
     woken_at_etcd: AtomicU64,
 }
 
-impl Waiter {
+impl WatchWaiter {
     fn hear(&self, revision: u64, etcd: u64) {
         self.woken_at_etcd.store(etcd, Relaxed);
         if self.first.load(Relaxed) == 0 {
@@ -96,7 +96,7 @@ impl Waiter {
 }
 
 /// The recent changes, oldest first.
-struct Recent {
+struct RecentChanges {
     most: usize,
     changes: VecDeque<Touched>,
     /// Every change after this revision is in `changes`.
@@ -107,20 +107,20 @@ struct Recent {
     services_since: u64,
 }
 
-impl Default for Recent {
+impl Default for RecentChanges {
     fn default() -> Self {
-        Recent::after(0, limits::WATCH_RECENT)
+        RecentChanges::after(0, limits::WATCH_RECENT)
     }
 }
 
-impl Recent {
-    fn after(since: u64, most: usize) -> Recent {
-        Recent { most, changes: VecDeque::new(), since, services: BTreeMap::new(), services_since: since }
+impl RecentChanges {
+    fn after(since: u64, most: usize) -> RecentChanges {
+        RecentChanges { most, changes: VecDeque::new(), since, services: BTreeMap::new(), services_since: since }
     }
 
     /// Every change of the scope after this revision is in `changes`.
-    fn floor(&self, scope: &Scope) -> u64 {
-        let (Scope::Key(subject, key) | Scope::Prefix(subject, key)) = scope;
+    fn floor(&self, scope: &WatchScope) -> u64 {
+        let (WatchScope::Key(subject, key) | WatchScope::Prefix(subject, key)) = scope;
         service_of(*subject, key).map_or(self.since, |name| *self.services.get(name).unwrap_or(&self.services_since))
     }
 
@@ -148,11 +148,14 @@ fn service_of(subject: Subject, key: &Key) -> Option<&[u8]> {
 impl WatchIndex {
     /// An index that remembers this many recent changes.
     pub fn remembering(most: usize) -> Self {
-        let inner = Mutex::new(Inner { recent: Recent { most, ..Recent::default() }, ..Inner::default() });
+        let inner = Mutex::new(WatchIndexInner {
+            recent: RecentChanges { most, ..RecentChanges::default() },
+            ..WatchIndexInner::default()
+        });
         WatchIndex { inner, demand: OnceLock::new() }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, WatchIndexInner> {
         // A panic cannot leave the data half changed.
         self.inner.locked()
     }
@@ -161,19 +164,19 @@ impl WatchIndex {
     ///
     /// # Errors
     /// [`Error::Busy`](crate::error::Error::Busy) if [`limits::MAX_STORE_WAITS`] reads are waiting.
-    pub(super) fn wait(self: &Arc<Self>, scope: Scope) -> Result<Wait> {
+    pub(super) fn wait(self: &Arc<Self>, scope: WatchScope) -> Result<WatchRegistration> {
         self.register(scope, None)
     }
 
     /// The same for a range of etcd's keys.
-    pub(super) fn wait_for_range(self: &Arc<Self>, range: &KeyRange) -> Result<Wait> {
+    pub(super) fn wait_for_range(self: &Arc<Self>, range: &KeyRange) -> Result<WatchRegistration> {
         match range.end {
-            End::Single => self.wait(Scope::Key(Subject::Etcd, range.from.clone())),
-            _ => self.register(Scope::Prefix(Subject::Etcd, Key::default()), Some(Box::new(range.into()))),
+            End::Single => self.wait(WatchScope::Key(Subject::Etcd, range.from.clone())),
+            _ => self.register(WatchScope::Prefix(Subject::Etcd, Key::default()), Some(Box::new(range.into()))),
         }
     }
 
-    fn register(self: &Arc<Self>, scope: Scope, range: Option<Box<Interval>>) -> Result<Wait> {
+    fn register(self: &Arc<Self>, scope: WatchScope, range: Option<Box<KeyInterval>>) -> Result<WatchRegistration> {
         let mut inner = self.lock();
         if inner.waiting >= limits::MAX_STORE_WAITS {
             let most = limits::MAX_STORE_WAITS;
@@ -186,24 +189,24 @@ impl WatchIndex {
         let since = inner.told_of(scope.subject()).into();
         let woken_at_etcd = inner.told_etcd.into();
         let waiter =
-            Arc::new(Waiter { changed: Notify::new(), since, first: 0.into(), round: 0.into(), woken_at_etcd });
-        let join = |waits: &mut Waits| waits.insert(id, waiter.clone()).is_none();
-        let Inner { subjects, ranges, .. } = &mut *inner;
+            Arc::new(WatchWaiter { changed: Notify::new(), since, first: 0.into(), round: 0.into(), woken_at_etcd });
+        let join = |waits: &mut WaitersById| waits.insert(id, waiter.clone()).is_none();
+        let WatchIndexInner { subjects, ranges, .. } = &mut *inner;
         let waiting = subjects.entry(scope.subject()).or_default();
         match (&scope, &range) {
             (_, Some(range)) => ranges.update(range, join),
-            (Scope::Key(_, key), None) => _ = join(waiting.keys.entry(key.clone()).or_default()),
-            (Scope::Prefix(_, prefix), None) => {
+            (WatchScope::Key(_, key), None) => _ = join(waiting.keys.entry(key.clone()).or_default()),
+            (WatchScope::Prefix(_, prefix), None) => {
                 *waiting.lengths.entry(prefix.as_bytes().len()).or_default() += 1;
                 join(waiting.prefixes.entry(prefix.clone()).or_default());
             }
         }
         expensive_check(|| inner.assert_counted());
-        Ok(Wait { index: self.clone(), scope, range, id, waiter })
+        Ok(WatchRegistration { index: self.clone(), scope, range, id, waiter })
     }
 
     /// Whether anything in `scope` changed after `revision`. `None` if the index does not remember that far.
-    pub(super) fn changed_since(&self, scope: &Scope, revision: u64) -> Option<bool> {
+    pub(super) fn changed_since(&self, scope: &WatchScope, revision: u64) -> Option<bool> {
         let inner = self.lock();
         let recent = &inner.recent;
         if revision < recent.floor(scope) {
@@ -221,7 +224,7 @@ impl WatchIndex {
 
     /// Whether it is certain that nothing in `scope` changed after `from` and up to `to`. A view is published before
     /// this index hears of it, so another thread can be ahead of the index.
-    pub(super) fn unchanged_between(&self, scope: &Scope, from: u64, to: u64) -> bool {
+    pub(super) fn unchanged_between(&self, scope: &WatchScope, from: u64, to: u64) -> bool {
         let inner = self.lock();
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
@@ -230,7 +233,7 @@ impl WatchIndex {
     }
 
     /// See [`Store::changes_between`](super::Store::changes_between).
-    pub(super) fn changes_between(&self, scope: &Scope, from: u64, to: u64) -> Option<Vec<(Key, u64)>> {
+    pub(super) fn changes_between(&self, scope: &WatchScope, from: u64, to: u64) -> Option<Vec<(Key, u64)>> {
         let inner = self.lock();
         let changes = &inner.recent.changes;
         let [start, end] = [from, to].map(|revision| changes.partition_point(|change| change.revision <= revision));
@@ -241,7 +244,7 @@ impl WatchIndex {
     }
 
     /// See [`Store::last_change`](super::Store::last_change).
-    pub(super) fn last_change(&self, scope: &Scope, to: u64) -> u64 {
+    pub(super) fn last_change(&self, scope: &WatchScope, to: u64) -> u64 {
         let inner = self.lock();
         let last = inner.recent.changes.iter().rfind(|change| change.revision <= to && scope.holds(change));
         if to > inner.told { to } else { last.map_or(inner.recent.floor(scope).min(to), |change| change.revision) }
@@ -252,7 +255,7 @@ impl WatchIndex {
         self.lock().waiting
     }
 
-    fn leave(&self, scope: &Scope, range: Option<&Interval>, id: u64) {
+    fn leave(&self, scope: &WatchScope, range: Option<&KeyInterval>, id: u64) {
         let mut inner = self.lock();
         inner.waiting -= 1;
         if let Some(range) = range {
@@ -263,8 +266,8 @@ impl WatchIndex {
         }
         let Some(waiting) = inner.subjects.get_mut(&scope.subject()) else { return };
         match scope {
-            Scope::Key(_, key) => remove(&mut waiting.keys, key, id),
-            Scope::Prefix(_, prefix) => {
+            WatchScope::Key(_, key) => remove(&mut waiting.keys, key, id),
+            WatchScope::Prefix(_, prefix) => {
                 remove(&mut waiting.prefixes, prefix, id);
                 let length = prefix.as_bytes().len();
                 let count = waiting.lengths.get_mut(&length).map_or(0, |count| {
@@ -279,7 +282,7 @@ impl WatchIndex {
     }
 }
 
-fn remove(waits: &mut BTreeMap<Key, Waits>, key: &Key, id: u64) {
+fn remove(waits: &mut BTreeMap<Key, WaitersById>, key: &Key, id: u64) {
     debug_assert!(
         waits.get(key).is_some_and(|here| here.contains_key(&id)),
         "a wait has left the index before its end"
@@ -292,36 +295,36 @@ fn remove(waits: &mut BTreeMap<Key, Waits>, key: &Key, id: u64) {
     }
 }
 
-impl Scope {
+impl WatchScope {
     pub fn subject(&self) -> Subject {
         match self {
-            Scope::Key(subject, _) | Scope::Prefix(subject, _) => *subject,
+            WatchScope::Key(subject, _) | WatchScope::Prefix(subject, _) => *subject,
         }
     }
 
     fn holds(&self, change: &Touched) -> bool {
         let here = match self {
-            Scope::Key(_, inner) | Scope::Prefix(_, inner)
+            WatchScope::Key(_, inner) | WatchScope::Prefix(_, inner)
                 if change.subject == Subject::KvTree && inner.as_bytes().starts_with(change.key.as_bytes()) =>
             {
                 true
             }
-            Scope::Key(_, own) => *own == change.key,
-            Scope::Prefix(Subject::Folder | Subject::Report, inner)
+            WatchScope::Key(_, own) => *own == change.key,
+            WatchScope::Prefix(Subject::Folder | Subject::Report, inner)
                 if inner.as_bytes().starts_with(change.key.as_bytes()) =>
             {
                 true
             }
-            Scope::Prefix(_, prefix) => change.key.as_bytes().starts_with(prefix.as_bytes()),
+            WatchScope::Prefix(_, prefix) => change.key.as_bytes().starts_with(prefix.as_bytes()),
         };
         here && change.subject.watched() == self.subject()
     }
 }
 
-impl Waiting {
+impl SubjectWaiters {
     fn wake(&self, Touched { subject, key, .. }: &Touched, revision: u64, round: u64, etcd: u64) {
         // The waits of one scope wake together, and once in a round. So many keys do not multiply with many waits.
-        let wake = |waits: &Waits| {
+        let wake = |waits: &WaitersById| {
             let asleep = waits.values().take_while(|waiter| waiter.round.swap(round, Relaxed) != round);
             asleep.for_each(|waiter| waiter.hear(revision, etcd));
         };
@@ -346,7 +349,7 @@ impl Waiting {
     }
 }
 
-impl Inner {
+impl WatchIndexInner {
     fn told_of(&self, subject: Subject) -> u64 {
         if subject == Subject::Etcd { self.told_etcd } else { self.told }
     }
@@ -369,14 +372,14 @@ impl Inner {
         self.ranges.containing(&keys, &mut |waits| self.wake_range(waits));
     }
 
-    fn wake_range(&self, waits: &Waits) {
+    fn wake_range(&self, waits: &WaitersById) {
         waits.values().for_each(|waiter| waiter.hear(self.told_etcd + 1, self.newest_etcd));
     }
 
     /// Checks by brute force that every wait for one of these rows was woken.
     fn assert_woken(&self, touched: &[Touched]) {
         for change in touched {
-            let Some(Waiting { keys, prefixes, .. }) = self.subjects.get(&change.subject) else { continue };
+            let Some(SubjectWaiters { keys, prefixes, .. }) = self.subjects.get(&change.subject) else { continue };
             let exact = keys.iter().filter(|(key, _)| **key == change.key);
             let above = prefixes.iter().filter(|(prefix, _)| change.key.as_bytes().starts_with(prefix.as_bytes()));
             let mut waiters = exact.chain(above).flat_map(|(_, waits)| waits.values());
@@ -384,11 +387,12 @@ impl Inner {
         }
     }
 
-    /// Waking and [`Scope::holds`] agree: this round has woken the waits whose scope has changed, and no others.
+    /// Waking and [`WatchScope::holds`] agree: this round has woken the waits whose scope has changed, and no others.
     fn assert_round(&self, touched: &[Touched]) {
         for (subject, waiting) in &self.subjects {
-            let keys = waiting.keys.iter().map(|(key, waits)| (Scope::Key(*subject, key.clone()), waits));
-            let prefixes = waiting.prefixes.iter().map(|(key, waits)| (Scope::Prefix(*subject, key.clone()), waits));
+            let keys = waiting.keys.iter().map(|(key, waits)| (WatchScope::Key(*subject, key.clone()), waits));
+            let prefixes =
+                waiting.prefixes.iter().map(|(key, waits)| (WatchScope::Prefix(*subject, key.clone()), waits));
             for (scope, waits) in keys.chain(prefixes) {
                 let has_changed = touched.iter().any(|change| scope.holds(change));
                 for waiter in waits.values() {
@@ -405,7 +409,7 @@ impl Inner {
     /// The number of waits and the lengths of their prefixes equal a recount.
     fn assert_counted(&self) {
         let mut count = 0;
-        let mut add = |waits: &Waits| {
+        let mut add = |waits: &WaitersById| {
             assert!(!waits.is_empty(), "a scope without waits stays in the index");
             count += waits.len();
         };
@@ -466,7 +470,7 @@ impl Observer for WatchIndex {
                 expensive_check(|| inner.assert_round(touched));
             }
             None => {
-                inner.recent = Recent::after(view.state.revision(), inner.recent.most);
+                inner.recent = RecentChanges::after(view.state.revision(), inner.recent.most);
                 inner.wake_all();
             }
         }
@@ -492,16 +496,16 @@ impl WatchIndex {
     }
 }
 
-pub(super) struct Wait {
+pub(super) struct WatchRegistration {
     index: Arc<WatchIndex>,
-    scope: Scope,
+    scope: WatchScope,
     /// The part of the scope that wakes it, if that is not all.
-    range: Option<Box<Interval>>,
+    range: Option<Box<KeyInterval>>,
     id: u64,
-    waiter: Arc<Waiter>,
+    waiter: Arc<WatchWaiter>,
 }
 
-impl Wait {
+impl WatchRegistration {
     /// Waits for a change in the scope after the wait was registered, or last woke up.
     pub(super) async fn changed(&self) {
         self.waiter.changed.notified().await;
@@ -547,7 +551,7 @@ impl Wait {
     }
 }
 
-impl Drop for Wait {
+impl Drop for WatchRegistration {
     fn drop(&mut self) {
         self.index.leave(&self.scope, self.range.as_deref(), self.id);
     }
@@ -559,19 +563,19 @@ mod tests {
 
     use super::*;
 
-    fn key(key: &str) -> Scope {
-        Scope::Key(Subject::Kv, key.into())
+    fn key(key: &str) -> WatchScope {
+        WatchScope::Key(Subject::Kv, key.into())
     }
 
-    fn prefix(prefix: &str) -> Scope {
-        Scope::Prefix(Subject::Kv, prefix.into())
+    fn prefix(prefix: &str) -> WatchScope {
+        WatchScope::Prefix(Subject::Kv, prefix.into())
     }
 
     fn touch(index: &WatchIndex, revision: u64, key: &str) {
         index.published(&Arc::default(), Some(&[Touched { revision, subject: Subject::Kv, key: key.into() }]));
     }
 
-    fn woken(wait: &Wait) -> bool {
+    fn woken(wait: &WatchRegistration) -> bool {
         wait.changed().now_or_never().is_some()
     }
 
@@ -583,7 +587,7 @@ mod tests {
         let entry = crate::state::Entry::new(view.state.log_time(), command);
         view.state.apply(1, &entry, &mut Vec::new());
         index.starting_at(&view);
-        let wait = index.wait(Scope::Key(Subject::Etcd, "a".into())).unwrap();
+        let wait = index.wait(WatchScope::Key(Subject::Etcd, "a".into())).unwrap();
         index.published(&Arc::new(view), Some(&[]));
         assert_eq!([3, 10].map(|seen| wait.quiet_after(seen)), [3, 10]);
     }
@@ -640,7 +644,7 @@ mod tests {
     fn a_deleted_tree_wakes_the_waits_in_it_and_above_it() {
         let index = Arc::new(WatchIndex::default());
         let concerned = [key("a/"), key("a/b"), prefix(""), prefix("a/"), prefix("a/b/")].map(|scope| (scope, true));
-        let others = [key("a"), prefix("a0"), Scope::Key(Subject::Lock, "a/b".into())].map(|scope| (scope, false));
+        let others = [key("a"), prefix("a0"), WatchScope::Key(Subject::Lock, "a/b".into())].map(|scope| (scope, false));
         let scopes = concerned.into_iter().chain(others);
         let waits = Vec::from_iter(scopes.map(|(scope, wakes)| (index.wait(scope).unwrap(), wakes)));
         index.published(&Arc::default(), Some(&[Touched { revision: 1, subject: Subject::KvTree, key: "a/".into() }]));
@@ -664,10 +668,10 @@ mod tests {
     #[test]
     fn a_change_concerns_its_own_subject_only() {
         let index = Arc::new(WatchIndex::default());
-        let other = index.wait(Scope::Key(Subject::Session, "a".into())).unwrap();
+        let other = index.wait(WatchScope::Key(Subject::Session, "a".into())).unwrap();
         touch(&index, 1, "a");
         assert!(!woken(&other));
-        assert_eq!(index.changed_since(&Scope::Prefix(Subject::Session, "".into()), 0), Some(false));
+        assert_eq!(index.changed_since(&WatchScope::Prefix(Subject::Session, "".into()), 0), Some(false));
         assert_eq!(index.changed_since(&prefix(""), 0), Some(true));
     }
 
@@ -735,7 +739,7 @@ mod tests {
             let touched = keys.iter().map(|key| Touched { revision, subject: Subject::Service, key: (*key).into() });
             index.published(&Arc::new(View::at(revision)), Some(&Vec::from_iter(touched)));
         };
-        let [quiet, unused] = ["db\0", "dns\0"].map(|name| Scope::Prefix(Subject::Service, name.into()));
+        let [quiet, unused] = ["db\0", "dns\0"].map(|name| WatchScope::Prefix(Subject::Service, name.into()));
         publish(11, &["db\0a"]);
         (12..=20).for_each(|revision| publish(revision, &["web\0a"]));
         assert_eq!([10, 11].map(|seen| index.changed_since(&quiet, seen)), [None, Some(false)]);
@@ -760,6 +764,6 @@ mod tests {
         }
         assert_eq!(index.changed_since(&scope, 11), None, "forgotten by now");
         assert_eq!(index.changed_since(&scope, 12), None, "the keys themselves tell it sooner");
-        assert_eq!(index.changed_since(&Scope::Prefix(Subject::Service, "".into()), 12), Some(false));
+        assert_eq!(index.changed_since(&WatchScope::Prefix(Subject::Service, "".into()), 12), Some(false));
     }
 }

@@ -17,7 +17,7 @@ use crate::world::Instant;
 
 /// The hosts that this server has lately refused, by name, with their points.
 #[derive(Default)]
-pub(super) struct Dissent(Mutex<BTreeMap<String, (Point, Instant)>>);
+pub(super) struct RecentlyRefusedHosts(Mutex<BTreeMap<String, (Point, Instant)>>);
 
 impl Store {
     /// Whether this server's own state already shows that a host with this point may be served.

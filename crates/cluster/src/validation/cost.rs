@@ -3,20 +3,20 @@
 //! A library cannot be stopped, so its worst case for the given text is charged before it runs. Nothing here reads a
 //! clock or asks the allocator, so all servers give the same response.
 
-use super::Invalid;
+use super::InvalidValue;
 use crate::limits::{MIB, STEPS_PER_BYTE, VALIDATION_MEMORY, VALIDATION_MEMORY_PER_BYTE, VALIDATION_STEPS};
 
 /// The steps that are left to one write, and the memory of its current value. A step is about one visit of a small value.
 #[derive(Clone)]
-pub struct Budget {
+pub struct ValidationBudget {
     steps: usize,
     allocated: usize,
     max_allocated: usize,
 }
 
-impl Budget {
-    pub fn full() -> Budget {
-        Budget { steps: VALIDATION_STEPS, allocated: 0, max_allocated: VALIDATION_MEMORY }
+impl ValidationBudget {
+    pub fn full() -> ValidationBudget {
+        ValidationBudget { steps: VALIDATION_STEPS, allocated: 0, max_allocated: VALIDATION_MEMORY }
     }
 
     /// Begins the next value, and adds its share. So the work of a push grows only with its size.
@@ -30,9 +30,9 @@ impl Budget {
         self.steps
     }
 
-    pub fn spend(&mut self, steps: usize) -> Result<(), Invalid> {
+    pub fn spend(&mut self, steps: usize) -> Result<(), InvalidValue> {
         let cause = "checking it would take too long: write less at once, or simplify the schema or the aliases";
-        self.steps = self.steps.checked_sub(steps).ok_or_else(|| Invalid::new(1, cause))?;
+        self.steps = self.steps.checked_sub(steps).ok_or_else(|| InvalidValue::new(1, cause))?;
         Ok(())
     }
 
@@ -41,16 +41,19 @@ impl Budget {
     }
 
     /// Checks that there is room for memory that is freed before the next call.
-    pub fn check_room(&self, bytes: usize) -> Result<(), Invalid> {
+    pub fn check_room(&self, bytes: usize) -> Result<(), InvalidValue> {
         if self.allocated.saturating_add(bytes) <= self.max_allocated {
             return Ok(());
         }
         let most = self.max_allocated / MIB;
-        Err(Invalid::new(1, format!("checking it could take more than {most} MiB of memory: split it, or nest less")))
+        Err(InvalidValue::new(
+            1,
+            format!("checking it could take more than {most} MiB of memory: split it, or nest less"),
+        ))
     }
 
     /// Counts memory before it is allocated.
-    pub fn allocate(&mut self, bytes: usize) -> Result<(), Invalid> {
+    pub fn allocate(&mut self, bytes: usize) -> Result<(), InvalidValue> {
         self.check_room(bytes).map(|()| self.allocated += bytes)
     }
 

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 use encoding_rs::{Encoding, UTF_8};
 
-use super::Invalid;
+use super::InvalidValue;
 
 /// The bytes in which a declaration of XML is looked for.
 const XML_DECLARATION: usize = 200;
@@ -29,7 +29,7 @@ pub struct DisplayText {
 pub fn display_text(value: &[u8], label: &str) -> Option<DisplayText> {
     let doubled = |text: &str| text.replace('\u{fffd}', "\u{fffd}\u{fffd}");
     for encoding in named(label).into_iter().chain([stated(value).unwrap_or(UTF_8)]) {
-        if let Ok(Decoded { text, is_lossy: false }) = decode_as(value, encoding) {
+        if let Ok(DecodedText { text, is_lossy: false }) = decode_as(value, encoding) {
             let is_marked = Encoding::for_bom(value).is_some_and(|(marked, _)| marked == UTF_8);
             let name = if is_marked { "UTF-8 with a byte order mark" } else { encoding.name() };
             return Some(DisplayText { text: doubled(&text), encoding: Some(name) });
@@ -47,7 +47,7 @@ pub fn display_text(value: &[u8], label: &str) -> Option<DisplayText> {
 }
 
 /// A value as a parser gets it.
-pub(super) struct Decoded<'a> {
+pub(super) struct DecodedText<'a> {
     pub text: Cow<'a, str>,
     /// Whether U+FFFD stands for bytes that the encoding does not have.
     pub is_lossy: bool,
@@ -58,30 +58,34 @@ pub(super) fn decode<'a>(
     value: &'a [u8],
     demanded: Option<&'static Encoding>,
     allows_lossy: bool,
-) -> Result<Decoded<'a>, Invalid> {
+) -> Result<DecodedText<'a>, InvalidValue> {
     // Most Chinese text in UTF-8 is also valid GBK, and all of it is valid in a code page of single bytes.
     let is_utf8 = || str::from_utf8(value).is_ok_and(|text| text.chars().any(|character| character.len_utf8() > 2));
     if let Some(demanded) = demanded.filter(|demanded| demanded.output_encoding() != UTF_8 && is_utf8()) {
-        return Err(Invalid::new(1, format!("the text is UTF-8: save it as {}", demanded.name())));
+        return Err(InvalidValue::new(1, format!("the text is UTF-8: save it as {}", demanded.name())));
     }
     let known = demanded.or_else(|| stated(value));
     let encoding = known.unwrap_or(UTF_8);
     let decoded = decode_as(value, encoding)?;
     if decoded.is_lossy && (known.is_some() || !allows_lossy) {
         let cause = format!("the text is not {0}: save it as {0}, or name its encoding in the rule", encoding.name());
-        return Err(Invalid::at(&decoded.text, decoded.text.find(char::REPLACEMENT_CHARACTER).unwrap_or(0), cause));
+        return Err(InvalidValue::at(
+            &decoded.text,
+            decoded.text.find(char::REPLACEMENT_CHARACTER).unwrap_or(0),
+            cause,
+        ));
     }
     Ok(decoded)
 }
 
-fn decode_as<'a>(value: &'a [u8], encoding: &'static Encoding) -> Result<Decoded<'a>, Invalid> {
+fn decode_as<'a>(value: &'a [u8], encoding: &'static Encoding) -> Result<DecodedText<'a>, InvalidValue> {
     let (text, is_lossy) = encoding.decode_with_bom_removal(value);
     if let Some(offset) = text.find('\0') {
         let cause = "it has a zero byte: if it is UTF-16, name that encoding in the rule. Otherwise save it as \
                      UTF-8, and a workbook as CSV";
-        return Err(Invalid::at(&text, offset, cause));
+        return Err(InvalidValue::at(&text, offset, cause));
     }
-    Ok(Decoded { text, is_lossy })
+    Ok(DecodedText { text, is_lossy })
 }
 
 /// The encoding that the value itself names.

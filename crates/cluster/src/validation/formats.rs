@@ -9,11 +9,11 @@ use serde_json::Value;
 use toml::de::{DeTable, DeValue};
 use toml_parser::parser::{Event, EventKind, RecursionGuard};
 
-use super::cost::{Budget, count};
-use super::scalar::Conversion;
-use super::schema::Schema;
-use super::tree::{FIELD_BYTES, ITEM_BYTES, Node, check_bounds};
-use super::{Invalid, yaml};
+use super::cost::{ValidationBudget, count};
+use super::scalar::ScalarConversion;
+use super::schema::JsonSchema;
+use super::tree::{DocumentNode, FIELD_BYTES, ITEM_BYTES, check_bounds};
+use super::{InvalidValue, yaml};
 
 /// What the library of TOML takes for a token, for a table even with one key, and for a key or a value.
 const TOML_TOKEN_BYTES: usize = 48;
@@ -32,11 +32,11 @@ pub fn json_memory(text: &str) -> usize {
     count(text, b"[{,") * ITEM_BYTES + count(text, b":") * (FIELD_BYTES - ITEM_BYTES)
 }
 
-pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<(), Invalid> {
+pub fn json(text: &str, schema: Option<&JsonSchema>, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     let invalid = |error: serde_json::Error| {
         let cause = error.to_string();
         let cause = cause.rsplit_once(" at line ").map_or(&cause[..], |(cause, _)| cause);
-        Invalid::new(error.line(), format!("{cause} in column {}", error.column()))
+        InvalidValue::new(error.line(), format!("{cause} in column {}", error.column()))
     };
     // Only a schema needs the value, but the full parser names a mistake more exactly.
     if schema.is_none() && serde_json::from_str::<IgnoredAny>(text).is_ok() {
@@ -45,7 +45,7 @@ pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<
     budget.allocate(json_memory(text))?;
     let value = serde_json::from_str(text).map_err(invalid)?;
     // JSON is YAML, whose parser knows the lines. It refuses the escapes of surrogates, and some tabs.
-    let line_of = |path: &[Arc<str>], budget: &mut Budget| {
+    let line_of = |path: &[Arc<str>], budget: &mut ValidationBudget| {
         let text = text.replace("\\ud", "\\u0").replace("\\uD", "\\u0").replace('\t', " ");
         Some(yaml::documents(&text, budget).ok()?.first()?.line_of(path))
     };
@@ -53,7 +53,7 @@ pub fn json(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<
 }
 
 /// JSON with `//`, `/* */` and trailing commas.
-pub fn jsonc(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result<(), Invalid> {
+pub fn jsonc(text: &str, schema: Option<&JsonSchema>, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     // The library would also blank what follows a `#`, which no program of these files does.
     let masked = text.replace('#', "?");
     let mut stripped = quorate_api::text::strip_json_comments(&format!("{masked}\n0"));
@@ -69,7 +69,7 @@ pub fn jsonc(text: &str, schema: Option<&Schema>, budget: &mut Budget) -> Result
 }
 
 /// Each dot in a key makes a table, so two bytes can take more than a kilobyte. The events tell these dots from others.
-fn charge_toml(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
+fn charge_toml(text: &str, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     let source = toml_parser::Source::new(text);
     budget.allocate(source.lex().count() * TOML_TOKEN_BYTES + count(text, b"\n") * 2 * size_of::<usize>())?;
     let mut memory = 0;
@@ -88,13 +88,13 @@ fn charge_toml(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
     budget.allocate(memory)
 }
 
-pub fn toml(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
+pub fn toml(text: &str, budget: &mut ValidationBudget) -> Result<DocumentNode, InvalidValue> {
     charge_toml(text, budget)?;
     let ends = Vec::from_iter(text.match_indices('\n').map(|(at, _)| at));
     let line = |offset: usize| ends.partition_point(|end| *end < offset) + 1;
     let table = DeTable::parse(text);
     let table =
-        table.map_err(|error| Invalid::new(error.span().map_or(1, |span| line(span.start)), error.message()))?;
+        table.map_err(|error| InvalidValue::new(error.span().map_or(1, |span| line(span.start)), error.message()))?;
     toml_node(&DeValue::Table(table.into_inner()), (0, 0), &line)
 }
 
@@ -102,29 +102,32 @@ fn toml_node(
     value: &DeValue<'_>,
     (offset, depth): (usize, usize),
     line_at: &dyn Fn(usize) -> usize,
-) -> Result<Node, Invalid> {
+) -> Result<DocumentNode, InvalidValue> {
     let line = line_at(offset);
     check_bounds(line, depth, 0)?;
     let child = |value, offset| toml_node(value, (offset, depth + 1), line_at);
     Ok(match value {
-        DeValue::String(text) => Node::scalar(line, &**text),
+        DeValue::String(text) => DocumentNode::scalar(line, &**text),
         DeValue::Integer(number) => {
             let number = i64::from_str_radix(number.as_str(), number.radix());
-            Node::scalar(line, number.map_err(|_| Invalid::new(line, "the number does not fit into 64 bits"))?)
+            DocumentNode::scalar(
+                line,
+                number.map_err(|_| InvalidValue::new(line, "the number does not fit into 64 bits"))?,
+            )
         }
-        DeValue::Float(number) => Node::scalar(line, number.as_str().parse::<f64>().ok()),
-        DeValue::Boolean(holds) => Node::scalar(line, *holds),
-        DeValue::Datetime(time) => Node::scalar(line, time.to_string()),
+        DeValue::Float(number) => DocumentNode::scalar(line, number.as_str().parse::<f64>().ok()),
+        DeValue::Boolean(holds) => DocumentNode::scalar(line, *holds),
+        DeValue::Datetime(time) => DocumentNode::scalar(line, time.to_string()),
         DeValue::Array(items) => {
             let items = items.iter().map(|item| child(item.get_ref(), item.span().start));
-            Node::list(line, items.collect::<Result<_, _>>()?)?
+            DocumentNode::list(line, items.collect::<Result<_, _>>()?)?
         }
         DeValue::Table(fields) => {
             let mut map = BTreeMap::new();
             for (name, field) in fields.iter() {
                 map.insert(Arc::from(&**name.get_ref()), child(field.get_ref(), name.span().start)?);
             }
-            Node::map(line, map)?
+            DocumentNode::map(line, map)?
         }
     })
 }
@@ -134,19 +137,22 @@ fn with_line_feeds(text: &str) -> String {
 }
 
 /// A map of texts.
-pub fn properties(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
+pub fn properties(text: &str, budget: &mut ValidationBudget) -> Result<DocumentNode, InvalidValue> {
     budget.allocate(text.len().min(BACKTRACKED_LINE) * BACKTRACK_BYTES)?;
     // The library drops a last line that ends with a backslash.
     let (text, mut fields) = (without_surrogates(&with_line_feeds(text)) + "\n", BTreeMap::new());
     for line in PropertiesIter::new_with_encoding(text.as_bytes(), encoding_rs::UTF_8) {
         let cause = "\\u needs four hexadecimal digits; write a backslash as \\\\";
-        let line = line.map_err(|error| Invalid::new(error.line_number().unwrap_or(1), cause))?;
+        let line = line.map_err(|error| InvalidValue::new(error.line_number().unwrap_or(1), cause))?;
         if let LineContent::KVPair(name, value) = line.content() {
             budget.allocate(FIELD_BYTES)?;
-            fields.insert(name.as_str().into(), Node::convertible(line.line_number(), value, Conversion::Field));
+            fields.insert(
+                name.as_str().into(),
+                DocumentNode::convertible(line.line_number(), value, ScalarConversion::Field),
+            );
         }
     }
-    Node::map(1, fields)
+    DocumentNode::map(1, fields)
 }
 
 /// Java writes a character beyond U+FFFF as two escapes, which the library refuses. It also reads escapes in comments.
@@ -176,7 +182,7 @@ fn without_surrogates(text: &str) -> String {
 const END: &str = "\u{1}";
 
 /// With `rows`, a list with a map of texts for each row after the header.
-pub fn csv(text: &str, rows: bool, budget: &mut Budget) -> Result<Node, Invalid> {
+pub fn csv(text: &str, rows: bool, budget: &mut ValidationBudget) -> Result<DocumentNode, InvalidValue> {
     let text = with_line_feeds(text);
     // Excel reads the delimiter from such a line.
     let (text, delimiters) = match text.as_bytes() {
@@ -204,9 +210,9 @@ fn reader(text: &str, delimiter: u8) -> csv::Reader<&[u8]> {
 }
 
 /// Without a delimiter, the header has one field, and the number of fields is not checked: it may be a title.
-fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, Invalid> {
+fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<DocumentNode, InvalidValue> {
     let (mut header, mut rows) = (None::<Vec<Arc<str>>>, Vec::new());
-    let conversion = if delimiter == Some(b';') { Conversion::SemicolonField } else { Conversion::Field };
+    let conversion = if delimiter == Some(b';') { ScalarConversion::SemicolonField } else { ScalarConversion::Field };
     let mut reader = reader(text, delimiter.unwrap_or(0));
     let mut records = reader.records().flatten().peekable();
     while let Some(record) = records.next() {
@@ -217,7 +223,7 @@ fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, In
             if record.iter().eq([END]) {
                 break;
             }
-            return Err(Invalid::new(line, "a quote is not closed"));
+            return Err(InvalidValue::new(line, "a quote is not closed"));
         }
         if record.iter().all(|field| field.trim().is_empty()) {
             continue;
@@ -228,16 +234,16 @@ fn table(text: &str, delimiter: Option<u8>, wants_rows: bool) -> Result<Node, In
         };
         // Spreadsheets write empty fields for columns that once had content.
         if record.len() < names.len() || record.iter().skip(names.len()).any(|field| !field.is_empty()) {
-            return Err(Invalid::new(
+            return Err(InvalidValue::new(
                 line,
                 format!("the row has {} fields, and the first has {}", record.len(), names.len()),
             ));
         }
         if wants_rows {
             let filled = names.iter().zip(&record).filter(|(name, field)| !name.is_empty() || !field.is_empty());
-            let fields = filled.map(|(name, field)| (name.clone(), Node::convertible(line, field, conversion)));
-            rows.push(Node::map(line, fields.collect())?);
+            let fields = filled.map(|(name, field)| (name.clone(), DocumentNode::convertible(line, field, conversion)));
+            rows.push(DocumentNode::map(line, fields.collect())?);
         }
     }
-    if wants_rows { Node::list(1, rows) } else { Ok(Node::scalar(1, Value::Null)) }
+    if wants_rows { DocumentNode::list(1, rows) } else { Ok(DocumentNode::scalar(1, Value::Null)) }
 }

@@ -33,7 +33,7 @@ fn an_exceeded_bound_panics() {
 
 #[test]
 fn a_value_takes_no_more_than_it_is_charged() {
-    let schema = Schema::compile(r##"{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}"##).unwrap();
+    let schema = JsonSchema::compile(r##"{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}"##).unwrap();
     let json = ["[«1,»1]", "[«\"\",»1]", "[«[[[[]]]],»1]", r#"[«{"":{"":1}},»1]"#, r#"{«"§":"",»"":1}"#, "[«1,»"];
     let flow = ["[«a,»]", "[«a: b,»]", "[«: ,»]", "[«[[]],»]", "{«§,»}", "[«{a},»]", "[«? ,»]", "[«&§ a,»]"];
     let invalid = ["[«''a »]", "[«\"\"»]", "[«! »]", "[«a #\n»]", "[«a\n... »]", "[«*a »]"];
@@ -42,19 +42,19 @@ fn a_value_takes_no_more_than_it_is_charged() {
     let tokens = ["a=[«1,»]", "a=[«[[[1]]],»]", "«\n»", "«=»", "«.»", "a={«,»}", "«[\n»"];
     let csv = ["a\n«1\n»", "a,b,c,d\n«1,,,\n»", "«§,»\n1", "«,»a\n"];
     for (format, templates) in [
-        (Syntax::Json, json.to_vec()),
-        (Syntax::Yaml, [&flow[..], &invalid, &block].concat()),
-        (Syntax::Yaml11, [&flow[..], &invalid, &block, &["«%TAG !§! a\n»---", "[«!,»]"]].concat()),
-        (Syntax::Jsonc, vec!["[«1,/**/»]"]),
-        (Syntax::Xml, vec!["«<a>»", "<a« a§=''»/>", "<!DOCTYPE a [«<!ENTITY a§ ''>»]><a/>"]),
-        (Syntax::Toml, [&tables[..], &tokens].concat()),
-        (Syntax::Properties, vec!["«§\n»", "a=«\\\n»", "a=«bbbb»"]),
-        (Syntax::Csv, csv.to_vec()),
+        (ValueSyntax::Json, json.to_vec()),
+        (ValueSyntax::Yaml, [&flow[..], &invalid, &block].concat()),
+        (ValueSyntax::Yaml11, [&flow[..], &invalid, &block, &["«%TAG !§! a\n»---", "[«!,»]"]].concat()),
+        (ValueSyntax::Jsonc, vec!["[«1,/**/»]"]),
+        (ValueSyntax::Xml, vec!["«<a>»", "<a« a§=''»/>", "<!DOCTYPE a [«<!ENTITY a§ ''>»]><a/>"]),
+        (ValueSyntax::Toml, [&tables[..], &tokens].concat()),
+        (ValueSyntax::Properties, vec!["«§\n»", "a=«\\\n»", "a=«bbbb»"]),
+        (ValueSyntax::Csv, csv.to_vec()),
     ] {
         for template in templates {
             let run = |times| {
                 let text = repeated(template, times);
-                let mut budget = Budget::full();
+                let mut budget = ValidationBudget::full();
                 let measurement = Measurement::start();
                 let _ = check_value(format, Some(&schema), text.as_bytes(), &mut budget);
                 assert!(measurement.peak() <= PARSER_BYTES + text.len() * Bound::PER_BYTE, "{template:?}");
@@ -73,22 +73,22 @@ fn a_value_takes_no_more_than_it_is_charged() {
 fn long_dotted_keys_are_refused_before_their_tables_are_built() {
     let text = repeated(&format!("«§{}=1\n»", ".a".repeat(78)), 3_200);
     let measurement = Measurement::start();
-    let refusal = check_value(Syntax::Toml, None, text.as_bytes(), &mut Budget::full()).unwrap_err();
+    let refusal = check_value(ValueSyntax::Toml, None, text.as_bytes(), &mut ValidationBudget::full()).unwrap_err();
     assert!(refusal.cause.contains("MiB of memory") && measurement.peak() < 32 * MIB, "{refusal:?}");
 }
 
 #[test]
 fn ordinary_values_of_the_largest_size_fit() {
-    let schema = Schema::compile("{}").unwrap();
+    let schema = JsonSchema::compile("{}").unwrap();
     for (format, template) in [
-        (Syntax::Json, r#"[«{"id":§,"tags":["a","b"]},»1]"#),
-        (Syntax::Yaml, "«- id: §\n  tags: [web, eu-1]\n»"),
-        (Syntax::Toml, "«[hosts.web§]\naddress = \"10.0.0.1\"\nweight = 0.5\n»"),
-        (Syntax::Csv, "id,name,port\n«§,web,80\n»"),
+        (ValueSyntax::Json, r#"[«{"id":§,"tags":["a","b"]},»1]"#),
+        (ValueSyntax::Yaml, "«- id: §\n  tags: [web, eu-1]\n»"),
+        (ValueSyntax::Toml, "«[hosts.web§]\naddress = \"10.0.0.1\"\nweight = 0.5\n»"),
+        (ValueSyntax::Csv, "id,name,port\n«§,web,80\n»"),
     ] {
         // A part of the value is enough, because the charge is linear.
         let text = repeated(template, 2_000);
-        let mut budget = Budget::full();
+        let mut budget = ValidationBudget::full();
         check_value(format, Some(&schema), text.as_bytes(), &mut budget).unwrap();
         let charged = (budget.allocated() - PARSER_BYTES) / text.len();
         assert!(charged * MIB / 2 < VALIDATION_MEMORY, "{format:?}: {charged} for each byte");
@@ -99,9 +99,9 @@ fn ordinary_values_of_the_largest_size_fit() {
 fn many_short_lists_of_yaml_are_not_charged_as_a_long_one() {
     for (template, fits) in [("«- {x: 1, y: 2}\n»", true), ("[«[0,1,0,1,1,0,1,0,1],»]", false)] {
         let text = repeated(template, 34_000);
-        let mut budget = Budget::full();
+        let mut budget = ValidationBudget::full();
         let measurement = Measurement::start();
-        assert_eq!(check_value(Syntax::Yaml, None, text.as_bytes(), &mut budget).is_ok(), fits, "{template:?}");
+        assert_eq!(check_value(ValueSyntax::Yaml, None, text.as_bytes(), &mut budget).is_ok(), fits, "{template:?}");
         assert!(measurement.peak() <= budget.allocated(), "{template:?}");
     }
 }
@@ -110,10 +110,11 @@ fn many_short_lists_of_yaml_are_not_charged_as_a_long_one() {
 fn aliases_are_never_expanded() {
     let level = |n: usize| format!("a{}: &a{} [{{a: *a{n}}}, {{a: *a{n}}}, *a{n}, *a{n}]\n", n + 1, n + 1);
     let text = format!("a0: &a0 {{a: 1}}\n{}", String::from_iter((0..8).map(level)));
-    let schema = Schema::compile(r##"{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}"##).unwrap();
+    let schema = JsonSchema::compile(r##"{"items": {"$ref": "#"}, "additionalProperties": {"$ref": "#"}}"##).unwrap();
     let _bound = Bound::LINEAR.enforce(text.len());
-    check_value(Syntax::Yaml, Some(&schema), text.as_bytes(), &mut Budget::full()).unwrap();
-    check_value(Syntax::Yaml, None, format!("{text}*a8 : 1").as_bytes(), &mut Budget::full()).unwrap_err();
+    check_value(ValueSyntax::Yaml, Some(&schema), text.as_bytes(), &mut ValidationBudget::full()).unwrap();
+    check_value(ValueSyntax::Yaml, None, format!("{text}*a8 : 1").as_bytes(), &mut ValidationBudget::full())
+        .unwrap_err();
 }
 
 #[test]
@@ -129,7 +130,7 @@ fn a_schema_takes_no_more_than_it_is_charged() {
     ] {
         let text = repeated(template, 300);
         let measurement = Measurement::start();
-        let schema = Schema::compile(&text).unwrap();
+        let schema = JsonSchema::compile(&text).unwrap();
         assert!(measurement.retained() <= schema.memory && schema.memory < 8 * MIB, "{template}");
         assert!(measurement.peak() <= schema.memory + MIB, "{template}");
     }

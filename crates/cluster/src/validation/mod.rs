@@ -28,10 +28,10 @@ use crate::limits::{INLINE_VALIDATION, MAX_CAUSE};
 use crate::state::Key;
 use crate::state::folder::{FileRule, INVALID_VALUE, Rules};
 
-use cost::Budget;
-use encoding::Decoded;
-use requirement::{Requirement, Syntax};
-use schema::Schema;
+use cost::ValidationBudget;
+use encoding::DecodedText;
+use requirement::{ValueRequirement, ValueSyntax};
+use schema::JsonSchema;
 
 pub use diff::diff_lines;
 pub use encoding::{DisplayText, display_text};
@@ -43,19 +43,19 @@ const PARSER_BYTES: usize = 512 * crate::limits::KIB;
 
 /// What is wrong with a value.
 #[derive(Debug)]
-struct Invalid {
+struct InvalidValue {
     /// From 1.
     line: usize,
     cause: String,
 }
 
-impl Invalid {
-    fn new(line: usize, cause: impl ToString) -> Invalid {
-        Invalid { line: line.max(1), cause: cause.to_string() }
+impl InvalidValue {
+    fn new(line: usize, cause: impl ToString) -> InvalidValue {
+        InvalidValue { line: line.max(1), cause: cause.to_string() }
     }
 
-    fn at(text: &str, offset: usize, cause: impl ToString) -> Invalid {
-        Invalid::new(line_at(text, offset), cause)
+    fn at(text: &str, offset: usize, cause: impl ToString) -> InvalidValue {
+        InvalidValue::new(line_at(text, offset), cause)
     }
 }
 
@@ -65,14 +65,14 @@ fn line_at(text: &str, offset: usize) -> usize {
 
 /// Whether a rule demands anything of a value.
 pub(crate) fn is_checked(rules: &Rules, key: &Key, value: &[u8]) -> bool {
-    Requirement::all(rules, key.as_bytes(), value).next().is_some()
+    ValueRequirement::all(rules, key.as_bytes(), value).next().is_some()
 }
 
 /// Whether [`check`] takes less than the way to another thread.
 pub(crate) fn is_quick(rules: &Rules, values: &[(Key, Bytes)]) -> bool {
     let can_multiply = |(key, value): &(Key, Bytes)| {
-        Requirement::all(rules, key.as_bytes(), value).enumerate().any(|(earlier, requirement)| {
-            let is_yaml = matches!(requirement.syntax, Some(Syntax::Yaml | Syntax::Yaml11));
+        ValueRequirement::all(rules, key.as_bytes(), value).enumerate().any(|(earlier, requirement)| {
+            let is_yaml = matches!(requirement.syntax, Some(ValueSyntax::Yaml | ValueSyntax::Yaml11));
             earlier > 0 || requirement.schema.is_some() || (is_yaml && value.contains(&b'*'))
         })
     };
@@ -89,11 +89,11 @@ pub fn check(rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
 
 /// [`check`] with the schemas that earlier writes have compiled.
 pub(crate) fn check_cached(schemas: &SchemaCache, rules: &Rules, values: &[(Key, Bytes)]) -> Result<()> {
-    let mut budget = Budget::full();
+    let mut budget = ValidationBudget::full();
     // The values of a push mostly have one schema, and a lookup compares its whole text.
-    let mut last = None::<(&str, Arc<Schema>)>;
+    let mut last = None::<(&str, Arc<JsonSchema>)>;
     for (key, value) in values {
-        for requirement in Requirement::all(rules, key.as_bytes(), value) {
+        for requirement in ValueRequirement::all(rules, key.as_bytes(), value) {
             if let Some(text) = requirement.schema
                 && !last.as_ref().is_some_and(|(own, _)| std::ptr::eq(*own, text))
             {
@@ -102,7 +102,7 @@ pub(crate) fn check_cached(schemas: &SchemaCache, rules: &Rules, values: &[(Key,
             let schema = requirement.schema.and(last.as_ref()).map(|(_, schema)| &**schema);
             budget.refill(key.as_bytes().len() + value.len());
             let checked = check_bytes(requirement.syntax, requirement.encoding, schema, value, &mut budget);
-            checked.map_err(|Invalid { line, cause }| {
+            checked.map_err(|InvalidValue { line, cause }| {
                 let cause =
                     String::from_iter(cause.chars().take(MAX_CAUSE).map(|it| if it.is_control() { ' ' } else { it }));
                 Error::Request(format!(
@@ -126,19 +126,19 @@ pub(crate) fn check_rule(schema: &str, files: &[FileRule]) -> Result<()> {
 /// # Errors
 /// [`Error::Request`] with the cause.
 pub fn check_schema(text: &str) -> Result<()> {
-    Schema::check_new(text)
+    JsonSchema::check_new(text)
 }
 
 fn check_bytes(
-    syntax: Option<Syntax>,
+    syntax: Option<ValueSyntax>,
     demanded: Option<&'static Encoding>,
-    schema: Option<&Schema>,
+    schema: Option<&JsonSchema>,
     value: &[u8],
-    budget: &mut Budget,
-) -> Result<(), Invalid> {
+    budget: &mut ValidationBudget,
+) -> Result<(), InvalidValue> {
     // Programs read CSV and properties in the code page of their machine. Their syntax is ASCII, but a schema reads letters.
-    let allows_lossy = matches!(syntax, Some(Syntax::Csv | Syntax::Properties)) && schema.is_none();
-    let Decoded { text, is_lossy } = encoding::decode(value, demanded, allows_lossy)?;
+    let allows_lossy = matches!(syntax, Some(ValueSyntax::Csv | ValueSyntax::Properties)) && schema.is_none();
+    let DecodedText { text, is_lossy } = encoding::decode(value, demanded, allows_lossy)?;
     let Some(syntax) = syntax else { return Ok(()) };
     check_text(syntax, schema, &text, budget).map_err(|mut invalid| {
         // In GBK, Big5 and Shift_JIS, the second byte of a letter can look like `|` or `\`.
@@ -149,18 +149,23 @@ fn check_bytes(
     })
 }
 
-fn check_text(syntax: Syntax, schema: Option<&Schema>, text: &str, budget: &mut Budget) -> Result<(), Invalid> {
+fn check_text(
+    syntax: ValueSyntax,
+    schema: Option<&JsonSchema>,
+    text: &str,
+    budget: &mut ValidationBudget,
+) -> Result<(), InvalidValue> {
     // The cache can evict the schema while it is in use.
     budget.allocate(PARSER_BYTES + text.len() * TEXT_COPIES + schema.map_or(0, |schema| schema.memory))?;
     let documents = match syntax {
-        Syntax::Json => return formats::json(text, schema, budget),
-        Syntax::Jsonc => return formats::jsonc(text, schema, budget),
-        Syntax::Xml => return xml::check(text, budget),
-        Syntax::Yaml => yaml::documents(text, budget)?,
-        Syntax::Yaml11 => yaml::documents_1_1(text, budget)?,
-        Syntax::Toml => vec![formats::toml(text, budget)?],
-        Syntax::Properties => vec![formats::properties(text, budget)?],
-        Syntax::Csv => vec![formats::csv(text, schema.is_some(), budget)?],
+        ValueSyntax::Json => return formats::json(text, schema, budget),
+        ValueSyntax::Jsonc => return formats::jsonc(text, schema, budget),
+        ValueSyntax::Xml => return xml::check(text, budget),
+        ValueSyntax::Yaml => yaml::documents(text, budget)?,
+        ValueSyntax::Yaml11 => yaml::documents_1_1(text, budget)?,
+        ValueSyntax::Toml => vec![formats::toml(text, budget)?],
+        ValueSyntax::Properties => vec![formats::properties(text, budget)?],
+        ValueSyntax::Csv => vec![formats::csv(text, schema.is_some(), budget)?],
     };
     let Some(schema) = schema else { return Ok(()) };
     documents.iter().try_for_each(|document| schema.check(document, budget, |path, _| document.line_of(path)))

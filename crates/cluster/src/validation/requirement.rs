@@ -25,7 +25,7 @@ const COMMENTED_JSON: [&str; 8] = [
 ];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Syntax {
+pub enum ValueSyntax {
     Json,
     Jsonc,
     /// What YAML 1.2 or libyaml accepts.
@@ -38,86 +38,86 @@ pub enum Syntax {
     Xml,
 }
 
-impl Syntax {
-    pub const ALL: [Syntax; 8] = [
-        Syntax::Json,
-        Syntax::Jsonc,
-        Syntax::Yaml,
-        Syntax::Yaml11,
-        Syntax::Toml,
-        Syntax::Properties,
-        Syntax::Csv,
-        Syntax::Xml,
+impl ValueSyntax {
+    pub const ALL: [ValueSyntax; 8] = [
+        ValueSyntax::Json,
+        ValueSyntax::Jsonc,
+        ValueSyntax::Yaml,
+        ValueSyntax::Yaml11,
+        ValueSyntax::Toml,
+        ValueSyntax::Properties,
+        ValueSyntax::Csv,
+        ValueSyntax::Xml,
     ];
 
     pub fn name(self) -> &'static str {
         match self {
-            Syntax::Json => "json",
-            Syntax::Jsonc => "jsonc",
-            Syntax::Yaml => "yaml",
-            Syntax::Yaml11 => "yaml-1.1",
-            Syntax::Toml => "toml",
-            Syntax::Properties => "properties",
-            Syntax::Csv => "csv",
-            Syntax::Xml => "xml",
+            ValueSyntax::Json => "json",
+            ValueSyntax::Jsonc => "jsonc",
+            ValueSyntax::Yaml => "yaml",
+            ValueSyntax::Yaml11 => "yaml-1.1",
+            ValueSyntax::Toml => "toml",
+            ValueSyntax::Properties => "properties",
+            ValueSyntax::Csv => "csv",
+            ValueSyntax::Xml => "xml",
         }
     }
 
-    fn named(name: &[u8]) -> Option<Syntax> {
-        Syntax::ALL.into_iter().find(|syntax| name.eq_ignore_ascii_case(syntax.name().as_bytes()))
+    fn named(name: &[u8]) -> Option<ValueSyntax> {
+        ValueSyntax::ALL.into_iter().find(|syntax| name.eq_ignore_ascii_case(syntax.name().as_bytes()))
     }
 
     /// A rule of an earlier release keeps its meaning, so it knows no further endings.
-    fn by_file_name(key: &[u8], rule: AppliedRule<'_>) -> Option<Syntax> {
+    fn by_file_name(key: &[u8], rule: AppliedRule<'_>) -> Option<ValueSyntax> {
         let ending = &key[key.iter().rposition(|byte| *byte == b'.')? + 1..];
-        match Syntax::named(ending) {
-            None => ending.eq_ignore_ascii_case(b"yml").then_some(Syntax::Yaml),
-            Some(Syntax::Jsonc | Syntax::Xml) if !rule.knows_all_endings => None,
-            Some(Syntax::Json)
+        match ValueSyntax::named(ending) {
+            None => ending.eq_ignore_ascii_case(b"yml").then_some(ValueSyntax::Yaml),
+            Some(ValueSyntax::Jsonc | ValueSyntax::Xml) if !rule.knows_all_endings => None,
+            Some(ValueSyntax::Json)
                 if rule.knows_all_endings && COMMENTED_JSON.iter().any(|name| glob::matches(name, key)) =>
             {
-                Some(Syntax::Jsonc)
+                Some(ValueSyntax::Jsonc)
             }
             known => known,
         }
     }
 }
 
-pub struct Requirement<'a> {
+pub struct ValueRequirement<'a> {
     /// Of the rule that demands it.
     pub prefix: &'a Key,
     /// `None` for any text.
-    pub syntax: Option<Syntax>,
+    pub syntax: Option<ValueSyntax>,
     /// `None` if the value decides.
     pub encoding: Option<&'static Encoding>,
     pub schema: Option<&'a str>,
 }
 
-impl<'a> Requirement<'a> {
+impl<'a> ValueRequirement<'a> {
     /// One for each rule that demands something of the value.
-    pub fn all(rules: &'a Rules, key: &'a [u8], value: &[u8]) -> impl Iterator<Item = Requirement<'a>> + use<'a> {
+    pub fn all(rules: &'a Rules, key: &'a [u8], value: &[u8]) -> impl Iterator<Item = ValueRequirement<'a>> + use<'a> {
         // Consul's page and its clients create such a key for an empty folder.
         let is_marker = value.is_empty() && key.ends_with(b"/");
-        rules.applying(key).filter(move |_| !is_marker).filter_map(move |rule| Requirement::of(rule, key))
+        rules.applying(key).filter(move |_| !is_marker).filter_map(move |rule| ValueRequirement::of(rule, key))
     }
 
-    fn of(applied: AppliedRule<'a>, key: &[u8]) -> Option<Requirement<'a>> {
+    fn of(applied: AppliedRule<'a>, key: &[u8]) -> Option<ValueRequirement<'a>> {
         let file = applied.file(key);
         let filled = |text: &'a String| Some(text.as_str()).filter(|text| !text.is_empty());
         let schema = file.and_then(|file| filled(&file.schema)).or(filled(&applied.rule.schema));
-        let by_name = || Syntax::by_file_name(key, applied);
+        let by_name = || ValueSyntax::by_file_name(key, applied);
         // Under `auto`, the schema of a pattern would not check the files without a known ending.
         let has_own_schema = file.is_some_and(|file| !file.schema.is_empty());
         let default = applied.rule.format.filter(|format| *format != Format::Auto || !has_own_schema);
         let syntax = match file.and_then(|file| filled(&file.format)).or(default.map(Format::name)) {
             // Without a format, the schema holds for every key.
-            None => schema.map(|_| by_name().filter(|syntax| *syntax != Syntax::Xml).unwrap_or(Syntax::Json)),
+            None => schema.map(|_| by_name().filter(|syntax| *syntax != ValueSyntax::Xml).unwrap_or(ValueSyntax::Json)),
             Some(AUTO) => by_name(),
-            Some(name) => Syntax::named(name.as_bytes()),
+            Some(name) => ValueSyntax::named(name.as_bytes()),
         };
         let encoding = file.and_then(|file| encoding::named(&file.encoding));
-        let schema = schema.filter(|_| syntax.is_some_and(|syntax| syntax != Syntax::Xml));
-        (syntax.is_some() || encoding.is_some()).then_some(Requirement {
+        let schema = schema.filter(|_| syntax.is_some_and(|syntax| syntax != ValueSyntax::Xml));
+        (syntax.is_some() || encoding.is_some()).then_some(ValueRequirement {
             prefix: applied.prefix,
             syntax,
             encoding,
@@ -126,9 +126,9 @@ impl<'a> Requirement<'a> {
     }
 }
 
-impl std::fmt::Display for Requirement<'_> {
+impl std::fmt::Display for ValueRequirement<'_> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(formatter, "The rule of \"{}\" demands {}", self.prefix, self.syntax.map_or("text", Syntax::name))?;
+        write!(formatter, "The rule of \"{}\" demands {}", self.prefix, self.syntax.map_or("text", ValueSyntax::name))?;
         self.encoding.map_or(Ok(()), |encoding| write!(formatter, " in {}", encoding.name()))?;
         self.schema.map_or(Ok(()), |_| formatter.write_str(" that fits its schema"))
     }
@@ -136,8 +136,9 @@ impl std::fmt::Display for Requirement<'_> {
 
 /// Refuses settings of a file pattern that would have no effect.
 pub fn check_file_rule(FileRule { pattern, format, encoding, schema }: &FileRule) -> Result<()> {
-    let formats = [&[AUTO, NONE][..], &Syntax::ALL.map(Syntax::name)].concat();
-    let is_xml = format == Syntax::Xml.name() || (["", AUTO].contains(&format.as_str()) && pattern.ends_with(".xml"));
+    let formats = [&[AUTO, NONE][..], &ValueSyntax::ALL.map(ValueSyntax::name)].concat();
+    let is_xml =
+        format == ValueSyntax::Xml.name() || (["", AUTO].contains(&format.as_str()) && pattern.ends_with(".xml"));
     let cause = if pattern.contains(['?', '[', '{', '\\']) || pattern.starts_with('!') || pattern.starts_with("./") {
         "only *, ** and / are supported: write a name below the folder, with * in place of other special characters"
             .into()

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 /// How a program can read a text as another type.
 #[derive(Clone, Copy)]
-pub enum Conversion {
+pub enum ScalarConversion {
     /// A field of properties or CSV.
     Field,
     /// A field of CSV with semicolons. Spreadsheets write those in countries where `1.500` is 1500.
@@ -13,12 +13,12 @@ pub enum Conversion {
     Yaml11,
 }
 
-impl Conversion {
+impl ScalarConversion {
     pub fn apply(self, text: &str) -> Option<Value> {
         match self {
-            Conversion::SemicolonField if may_group_thousands(text.trim()) => None,
-            Conversion::Field | Conversion::SemicolonField => field(text.trim()),
-            Conversion::Yaml11 => yaml_1_1(text),
+            ScalarConversion::SemicolonField if may_group_thousands(text.trim()) => None,
+            ScalarConversion::Field | ScalarConversion::SemicolonField => field(text.trim()),
+            ScalarConversion::Yaml11 => yaml_1_1(text),
         }
     }
 }

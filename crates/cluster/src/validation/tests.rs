@@ -6,18 +6,18 @@ use serde_json::{Value, json};
 use super::*;
 
 pub(super) fn check_value(
-    syntax: Syntax,
-    schema: Option<&Schema>,
+    syntax: ValueSyntax,
+    schema: Option<&JsonSchema>,
     value: &[u8],
-    budget: &mut Budget,
-) -> Result<(), Invalid> {
+    budget: &mut ValidationBudget,
+) -> Result<(), InvalidValue> {
     check_bytes(Some(syntax), None, schema, value, budget)
 }
 
-fn verdict(format: Syntax, schema: &str, value: impl AsRef<[u8]>) -> String {
-    let schema = (!schema.is_empty()).then(|| Schema::compile(schema).unwrap());
-    let checked = check_value(format, schema.as_ref(), value.as_ref(), &mut Budget::full());
-    checked.map_or_else(|Invalid { line, cause }| format!("{line}: {cause}"), |()| "valid".into())
+fn verdict(format: ValueSyntax, schema: &str, value: impl AsRef<[u8]>) -> String {
+    let schema = (!schema.is_empty()).then(|| JsonSchema::compile(schema).unwrap());
+    let checked = check_value(format, schema.as_ref(), value.as_ref(), &mut ValidationBudget::full());
+    checked.map_or_else(|InvalidValue { line, cause }| format!("{line}: {cause}"), |()| "valid".into())
 }
 
 /// The same text as Windows can save it.
@@ -31,40 +31,42 @@ fn savings(text: &str) -> [Vec<u8>; 5] {
 #[test]
 fn a_mistake_has_its_line_however_the_file_is_saved() {
     for (format, text, expected) in [
-        (Syntax::Json, "{\n\t\"a\": \"ü\"\n}\n", "valid"),
-        (Syntax::Json, "{\n\"a\": 1,\n}", "3: trailing comma in column 1"),
-        (Syntax::Yaml, "a: &x {b: 1}\nc:\n  <<: *x\n  d: !Ref e\n---\n- 1\n", "valid"),
-        (Syntax::Yaml, "a: 1\nb: 2\na: 3\n", "3: this name is already in line 1"),
-        (Syntax::Yaml, "a: 1\nb: c: d\n", "2: mapping values are not allowed in this context"),
-        (Syntax::Toml, "a = 1\n[b]\nc = 1979-05-27\n", "valid"),
-        (Syntax::Toml, "a = 1\n\na = 2\n", "3: duplicate key"),
-        (Syntax::Properties, "# C:\\users\na = \\ud83d\\ude00 \\\n  b\nc: C:\\\\users\n", "valid"),
+        (ValueSyntax::Json, "{\n\t\"a\": \"ü\"\n}\n", "valid"),
+        (ValueSyntax::Json, "{\n\"a\": 1,\n}", "3: trailing comma in column 1"),
+        (ValueSyntax::Yaml, "a: &x {b: 1}\nc:\n  <<: *x\n  d: !Ref e\n---\n- 1\n", "valid"),
+        (ValueSyntax::Yaml, "a: 1\nb: 2\na: 3\n", "3: this name is already in line 1"),
+        (ValueSyntax::Yaml, "a: 1\nb: c: d\n", "2: mapping values are not allowed in this context"),
+        (ValueSyntax::Toml, "a = 1\n[b]\nc = 1979-05-27\n", "valid"),
+        (ValueSyntax::Toml, "a = 1\n\na = 2\n", "3: duplicate key"),
+        (ValueSyntax::Properties, "# C:\\users\na = \\ud83d\\ude00 \\\n  b\nc: C:\\\\users\n", "valid"),
         (
-            Syntax::Properties,
+            ValueSyntax::Properties,
             "a = 1\nb = C:\\users\n",
             "2: \\u needs four hexadecimal digits; write a backslash as \\\\",
         ),
-        (Syntax::Csv, "name;price, net\n\"a\nb\";1,5\nc;2\n;\n", "valid"),
-        (Syntax::Csv, "sep=;\na;b\n1;2\n", "valid"),
-        (Syntax::Csv, "a\tb\n1\t2\t\n", "valid"),
-        (Syntax::Csv, "a,b\n1,2\n\n3\n", "4: the row has 1 fields, and the first has 2"),
-        (Syntax::Csv, "a,b\n1,\"2\n3,4\n", "2: a quote is not closed"),
+        (ValueSyntax::Csv, "name;price, net\n\"a\nb\";1,5\nc;2\n;\n", "valid"),
+        (ValueSyntax::Csv, "sep=;\na;b\n1;2\n", "valid"),
+        (ValueSyntax::Csv, "a\tb\n1\t2\t\n", "valid"),
+        (ValueSyntax::Csv, "a,b\n1,2\n\n3\n", "4: the row has 1 fields, and the first has 2"),
+        (ValueSyntax::Csv, "a,b\n1,\"2\n3,4\n", "2: a quote is not closed"),
     ] {
         for value in savings(text) {
             assert_eq!(verdict(format, "", &value), expected, "{}", value.escape_ascii());
         }
     }
-    assert_eq!(verdict(Syntax::Csv, "", b"a;b\nK\xf6ln;1\n"), "valid");
-    assert!(verdict(Syntax::Json, "", b"[\n\"K\xf6ln\"]").starts_with("2: the text is not UTF-8"));
-    assert!(verdict(Syntax::Csv, "", b"PK\x03\x04\x14\0\xb5").ends_with("a workbook as CSV"));
-    assert!(verdict(Syntax::Properties, "", "# a comment\rb = C:\\users\r").starts_with("2: "));
+    assert_eq!(verdict(ValueSyntax::Csv, "", b"a;b\nK\xf6ln;1\n"), "valid");
+    assert!(verdict(ValueSyntax::Json, "", b"[\n\"K\xf6ln\"]").starts_with("2: the text is not UTF-8"));
+    assert!(verdict(ValueSyntax::Csv, "", b"PK\x03\x04\x14\0\xb5").ends_with("a workbook as CSV"));
+    assert!(verdict(ValueSyntax::Properties, "", "# a comment\rb = C:\\users\r").starts_with("2: "));
 }
 
 #[test]
 fn an_unnamed_code_page_passes_unless_the_result_depends_on_it() {
     // "Köln" in windows-1252, "价格" in GBK, and "цена" in windows-1251.
     for word in [&b"K\xf6ln"[..], b"\xbc\xdb\xb8\xf1", b"\xf6\xe5\xed\xe0"] {
-        for (format, before, after) in [(Syntax::Csv, "a,b\n\"", "\",1\n"), (Syntax::Properties, "a=1\nb=", "\n")] {
+        for (format, before, after) in
+            [(ValueSyntax::Csv, "a,b\n\"", "\",1\n"), (ValueSyntax::Properties, "a=1\nb=", "\n")]
+        {
             let value = [before.as_bytes(), word, after.as_bytes()].concat();
             assert_eq!(verdict(format, "", &value), "valid");
             let expected = "2: the text is not UTF-8: save it as UTF-8, or name its encoding in the rule";
@@ -73,12 +75,12 @@ fn an_unnamed_code_page_passes_unless_the_result_depends_on_it() {
     }
     // The second byte of this letter of GBK is a `|`.
     let table = b"a|b\n\x96||1\n";
-    let refusal = verdict(Syntax::Csv, "", table);
+    let refusal = verdict(ValueSyntax::Csv, "", table);
     assert!(refusal.starts_with("2: the row has 3 fields") && refusal.ends_with("encoding in the rule"), "{refusal}");
-    check_bytes(Some(Syntax::Csv), encoding::named("gbk"), None, table, &mut Budget::full()).unwrap();
+    check_bytes(Some(ValueSyntax::Csv), encoding::named("gbk"), None, table, &mut ValidationBudget::full()).unwrap();
 
-    assert!(verdict(Syntax::Csv, "", b"\xef\xbb\xbfK\xf6ln").contains("not UTF-8"), "its mark says that it is");
-    assert!(verdict(Syntax::Json, "", b"{\0}\0").contains("if it is UTF-16, name that encoding"));
+    assert!(verdict(ValueSyntax::Csv, "", b"\xef\xbb\xbfK\xf6ln").contains("not UTF-8"), "its mark says that it is");
+    assert!(verdict(ValueSyntax::Json, "", b"{\0}\0").contains("if it is UTF-16, name that encoding"));
 }
 
 #[test]
@@ -104,22 +106,22 @@ fn a_schema_checks_every_format_and_quotes_no_value() {
     let prices = r#"{"items": {"anyOf": [{"type": "string"}, {"multipleOf": 0.01}]}}"#;
     let cents = r#"{"items": {"multipleOf": 0.01}}"#;
     for (format, schema, text, expected) in [
-        (Syntax::Json, prices, "[19.99, 0.07, 1.1, 4]", "valid"),
-        (Syntax::Json, cents, "[19.99,\n19.995]", "2: /1: must be a multiple of 0.01"),
+        (ValueSyntax::Json, prices, "[19.99, 0.07, 1.1, 4]", "valid"),
+        (ValueSyntax::Json, cents, "[19.99,\n19.995]", "2: /1: must be a multiple of 0.01"),
         (
-            Syntax::Json,
+            ValueSyntax::Json,
             port,
             "{\"a\":\t\"\\ud83d\\ude00\",\n\"key\": \"\"}",
             "2: /key: does not match the pattern \"^k\"",
         ),
-        (Syntax::Properties, port, "key=secret\\", "1: /key: does not match the pattern \"^k\""),
-        (Syntax::Csv, r#"{"items": {"maxProperties": 2}}"#, "a;b;;\n1;2;;\n", "valid"),
-        (Syntax::Json, port, "{\n\"db\": {\n\"port\": 70000}}", "3: /db/port: must be at most 65535"),
-        (Syntax::Yaml, port, "x: &x\n  port: 70000\ndb:\n  <<: *x\n", "2: /db/port: must be at most 65535"),
-        (Syntax::Yaml, port, "db:\n  port: \"70000\"\n", "valid"),
-        (Syntax::Toml, port, "[db]\n\nport = 70_000\n", "3: /db/port: must be at most 65535"),
-        (Syntax::Properties, port, "a=1\nkey=secret\n", "2: /key: does not match the pattern \"^k\""),
-        (Syntax::Csv, rows, "key;b\nk;1\nsecret;2\n", "3: /1/key: does not match the pattern \"^k\""),
+        (ValueSyntax::Properties, port, "key=secret\\", "1: /key: does not match the pattern \"^k\""),
+        (ValueSyntax::Csv, r#"{"items": {"maxProperties": 2}}"#, "a;b;;\n1;2;;\n", "valid"),
+        (ValueSyntax::Json, port, "{\n\"db\": {\n\"port\": 70000}}", "3: /db/port: must be at most 65535"),
+        (ValueSyntax::Yaml, port, "x: &x\n  port: 70000\ndb:\n  <<: *x\n", "2: /db/port: must be at most 65535"),
+        (ValueSyntax::Yaml, port, "db:\n  port: \"70000\"\n", "valid"),
+        (ValueSyntax::Toml, port, "[db]\n\nport = 70_000\n", "3: /db/port: must be at most 65535"),
+        (ValueSyntax::Properties, port, "a=1\nkey=secret\n", "2: /key: does not match the pattern \"^k\""),
+        (ValueSyntax::Csv, rows, "key;b\nk;1\nsecret;2\n", "3: /1/key: does not match the pattern \"^k\""),
     ] {
         assert_eq!(verdict(format, schema, text), expected, "{text}");
     }
@@ -157,19 +159,19 @@ fn a_schema_reads_no_file() {
 fn small_texts_cannot_take_much_memory_or_stack() {
     let level = |n: usize| format!("a{}: &a{} [*a{n}, *a{n}, *a{n}, *a{n}]\n", n + 1, n + 1);
     let laughs = format!("a0: &a0 x\n{}", String::from_iter((0..40).map(level)));
-    assert!(verdict(Syntax::Yaml, "", laughs).contains("expands to more than"));
+    assert!(verdict(ValueSyntax::Yaml, "", laughs).contains("expands to more than"));
     let keys = |levels| format!("- {}a{}\n", "{".repeat(levels), "}".repeat(levels));
-    assert_eq!(verdict(Syntax::Yaml, "", keys(2)), "valid");
-    assert!(verdict(Syntax::Yaml, "", keys(20)).contains("as a key has at most"));
+    assert_eq!(verdict(ValueSyntax::Yaml, "", keys(2)), "valid");
+    assert!(verdict(ValueSyntax::Yaml, "", keys(20)).contains("as a key has at most"));
     let errors = json!({"x".repeat(250_000): vec![1; 100_000]}).to_string();
-    let explained = verdict(Syntax::Json, r#"{"additionalProperties": {"items": {"type": "string"}}}"#, errors);
+    let explained = verdict(ValueSyntax::Json, r#"{"additionalProperties": {"items": {"type": "string"}}}"#, errors);
     assert!(explained.starts_with("1: /xxx"), "{explained:.100}");
     let recursive = r##"{"items": {"$ref": "#"}}"##;
     for (format, text) in [
-        (Syntax::Json, "[".repeat(50_000) + &"]".repeat(50_000)),
-        (Syntax::Yaml, "- ".repeat(50_000)),
-        (Syntax::Toml, format!("a = {}", "[".repeat(50_000))),
-        (Syntax::Toml, format!("{}a = 1", "a.".repeat(50_000))),
+        (ValueSyntax::Json, "[".repeat(50_000) + &"]".repeat(50_000)),
+        (ValueSyntax::Yaml, "- ".repeat(50_000)),
+        (ValueSyntax::Toml, format!("a = {}", "[".repeat(50_000))),
+        (ValueSyntax::Toml, format!("{}a = 1", "a.".repeat(50_000))),
     ] {
         assert_ne!(verdict(format, recursive, text), "valid", "{format:?}");
     }
@@ -211,11 +213,11 @@ fn a_value_that_makes_its_schema_multiply_is_refused() {
         json!({"allOf": twice(json!({"$ref": "#"}))}),
         json!({"$id": "outer", "$dynamicAnchor": "a", "allOf": [inner, {"$ref": "inner"}]}),
     ] {
-        assert_eq!(verdict(Syntax::Json, &schema.to_string(), nested(5)), "valid");
-        assert!(verdict(Syntax::Json, &schema.to_string(), nested(60)).contains("too long"), "{schema}");
+        assert_eq!(verdict(ValueSyntax::Json, &schema.to_string(), nested(5)), "valid");
+        assert!(verdict(ValueSyntax::Json, &schema.to_string(), nested(60)).contains("too long"), "{schema}");
     }
     let regex = r#"{"$schema": "http://json-schema.org/draft-07/schema#", "format": "regex"}"#;
-    assert!(verdict(Syntax::Json, regex, json!("\\d".repeat(100_000)).to_string()).contains("too long"));
+    assert!(verdict(ValueSyntax::Json, regex, json!("\\d".repeat(100_000)).to_string()).contains("too long"));
 }
 
 #[test]
@@ -226,19 +228,19 @@ fn a_large_value_and_a_deep_tree_of_many_kinds_are_within_the_bounds() {
     };
     let kinds = json!({"allOf": Vec::from_iter((0..30).map(kind))});
     let tree = (0..12).fold(json!({"kind": "0"}), |child, _| json!({"kind": "7", "children": [child]}));
-    assert_eq!(verdict(Syntax::Json, &kinds.to_string(), tree.to_string()), "valid");
+    assert_eq!(verdict(ValueSyntax::Json, &kinds.to_string(), tree.to_string()), "valid");
     let rows = json!({"items": {"additionalProperties": {"anyOf": [{"type": "string"}, {"type": "null"}]}}});
     let table = "a,b,c,d\n".to_owned() + &"1,2,3,4\n".repeat(65_000);
-    assert_eq!(verdict(Syntax::Csv, &rows.to_string(), table), "valid");
+    assert_eq!(verdict(ValueSyntax::Csv, &rows.to_string(), table), "valid");
 }
 
 #[test]
 fn the_values_of_a_write_share_their_steps() {
     let level = |n: usize| format!("a{}: &a{} [*a{n}, *a{n}, *a{n}, *a{n}]\n", n + 1, n + 1);
-    let (text, mut budget) = (format!("a0: &a0 x\n{}", String::from_iter((0..9).map(level))), Budget::full());
+    let (text, mut budget) = (format!("a0: &a0 x\n{}", String::from_iter((0..9).map(level))), ValidationBudget::full());
     let passes = |_: &usize| {
         budget.refill(text.len());
-        check_value(Syntax::Yaml, None, text.as_bytes(), &mut budget).is_ok()
+        check_value(ValueSyntax::Yaml, None, text.as_bytes(), &mut budget).is_ok()
     };
     assert!((1..100).contains(&(0..100).take_while(passes).count()));
 }
@@ -247,17 +249,17 @@ fn the_values_of_a_write_share_their_steps() {
 fn the_deepest_checks_fit_into_the_stack_of_a_server() {
     let checks = || {
         let link = |next| json!({"$ref": format!("#/$defs/{next}")});
-        assert_eq!(verdict(Syntax::Json, &chain(390, link).to_string(), "1"), "valid");
+        assert_eq!(verdict(ValueSyntax::Json, &chain(390, link).to_string(), "1"), "valid");
         assert!(refusal(&chain(2_000, link)).contains("inside of each other"));
         let nots = |depth| (0..depth).fold(json!({}), |inner, _| json!({"not": inner}));
-        assert_eq!(verdict(Syntax::Json, &nots(64).to_string(), "1"), "valid");
+        assert_eq!(verdict(ValueSyntax::Json, &nots(64).to_string(), "1"), "valid");
         assert!(refusal(&nots(65)).contains("nested more than"));
         let objects = "{\"a\":".repeat(125) + "1" + &"}".repeat(125);
         let recursive = r##"{"anyOf": [{"type": "string"}, {"additionalProperties": {"$ref": "#"}}]}"##;
-        assert_eq!(verdict(Syntax::Json, recursive, &objects), "valid");
+        assert_eq!(verdict(ValueSyntax::Json, recursive, &objects), "valid");
         let standard = r#"{"$ref": "https://json-schema.org/draft/2020-12/schema"}"#;
-        assert_eq!(verdict(Syntax::Json, standard, nots(78).to_string()), "valid");
-        assert!(verdict(Syntax::Json, standard, nots(120).to_string()).contains("inside of each other"));
+        assert_eq!(verdict(ValueSyntax::Json, standard, nots(78).to_string()), "valid");
+        assert!(verdict(ValueSyntax::Json, standard, nots(120).to_string()).contains("inside of each other"));
     };
     crate::world::real::block_on(|world| async move { world.blocking(checks).await }).unwrap().unwrap();
 }
@@ -267,8 +269,8 @@ proptest! {
 
     #[test]
     fn a_verdict_names_a_line_of_the_text(text in r#"(sep=|\\ud83d|\\ude00|<<|&a|\*a|[-\[\]{}:=,;"'\\#!|<>ua1ü \n]){0,24}"#) {
-        for format in Syntax::ALL {
-            if let Err(invalid) = check_value(format, None, text.as_bytes(), &mut Budget::full()) {
+        for format in ValueSyntax::ALL {
+            if let Err(invalid) = check_value(format, None, text.as_bytes(), &mut ValidationBudget::full()) {
                 prop_assert!(invalid.line <= text.lines().count() + 1, "{format:?} {invalid:?}");
             }
         }

@@ -8,62 +8,62 @@ use std::sync::Arc;
 use serde::de::{self, Deserialize, Deserializer, MapAccess, SeqAccess, Visitor};
 use serde_json::{Number, Value};
 
-use super::Invalid;
-use super::scalar::Conversion;
+use super::InvalidValue;
+use super::scalar::ScalarConversion;
 use crate::limits::{MAX_DOCUMENT, MAX_DOCUMENT_DEPTH};
 
 /// The most memory of an item beside its text: in a list that doubles as it grows, and in the final copy of that.
-pub const ITEM_BYTES: usize = 3 * size_of::<Node>() + 24;
+pub const ITEM_BYTES: usize = 3 * size_of::<DocumentNode>() + 24;
 /// The same for a field, whose map has half-empty nodes.
-pub const FIELD_BYTES: usize = 4 * size_of::<Field>() + 48;
+pub const FIELD_BYTES: usize = 4 * size_of::<DocumentField>() + 48;
 
 /// Cloning shares the children, as the aliases of YAML do.
 #[derive(Clone)]
-pub struct Node {
+pub struct DocumentNode {
     pub line: usize,
-    pub kind: Kind,
-    conversion: Option<Conversion>,
+    pub kind: DocumentNodeKind,
+    conversion: Option<ScalarConversion>,
     depth: u16,
     size: u32,
 }
 
-pub type Field = (Arc<str>, Node);
+pub type DocumentField = (Arc<str>, DocumentNode);
 
 #[derive(Clone)]
-pub enum Kind {
+pub enum DocumentNodeKind {
     Null,
     Bool(bool),
     Number(Number),
     Text(Arc<str>),
-    List(Arc<[Node]>),
+    List(Arc<[DocumentNode]>),
     /// Sorted by name.
-    Map(Arc<[Field]>),
+    Map(Arc<[DocumentField]>),
 }
 
-impl Node {
-    pub fn scalar(line: usize, value: impl Into<Value>) -> Node {
+impl DocumentNode {
+    pub fn scalar(line: usize, value: impl Into<Value>) -> DocumentNode {
         let kind = match value.into() {
-            Value::String(text) => return Node::text(line, text.into()),
-            Value::Bool(holds) => Kind::Bool(holds),
-            Value::Number(number) => Kind::Number(number),
-            _ => Kind::Null,
+            Value::String(text) => return DocumentNode::text(line, text.into()),
+            Value::Bool(holds) => DocumentNodeKind::Bool(holds),
+            Value::Number(number) => DocumentNodeKind::Number(number),
+            _ => DocumentNodeKind::Null,
         };
-        Node { line, kind, conversion: None, depth: 0, size: size_of::<Value>() as u32 }
+        DocumentNode { line, kind, conversion: None, depth: 0, size: size_of::<Value>() as u32 }
     }
 
-    pub fn text(line: usize, text: Arc<str>) -> Node {
+    pub fn text(line: usize, text: Arc<str>) -> DocumentNode {
         let size = u32::try_from(size_of::<Value>() + text.len()).unwrap_or(u32::MAX);
-        Node { line, kind: Kind::Text(text), conversion: None, depth: 0, size }
+        DocumentNode { line, kind: DocumentNodeKind::Text(text), conversion: None, depth: 0, size }
     }
 
     /// A text that programs can also read as another type.
-    pub fn convertible(line: usize, text: &str, conversion: Conversion) -> Node {
-        Node { conversion: Some(conversion), ..Node::text(line, text.into()) }
+    pub fn convertible(line: usize, text: &str, conversion: ScalarConversion) -> DocumentNode {
+        DocumentNode { conversion: Some(conversion), ..DocumentNode::text(line, text.into()) }
     }
 
     /// The number, truth value or null that such a text spells.
-    pub fn converted(&self) -> Option<Node> {
-        Some(Node::scalar(self.line, self.conversion?.apply(self.as_str()?)?))
+    pub fn converted(&self) -> Option<DocumentNode> {
+        Some(DocumentNode::scalar(self.line, self.conversion?.apply(self.as_str()?)?))
     }
 
     /// Whether it is such a text, and has only digits and separators.
@@ -73,20 +73,20 @@ impl Node {
         self.conversion.is_some() && self.as_str().is_some_and(|text| text.chars().all(is_numeric))
     }
 
-    pub fn list(line: usize, items: Vec<Node>) -> Result<Node, Invalid> {
-        Node::bounded(line, Kind::List(items.into()))
+    pub fn list(line: usize, items: Vec<DocumentNode>) -> Result<DocumentNode, InvalidValue> {
+        DocumentNode::bounded(line, DocumentNodeKind::List(items.into()))
     }
 
-    pub fn map(line: usize, fields: BTreeMap<Arc<str>, Node>) -> Result<Node, Invalid> {
-        Node::bounded(line, Kind::Map(fields.into_iter().collect()))
+    pub fn map(line: usize, fields: BTreeMap<Arc<str>, DocumentNode>) -> Result<DocumentNode, InvalidValue> {
+        DocumentNode::bounded(line, DocumentNodeKind::Map(fields.into_iter().collect()))
     }
 
-    fn bounded(line: usize, kind: Kind) -> Result<Node, Invalid> {
-        let node = Node { line, kind, conversion: None, depth: 0, size: 0 };
+    fn bounded(line: usize, kind: DocumentNodeKind) -> Result<DocumentNode, InvalidValue> {
+        let node = DocumentNode { line, kind, conversion: None, depth: 0, size: 0 };
         let depth = 1 + node.children().map(|(_, child)| child.depth).max().unwrap_or(0);
         let sizes = node.children().map(|(name, child)| name.len() + child.size());
         let size = sizes.fold(size_of::<Value>(), usize::saturating_add);
-        check_bounds(line, depth as usize, size).map(|()| Node { depth, size: size as u32, ..node })
+        check_bounds(line, depth as usize, size).map(|()| DocumentNode { depth, size: size as u32, ..node })
     }
 
     /// The levels of lists and maps.
@@ -100,47 +100,49 @@ impl Node {
     }
 
     pub fn as_str(&self) -> Option<&str> {
-        if let Kind::Text(text) = &self.kind { Some(text) } else { None }
+        if let DocumentNodeKind::Text(text) = &self.kind { Some(text) } else { None }
     }
 
     pub fn as_f64(&self) -> Option<f64> {
-        if let Kind::Number(number) = &self.kind { number.as_f64() } else { None }
+        if let DocumentNodeKind::Number(number) = &self.kind { number.as_f64() } else { None }
     }
 
     /// Empty for all but a list.
-    pub fn items(&self) -> &[Node] {
-        if let Kind::List(items) = &self.kind { items } else { &[] }
+    pub fn items(&self) -> &[DocumentNode] {
+        if let DocumentNodeKind::List(items) = &self.kind { items } else { &[] }
     }
 
     /// Empty for all but a map.
-    pub fn fields(&self) -> &[Field] {
-        if let Kind::Map(fields) = &self.kind { fields } else { &[] }
+    pub fn fields(&self) -> &[DocumentField] {
+        if let DocumentNodeKind::Map(fields) = &self.kind { fields } else { &[] }
     }
 
     /// The fields, or the items with empty names.
-    pub fn children(&self) -> impl Iterator<Item = (&str, &Node)> {
+    pub fn children(&self) -> impl Iterator<Item = (&str, &DocumentNode)> {
         self.items().iter().map(|item| ("", item)).chain(self.fields().iter().map(|(name, field)| (&**name, field)))
     }
 
-    pub fn field(&self, name: &str) -> Option<&Node> {
+    pub fn field(&self, name: &str) -> Option<&DocumentNode> {
         let fields = self.fields();
         fields.binary_search_by(|(own, _)| (**own).cmp(name)).ok().map(|position| &fields[position].1)
     }
 
     /// A field, or the item with this number.
-    pub fn child(&self, name: &str) -> Option<&Node> {
+    pub fn child(&self, name: &str) -> Option<&DocumentNode> {
         self.field(name).or_else(|| self.items().get(name.parse::<usize>().ok()?))
     }
 
-    /// Expands the aliases, so look at [`Node::size`] first.
+    /// Expands the aliases, so look at [`DocumentNode::size`] first.
     pub fn to_json(&self) -> Value {
         match &self.kind {
-            Kind::Null => Value::Null,
-            Kind::Bool(holds) => Value::Bool(*holds),
-            Kind::Number(number) => Value::Number(number.clone()),
-            Kind::Text(text) => Value::from(&**text),
-            Kind::List(items) => items.iter().map(Node::to_json).collect(),
-            Kind::Map(fields) => fields.iter().map(|(name, field)| (name.to_string(), field.to_json())).collect(),
+            DocumentNodeKind::Null => Value::Null,
+            DocumentNodeKind::Bool(holds) => Value::Bool(*holds),
+            DocumentNodeKind::Number(number) => Value::Number(number.clone()),
+            DocumentNodeKind::Text(text) => Value::from(&**text),
+            DocumentNodeKind::List(items) => items.iter().map(DocumentNode::to_json).collect(),
+            DocumentNodeKind::Map(fields) => {
+                fields.iter().map(|(name, field)| (name.to_string(), field.to_json())).collect()
+            }
         }
     }
 
@@ -152,24 +154,26 @@ impl Node {
     /// The name of its type in JSON Schema.
     pub fn type_name(&self) -> &'static str {
         match self.kind {
-            Kind::Null => "null",
-            Kind::Bool(_) => "boolean",
-            Kind::Number(_) => "number",
-            Kind::Text(_) => "string",
-            Kind::List(_) => "array",
-            Kind::Map(_) => "object",
+            DocumentNodeKind::Null => "null",
+            DocumentNodeKind::Bool(_) => "boolean",
+            DocumentNodeKind::Number(_) => "number",
+            DocumentNodeKind::Text(_) => "string",
+            DocumentNodeKind::List(_) => "array",
+            DocumentNodeKind::Map(_) => "object",
         }
     }
 
     /// A total order with the equality of JSON Schema, in which 1 equals 1.0.
-    pub fn compare(&self, other: &Node) -> Ordering {
+    pub fn compare(&self, other: &DocumentNode) -> Ordering {
         // Large integers can differ although they round to the same float.
         let exact = |number: &Number| (number.as_f64(), number.as_i128().or(number.as_f64().map(|it| it as i128)));
-        let shape = |node: &Node| (node.type_name(), node.items().len(), node.fields().len());
+        let shape = |node: &DocumentNode| (node.type_name(), node.items().len(), node.fields().len());
         match (&self.kind, &other.kind) {
-            (Kind::Bool(a), Kind::Bool(b)) => a.cmp(b),
-            (Kind::Number(a), Kind::Number(b)) => exact(a).partial_cmp(&exact(b)).unwrap_or(Ordering::Equal),
-            (Kind::Text(a), Kind::Text(b)) => a.cmp(b),
+            (DocumentNodeKind::Bool(a), DocumentNodeKind::Bool(b)) => a.cmp(b),
+            (DocumentNodeKind::Number(a), DocumentNodeKind::Number(b)) => {
+                exact(a).partial_cmp(&exact(b)).unwrap_or(Ordering::Equal)
+            }
+            (DocumentNodeKind::Text(a), DocumentNodeKind::Text(b)) => a.cmp(b),
             _ => shape(self).cmp(&shape(other)).then_with(|| {
                 let pairs = self.children().zip(other.children());
                 let mut orders = pairs.map(|(a, b)| a.0.cmp(b.0).then_with(|| a.1.compare(b.1)));
@@ -180,24 +184,24 @@ impl Node {
 }
 
 /// serde tells no lines, so all nodes are in line 1.
-impl<'de> Deserialize<'de> for Node {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Node, D::Error> {
-        deserializer.deserialize_any(NodeVisitor)
+impl<'de> Deserialize<'de> for DocumentNode {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<DocumentNode, D::Error> {
+        deserializer.deserialize_any(DocumentNodeVisitor)
     }
 }
 
-struct NodeVisitor;
+struct DocumentNodeVisitor;
 
 macro_rules! visit_scalars {
     ($($method:ident $scalar:ty),*) => {
-        $(fn $method<E>(self, value: $scalar) -> Result<Node, E> {
-            Ok(Node::scalar(1, value))
+        $(fn $method<E>(self, value: $scalar) -> Result<DocumentNode, E> {
+            Ok(DocumentNode::scalar(1, value))
         })*
     };
 }
 
-impl<'de> Visitor<'de> for NodeVisitor {
-    type Value = Node;
+impl<'de> Visitor<'de> for DocumentNodeVisitor {
+    type Value = DocumentNode;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("any value")
@@ -205,27 +209,27 @@ impl<'de> Visitor<'de> for NodeVisitor {
 
     visit_scalars!(visit_bool bool, visit_i64 i64, visit_u64 u64, visit_f64 f64, visit_str &str);
 
-    fn visit_unit<E>(self) -> Result<Node, E> {
-        Ok(Node::scalar(1, Value::Null))
+    fn visit_unit<E>(self) -> Result<DocumentNode, E> {
+        Ok(DocumentNode::scalar(1, Value::Null))
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<Node, A::Error> {
+    fn visit_seq<A: SeqAccess<'de>>(self, items: A) -> Result<DocumentNode, A::Error> {
         let items = Vec::deserialize(de::value::SeqAccessDeserializer::new(items))?;
-        Node::list(1, items).map_err(|invalid| de::Error::custom(invalid.cause))
+        DocumentNode::list(1, items).map_err(|invalid| de::Error::custom(invalid.cause))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<Node, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, fields: A) -> Result<DocumentNode, A::Error> {
         let fields = BTreeMap::deserialize(de::value::MapAccessDeserializer::new(fields))?;
-        Node::map(1, fields).map_err(|invalid| de::Error::custom(invalid.cause))
+        DocumentNode::map(1, fields).map_err(|invalid| de::Error::custom(invalid.cause))
     }
 }
 
-pub fn check_bounds(line: usize, depth: usize, size: usize) -> Result<(), Invalid> {
+pub fn check_bounds(line: usize, depth: usize, size: usize) -> Result<(), InvalidValue> {
     if depth > MAX_DOCUMENT_DEPTH {
-        return Err(Invalid::new(line, format!("it is nested more than {MAX_DOCUMENT_DEPTH} levels deep")));
+        return Err(InvalidValue::new(line, format!("it is nested more than {MAX_DOCUMENT_DEPTH} levels deep")));
     }
     if size > MAX_DOCUMENT {
-        return Err(Invalid::new(line, format!("it expands to more than {MAX_DOCUMENT} bytes: split it")));
+        return Err(InvalidValue::new(line, format!("it expands to more than {MAX_DOCUMENT} bytes: split it")));
     }
     Ok(())
 }

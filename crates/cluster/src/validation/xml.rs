@@ -6,25 +6,25 @@ use std::collections::BTreeSet;
 
 use xmlparser::{ElementEnd, Error, Reference, StrSpan, Stream, Token, Tokenizer};
 
-use super::Invalid;
-use super::cost::{Budget, count};
+use super::InvalidValue;
+use super::cost::{ValidationBudget, count};
 
 /// An open element, an attribute or an entity, in a collection that grows.
 const NAME_BYTES: usize = 128;
 
 /// The entities that a document may refer to.
 #[derive(Default)]
-struct Entities<'a> {
+struct XmlEntities<'a> {
     declared: BTreeSet<&'a str>,
     /// It can declare any.
     has_external_dtd: bool,
 }
 
-pub fn check(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
+pub fn check(text: &str, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     budget.allocate(count(text, b"<=") * NAME_BYTES)?;
     let mut open = Vec::new();
     let mut attributes = BTreeSet::new();
-    let mut entities = Entities::default();
+    let mut entities = XmlEntities::default();
     let mut has_root = false;
     for token in Tokenizer::from(text) {
         let token = token.map_err(malformed)?;
@@ -41,7 +41,7 @@ pub fn check(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
             }
             Token::Attribute { prefix, local, value, .. } => {
                 if !attributes.insert((prefix.as_str(), local.as_str())) {
-                    return Err(Invalid::at(text, offset, "the element has this attribute twice"));
+                    return Err(InvalidValue::at(text, offset, "the element has this attribute twice"));
                 }
                 entities.check_references(text, value)?;
             }
@@ -51,25 +51,25 @@ pub fn check(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
                 if name != (prefix.as_str(), local.as_str()) {
                     let cause =
                         format!("the end tag does not match the start tag in line {}", super::line_at(text, start));
-                    return Err(Invalid::at(text, offset, cause));
+                    return Err(InvalidValue::at(text, offset, cause));
                 }
             }
             Token::ProcessingInstruction { target, content: Some(content), .. } if target.end() == content.start() => {
-                return Err(Invalid::at(text, offset, "the processing instruction needs a space after its name"));
+                return Err(InvalidValue::at(text, offset, "the processing instruction needs a space after its name"));
             }
             Token::Text { text: content } => entities.check_references(text, content)?,
             _ => {}
         }
     }
     match open.pop() {
-        Some((_, start)) => Err(Invalid::at(text, start, "the element has no end tag")),
+        Some((_, start)) => Err(InvalidValue::at(text, start, "the element has no end tag")),
         None if has_root => Ok(()),
-        None => Err(Invalid::new(1, "the document has no element")),
+        None => Err(InvalidValue::new(1, "the document has no element")),
     }
 }
 
-impl Entities<'_> {
-    fn check_references(&self, text: &str, content: StrSpan<'_>) -> Result<(), Invalid> {
+impl XmlEntities<'_> {
+    fn check_references(&self, text: &str, content: StrSpan<'_>) -> Result<(), InvalidValue> {
         for (offset, _) in content.as_str().match_indices('&') {
             let cause = match Stream::from(&content.as_str()[offset..]).consume_reference() {
                 Ok(Reference::Entity(name)) if !self.has_external_dtd && !self.declared.contains(name) => {
@@ -78,14 +78,14 @@ impl Entities<'_> {
                 Ok(_) => continue,
                 Err(_) => "& begins no valid reference: write it as &amp;",
             };
-            return Err(Invalid::at(text, content.start() + offset, cause));
+            return Err(InvalidValue::at(text, content.start() + offset, cause));
         }
         Ok(())
     }
 }
 
 /// The library's own messages quote the value.
-fn malformed(error: Error) -> Invalid {
+fn malformed(error: Error) -> InvalidValue {
     let cause = match error {
         Error::InvalidDeclaration(..) => "the XML declaration is malformed",
         Error::InvalidComment(..) => "the comment does not end, or contains --",
@@ -97,5 +97,5 @@ fn malformed(error: Error) -> Invalid {
         Error::InvalidCharData(..) => "the text has a control character or ]]>",
         Error::UnknownToken(_) => "expected a single root element, and nothing before the XML declaration",
     };
-    Invalid::new(error.pos().row as usize, cause)
+    InvalidValue::new(error.pos().row as usize, cause)
 }

@@ -18,7 +18,7 @@ use crate::forward::Forwarder;
 use crate::secret::Secret;
 use crate::state::State;
 use crate::state::enrollment::view::EnrollmentView;
-use crate::store::{AuthorizedStore, Caller, Consistency, ReadOptions, Store};
+use crate::store::{AuthorizedStore, Caller, ReadConsistency, ReadOptions, Store};
 use crate::wan::Wan;
 use crate::wan::query::resolve_token;
 use crate::world::ProblemKind;
@@ -154,7 +154,7 @@ impl Request<'_> {
 /// The freshness that the operator has configured.
 fn freshness(Settings { dns, .. }: &Settings) -> ReadOptions {
     match dns.allow_stale {
-        true => ReadOptions { consistency: Consistency::Stale, max_stale: dns.max_stale, ..Default::default() },
+        true => ReadOptions { consistency: ReadConsistency::Stale, max_stale: dns.max_stale, ..Default::default() },
         false => ReadOptions::default(),
     }
 }

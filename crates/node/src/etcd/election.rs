@@ -14,7 +14,7 @@ use super::status::{self, Status};
 use super::{Call, Service};
 use crate::budget::Resource;
 use crate::limits;
-use crate::store::etcd::Leader;
+use crate::store::etcd::ElectionLeader;
 
 pub(super) async fn campaign(call: &Call, request: CampaignRequest) -> Result<CampaignResponse, Status> {
     let CampaignRequest { name, lease, value } = request;
@@ -61,6 +61,6 @@ pub(super) async fn observe(
     Ok(stream::iter(first.map(Ok)).chain(later).map_ok(move |leader| response(&service, &leader)).boxed())
 }
 
-fn response(service: &Service, Leader { key, row, revision, .. }: &Leader) -> LeaderResponse {
+fn response(service: &Service, ElectionLeader { key, row, revision, .. }: &ElectionLeader) -> LeaderResponse {
     LeaderResponse { header: service.header(*revision), kv: Some(key_value(key.as_bytes(), row)) }
 }

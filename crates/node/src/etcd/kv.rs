@@ -22,8 +22,8 @@ use crate::state::cursor::scanned;
 use crate::state::etcd::{
     Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Page, Put, Query, Relation, Scan, Sort, Target, Txn,
 };
-use crate::store::Consistency;
-use crate::store::etcd::Transacted;
+use crate::store::ReadConsistency;
+use crate::store::etcd::EtcdTxnResult;
 
 pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) -> Result<Response<Body>, Status> {
     let Some((scan, head)) = begin_scan(call, &request).await? else {
@@ -52,7 +52,7 @@ pub(super) async fn begin_scan(call: &Call, request: &RangeRequest) -> Result<Op
     if !Scan::supports(&query) {
         return Ok(None);
     }
-    let consistency = if request.serializable { Consistency::Stale } else { Consistency::Default };
+    let consistency = if request.serializable { ReadConsistency::Stale } else { ReadConsistency::Default };
     let (scan, revision) = call.service.keys.scan(&call.caller, query, consistency).await?;
     let header = call.service.header(revision);
     let head = RangeResponse { header, kvs: Vec::new(), more: scan.more, count: scan.count.cast_signed() };
@@ -103,7 +103,7 @@ async fn transact(call: &Call, request: &TxnRequest) -> Result<Listed<TxnRespons
     let is_keys_only = |own: &RequestOp| own.request_range.as_ref().is_some_and(|range| range.keys_only);
     let has_values = !request.success.iter().chain(&request.failure).all(is_keys_only);
     let size = |results: &[OpResult]| response_size(results, has_values);
-    let (Transacted { revision, results }, permit) =
+    let (EtcdTxnResult { revision, results }, permit) =
         call.writer().transact_charged(&call.account, txn, consistency, &size).await?;
     let lists = (encoded_size(&results, has_values) > limits::ETCD_WHOLE_LIST).then(Vec::new);
     let mut results = Results { rest: results.into_iter(), lists };
@@ -176,11 +176,11 @@ pub(super) async fn compact(call: &Call, request: CompactionRequest) -> Result<H
 }
 
 /// A transaction is a stale read if it has only reads that are `serializable`.
-fn consistency(request: &TxnRequest) -> Consistency {
+fn consistency(request: &TxnRequest) -> ReadConsistency {
     let mut operations = request.success.iter().chain(&request.failure).peekable();
     let is_stale = operations.peek().is_some()
         && operations.all(|operation| operation.request_range.as_ref().is_some_and(|range| range.serializable));
-    if is_stale { Consistency::Stale } else { Consistency::Default }
+    if is_stale { ReadConsistency::Stale } else { ReadConsistency::Default }
 }
 
 /// Adds a transaction with those nested in it, and returns its number. The decoders have limited the depth.

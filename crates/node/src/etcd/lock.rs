@@ -11,7 +11,7 @@ use crate::budget::Resource;
 use crate::limits;
 use crate::state::etcd::Refusal;
 use crate::store::WriteError;
-use crate::store::etcd::{Candidate, EtcdError, Turn};
+use crate::store::etcd::{EtcdError, LockCandidate, Turn};
 
 /// A key that is the first of its queue.
 pub(super) struct Grant {
@@ -93,7 +93,7 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
 }
 
 /// As in etcd, a call without a lease gets one that nobody renews.
-async fn begin(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<(Candidate, i64), Status> {
+async fn begin(call: &Call, name: &[u8], lease: i64, value: &Option<Bytes>) -> Result<(LockCandidate, i64), Status> {
     let lease = if lease == 0 { call.writer().grant(0, limits::ETCD_LOCK_TTL).await?.0 } else { lease };
     Ok((enqueue(call, name, lease, value).await?, lease))
 }
@@ -103,12 +103,12 @@ async fn enqueue(
     name: &[u8],
     lease: i64,
     value: &Option<Bytes>,
-) -> Result<Candidate, WriteError<EtcdError>> {
+) -> Result<LockCandidate, WriteError<EtcdError>> {
     let _copies = call.account.charge(Resource::Decoded, value.as_ref().map_or(0, Bytes::len) * limits::REQUEST_COPIES);
     call.writer().enqueue(name, lease, value.clone()).await
 }
 
-async fn withdraw(service: &Service, candidate: &Candidate) {
+async fn withdraw(service: &Service, candidate: &LockCandidate) {
     for _ in 0..limits::ETCD_WITHDRAWALS {
         let Err(error) = service.keys.withdraw(candidate).await else { return };
         tracing::debug!(%error, "cannot take a waiter that has left out of the queue of a lock");

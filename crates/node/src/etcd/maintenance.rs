@@ -18,8 +18,8 @@ use crate::error::Error;
 use crate::limits;
 use crate::serve::backups;
 use crate::state::State;
-use crate::store::etcd::Hashed;
-use crate::store::{Confirm, ReadOptions};
+use crate::store::etcd::KeySpaceHash;
+use crate::store::{ConfirmWithLeader, ReadOptions};
 
 /// The version of etcd whose API this is. Clients only demand a minimum: Go's client with `RejectOldCluster` the minor
 /// version before its own, kubeadm 3.5.24, and kube-apiserver 3.5.13 before it trusts reports of progress. Patroni
@@ -70,7 +70,7 @@ pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Stat
 pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmResponse, Status> {
     match request.action {
         LIST => call.demand_login().await?,
-        _ => call.authorize(OPERATOR, Confirm::IfPossible).await?,
+        _ => call.authorize(OPERATOR, ConfirmWithLeader::IfPossible).await?,
     }
     if ![LIST, DISARM].contains(&request.action) {
         let reason = "only the storage quota raises an alarm: use quorate operator cluster set -quota-bytes";
@@ -85,13 +85,13 @@ pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmRe
 
 /// A checkpoint gives its room back by itself.
 pub(super) async fn defragment(call: &Call, _: Empty) -> Result<HeaderOnly, Status> {
-    call.authorize(OPERATOR, Confirm::IfPossible).await?;
+    call.authorize(OPERATOR, ConfirmWithLeader::IfPossible).await?;
     Ok(HeaderOnly { header: call.service.current_header() })
 }
 
 /// Any server takes this call, not only the leader.
 pub(super) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Result<Empty, Status> {
-    call.authorize(OPERATOR, Confirm::Always).await?;
+    call.authorize(OPERATOR, ConfirmWithLeader::Always).await?;
     let store = call.service.store();
     let servers = store.servers(false).await?;
     let target = servers.iter().find(|server| server.voter && short_id(server.id) == request.target_id);
@@ -105,7 +105,7 @@ pub(super) async fn move_leader(call: &Call, request: MoveLeaderRequest) -> Resu
 /// The calls Hash and HashKV. Only the second has a revision.
 pub(super) async fn hash(call: &Call, request: HashRequest) -> Result<HashResponse, Status> {
     let wanted = u64::try_from(request.revision).ok().filter(|revision| *revision > 0);
-    let Hashed { hash, revision, compacted, .. } = call.service.keys.hash(&call.caller, wanted).await?;
+    let KeySpaceHash { hash, revision, compacted, .. } = call.service.keys.hash(&call.caller, wanted).await?;
     let compact_revision = if compacted == 0 { -1 } else { compacted.cast_signed() };
     Ok(HashResponse {
         header: call.service.current_header(),
@@ -121,12 +121,12 @@ pub(super) async fn snapshot(
     _: Empty,
 ) -> Result<BoxStream<'static, Result<SnapshotResponse, Status>>, Status> {
     const NEEDS: &[CommandAuthorization] = &[CommandAuthorization::Everything];
-    call.authorize(NEEDS, Confirm::Always).await?;
+    call.authorize(NEEDS, ConfirmWithLeader::Always).await?;
     let (store, permits) = (call.service.store(), &call.service.downloads);
     let permit = permits.acquire(store.world()).await?;
     let backup = store.backup(&ReadOptions::default()).await?.value.map(Box::new);
     // Permissions can have been removed during the wait.
-    call.authorize(NEEDS, Confirm::IfPossible).await?;
+    call.authorize(NEEDS, ConfirmWithLeader::IfPossible).await?;
     let backup = backup.ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     let header = call.service.header(backup.state.etcd().revision());
     let encoder = Box::pin(AsyncBackupEncoder::new(store.world(), backup, || {})).await?;

@@ -58,7 +58,7 @@ use crate::state::State;
 use crate::store::authorized::DenialReporter;
 use crate::store::etcd::EtcdStore;
 use crate::store::etcd::writer::EtcdWriter;
-use crate::store::{Caller, Confirm, Store};
+use crate::store::{Caller, ConfirmWithLeader, Store};
 use crate::world::{Instant, World};
 use crate::{limits, tls};
 
@@ -244,7 +244,7 @@ impl Call {
             let any = |wanted| authorizer.permissions().demand_any(AclResource::EtcdKey, wanted);
             any(AccessLevel::Read).or_else(|_| any(AccessLevel::Write))
         };
-        let caller = self.caller.clone().confirming(Confirm::IfPossible);
+        let caller = self.caller.clone().confirming(ConfirmWithLeader::IfPossible);
         Ok(self.service.keys.authorized().authorize(&caller, &may).await.map(drop)?)
     }
 
@@ -254,7 +254,7 @@ impl Call {
             TokenBearer::Anonymous => authorizer.permissions().demand_any(AclResource::EtcdKey, AccessLevel::Read),
             _ => Ok(()),
         };
-        let caller = self.caller.clone().confirming(Confirm::IfPossible);
+        let caller = self.caller.clone().confirming(ConfirmWithLeader::IfPossible);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &may)).await.map(drop)?)
     }
 
@@ -274,7 +274,11 @@ impl Call {
     }
 
     /// Checks permissions that are about no key.
-    async fn authorize(&self, needs: &'static [CommandAuthorization], confirm: Confirm) -> Result<(), Status> {
+    async fn authorize(
+        &self,
+        needs: &'static [CommandAuthorization],
+        confirm: ConfirmWithLeader,
+    ) -> Result<(), Status> {
         let caller = self.caller.clone().needing(needs).confirming(confirm);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
     }

@@ -23,7 +23,7 @@ use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::body::holding;
 use crate::serve::{Client, ImplicitToken, RequestHandler, browser};
-use crate::store::Confirm;
+use crate::store::ConfirmWithLeader;
 
 pub(super) struct Route {
     /// The path of gRPC, after its [package](Route::package).
@@ -415,17 +415,18 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
 /// It needs the same permission as `/v1/agent/metrics`, and no leader.
 async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
     let audited = call.service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
-    let response = match call.authorize(&[CommandAuthorization::Agent(AccessLevel::Read)], Confirm::IfPossible).await {
-        Ok(()) => {
-            let page = metrics::page(call.service.clone());
-            Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
-        }
-        Err(status) => {
-            call.report_denial(&status);
-            let reason = format!("{}: the metrics need a token that may read this agent", status.message);
-            Format::Json.refuse(&Status::new(Code::PermissionDenied, reason))
-        }
-    };
+    let response =
+        match call.authorize(&[CommandAuthorization::Agent(AccessLevel::Read)], ConfirmWithLeader::IfPossible).await {
+            Ok(()) => {
+                let page = metrics::page(call.service.clone());
+                Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
+            }
+            Err(status) => {
+                call.report_denial(&status);
+                let reason = format!("{}: the metrics need a token that may read this agent", status.message);
+                Format::Json.refuse(&Status::new(Code::PermissionDenied, reason))
+            }
+        };
     if let Some(audited) = audited {
         audited.end(response.status().as_u16());
     }

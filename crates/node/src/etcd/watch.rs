@@ -34,8 +34,8 @@ use crate::serve::yield_now;
 use crate::state::State;
 use crate::state::etcd::{Event, KeyRange};
 use crate::store::AccessError;
-use crate::store::etcd::watch::Changes;
-use crate::store::etcd::{Batch, Watch};
+use crate::store::etcd::watch::EtcdWatchChanges;
+use crate::store::etcd::{EtcdWatch, EtcdWatchBatch};
 use crate::world::Sleep;
 
 /// The id in a message that is about no single watch.
@@ -97,7 +97,7 @@ struct Watches {
 }
 
 struct Open {
-    watch: Watch,
+    watch: EtcdWatch,
     options: Options,
     /// Whether it has had no event since the last tick.
     is_quiet: bool,
@@ -272,12 +272,12 @@ impl Watches {
         let (Call { service, caller, .. }, revision) = (&self.call, state.etcd().revision());
         let Some(open) = self.open.get_mut(&id) else { return true };
         let end = match service.keys.changes(caller, &mut open.watch, state) {
-            Ok(Changes::Long(changes)) => {
+            Ok(EtcdWatchChanges::Long(changes)) => {
                 let long = Long { call: self.call.clone(), format: self.format, id, options: open.options };
                 self.queue.push_back(Outgoing::Chunks(long.chunks(*changes)));
                 return false;
             }
-            Ok(Changes::Batch(Batch::Events { events, is_complete })) => {
+            Ok(EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete })) => {
                 probe!(!is_complete, "an etcd watch catches up in several batches");
                 debug_assert!(events.is_sorted_by_key(|event| event.revision), "E2: events are out of order");
                 debug_assert!(
@@ -300,7 +300,7 @@ impl Watches {
                 }
                 return is_complete;
             }
-            Ok(Changes::Batch(Batch::Compacted(oldest))) => {
+            Ok(EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(oldest))) => {
                 probe!("a compaction cancels an etcd watch");
                 let (header, compact_revision) = (service.header(revision), oldest.cast_signed());
                 WatchResponse { header, watch_id: id, canceled: true, compact_revision, ..WatchResponse::default() }

@@ -16,7 +16,7 @@ use super::server::reply::Failure;
 use crate::api::duration::GoDuration;
 use crate::limits;
 use crate::state::{Key, RequestId};
-use crate::store::{Consistency, ReadOptions};
+use crate::store::{ReadConsistency, ReadOptions};
 
 /// Identifies a write, so that the client can safely repeat it (R3): `<uuid>/<sequence>[/<acknowledged-below>]`.
 pub const REQUEST_ID: HeaderName = HeaderName::from_static("x-quorate-request-id");
@@ -318,9 +318,9 @@ impl Query {
         let consistency = match (self.has("consistent"), stale) {
             (true, true) => return Err(conflicting("stale")),
             (true, false) if self.sent("cached").next().is_some() => return Err(conflicting("cached")),
-            (true, false) => Consistency::Consistent,
-            (false, true) => Consistency::Stale,
-            (false, false) => Consistency::Default,
+            (true, false) => ReadConsistency::Consistent,
+            (false, true) => ReadConsistency::Stale,
+            (false, false) => ReadConsistency::Default,
         };
         Ok(ReadOptions { consistency, max_stale, ..ReadOptions::default() })
     }
@@ -391,7 +391,7 @@ mod tests {
     #[test]
     fn parameters_mean_what_consul_means_by_them() {
         let plain = ReadOptions::default();
-        let stale = ReadOptions { consistency: Consistency::Stale, ..plain.clone() };
+        let stale = ReadOptions { consistency: ReadConsistency::Stale, ..plain.clone() };
         let five = Some(Duration::from_secs(5));
         let cases = [
             ("", plain.clone()),
@@ -410,7 +410,7 @@ mod tests {
             ("stale&leader", stale.clone()),
             ("max_stale=5s", ReadOptions { max_stale: five, ..stale }),
             ("max_stale=0s", plain.clone()),
-            ("consistent", ReadOptions { consistency: Consistency::Consistent, ..plain }),
+            ("consistent", ReadOptions { consistency: ReadConsistency::Consistent, ..plain }),
         ];
         for (raw, expected) in cases {
             assert_eq!(format!("{:?}", options(raw).unwrap()), format!("{expected:?}"), "{raw}");

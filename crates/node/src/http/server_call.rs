@@ -18,8 +18,8 @@ use crate::api::json;
 use crate::budget::Resource;
 use crate::limits;
 use crate::state::{Command, Reply, State, Subject};
-use crate::store::authorized::Writer;
-use crate::store::{AuthorizedStore, Consistency, ReadOptions, ReadResponse, ReadResult, Scope, WriteOptions};
+use crate::store::authorized::AuthorizedWriter;
+use crate::store::{AuthorizedStore, ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope, WriteOptions};
 
 /// A [`Call`] on a server. The methods here call the store as the client of the request.
 pub(crate) struct ServerCall {
@@ -41,7 +41,7 @@ impl ServerCall {
     pub(super) fn read<T: Send + 'static>(
         &self,
         options: &ReadOptions,
-        scope: Scope,
+        scope: WatchScope,
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
     ) -> impl Future<Output = Result<ReadResponse<T>, Failure>> {
         self.store.read(&self.caller, options, scope, evaluate)
@@ -51,7 +51,7 @@ impl ServerCall {
     pub(super) async fn read_any<T: Send + 'static>(
         &self,
         options: &ReadOptions,
-        scopes: &[Scope],
+        scopes: &[WatchScope],
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, Failure> + Sync,
     ) -> Result<ReadResponse<T>, Failure> {
         let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
@@ -73,7 +73,7 @@ impl ServerCall {
     /// Serves a read of one small value, which can be refused. All its scopes have one subject.
     pub(super) async fn respond_checked<T: serde::Serialize>(
         &self,
-        scopes: &[Scope],
+        scopes: &[WatchScope],
         find: impl Fn(&State, &Authorizer) -> Result<Option<T>, Failure> + Sync,
         missing: impl FnOnce() -> Failure,
     ) -> Outcome {
@@ -94,11 +94,11 @@ impl ServerCall {
     }
 
     /// Writes as the client, with the id of its request. A handler reads its body first.
-    pub(super) fn writer(&self) -> Result<Writer<'_>, Failure> {
+    pub(super) fn writer(&self) -> Result<AuthorizedWriter<'_>, Failure> {
         Ok(self.store.writer(&self.caller).with_request(self.request_id()?))
     }
 
-    /// See [`Writer::write`]. An invalid request gets 400.
+    /// See [`AuthorizedWriter::write`]. An invalid request gets 400.
     pub(super) async fn write(&self, command: Command) -> Result<Reply, Failure> {
         self.write_or(command, Failure::bad_request).await
     }
@@ -122,7 +122,7 @@ impl ServerCall {
     /// Serves a read of anything but keys. Its index is that of its whole subject.
     pub(super) fn respond_with_subject(
         &self,
-        scope: Scope,
+        scope: WatchScope,
         reuse: Reuse,
         select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
     ) -> impl Future<Output = Outcome> {
@@ -133,7 +133,7 @@ impl ServerCall {
     /// [`ServerCall::respond_with_subject`] for a list of the catalog that has the index of `subject`.
     pub(super) fn respond_with_list(
         &self,
-        (scope, subject): (Scope, Subject),
+        (scope, subject): (WatchScope, Subject),
         select: impl Fn(&State, &Authorizer) -> Document + Send + Sync + 'static,
     ) -> impl Future<Output = Outcome> {
         self.respond_with_selected((scope, subject), Reuse::Always, Arc::new(select), None)
@@ -161,7 +161,7 @@ impl ServerCall {
     /// It is not generic, so that all handlers share one copy.
     async fn respond_with_selected(
         &self,
-        (scope, subject): (Scope, Subject),
+        (scope, subject): (WatchScope, Subject),
         reuse: Reuse,
         select: Arc<Select>,
         list: Option<Arc<ListQuery>>,
@@ -186,7 +186,7 @@ impl ServerCall {
         reuse == Reuse::Always || (reuse == Reuse::Watchers && self.waits)
     }
 
-    fn sharing(&self, (scope, subject): (Scope, Subject), seen: &Seen, list: Option<&ListQuery>) -> Sharing<'_> {
+    fn sharing(&self, (scope, subject): (WatchScope, Subject), seen: &Seen, list: Option<&ListQuery>) -> Sharing<'_> {
         let (state, authorizer) = &**seen;
         let audience = match (list, subject) {
             (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.permissions())),
@@ -246,14 +246,14 @@ impl ServerCall {
     /// The options of a read of nodes, services or checks.
     pub(super) fn discovery_options(&self) -> Result<ReadOptions, Failure> {
         let mut options = self.query.read_options()?;
-        if options.consistency == Consistency::Default && !self.query.has("leader") {
+        if options.consistency == ReadConsistency::Default && !self.query.has("leader") {
             options.max_stale = self.edge.config.discovery_max_stale;
         }
         Ok(options)
     }
 
     /// Waits as the request says. Returns the state, and the headers of the response.
-    async fn read_subject(&self, scope: Scope, subject: Subject) -> Result<(Seen, HeaderMap), Failure> {
+    async fn read_subject(&self, scope: WatchScope, subject: Subject) -> Result<(Seen, HeaderMap), Failure> {
         let discovery = !matches!(
             subject,
             Subject::Kv
@@ -286,13 +286,13 @@ impl ServerCall {
 }
 
 /// All rows of a subject.
-pub(super) fn whole(subject: Subject) -> Scope {
-    Scope::Prefix(subject, "".into())
+pub(super) fn whole(subject: Subject) -> WatchScope {
+    WatchScope::Prefix(subject, "".into())
 }
 
 /// The rows that a selection looks at. It stops counting when they are many.
-fn rows_in(state: &State, scope: &Scope) -> usize {
-    let (Scope::Key(subject, key) | Scope::Prefix(subject, key)) = scope;
+fn rows_in(state: &State, scope: &WatchScope) -> usize {
+    let (WatchScope::Key(subject, key) | WatchScope::Prefix(subject, key)) = scope;
     let name = String::from_utf8_lossy(key.as_bytes());
     let (catalog, name, enough) = (state.catalog(), name.strip_suffix('\0').unwrap_or(&name), limits::INLINE_ROWS + 1);
     match (subject, name.is_empty()) {
@@ -305,7 +305,7 @@ fn rows_in(state: &State, scope: &Scope) -> usize {
         (Subject::NodeServices, true) => catalog.counts().instances,
         (Subject::NodeServices, false) => catalog.services_on(name).take(enough).count(),
         (Subject::NodeSessions, _) => state.sessions().on_node(name).take(enough).count(),
-        (Subject::Session, _) if matches!(scope, Scope::Prefix(..)) => state.sessions().len(),
+        (Subject::Session, _) if matches!(scope, WatchScope::Prefix(..)) => state.sessions().len(),
         (Subject::Session | Subject::Root, _) => 1,
         _ => usize::MAX,
     }

@@ -18,7 +18,7 @@ use crate::state::AutopilotConfig;
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::storage::{CheckpointStore, Wal, original};
-use crate::store::{Settings, Store, WatchIndex};
+use crate::store::{Store, StoreSettings, WatchIndex};
 use crate::world::World;
 use crate::{acl, limits, rpc};
 
@@ -103,7 +103,7 @@ impl Bound {
         if copied.is_some() {
             original::mark(world, &data::wal(dir)).await?;
         }
-        let settings = Settings {
+        let settings = StoreSettings {
             default_query_time: config.default_query_time,
             max_query_time: config.max_query_time,
             session_ttl_min: config.session_ttl_min,

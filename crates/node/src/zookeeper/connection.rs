@@ -27,7 +27,7 @@ use crate::opaque::Opaque;
 use crate::serve::{Accepted, ImplicitToken, Tracked, view};
 use crate::state::Quota;
 use crate::state::zookeeper::{Credentials, Handshake, Identity};
-use crate::store::zookeeper::{Client, Lease};
+use crate::store::zookeeper::{ConnectionLease, ZooKeeperCaller};
 use crate::tls::Names;
 use crate::world::{BoxStream, Instant};
 
@@ -195,7 +195,7 @@ fn identify(
     address: IpAddr,
     names: Option<Names>,
     budget: &budget::Connection,
-) -> (Client, ImplicitToken) {
+) -> (ZooKeeperCaller, ImplicitToken) {
     let implicit_token = ImplicitToken::new(names.as_ref().and_then(|names| names.common.as_deref()));
     let token = implicit_token.current(&service.context, &service.certificate_tokens);
     let caller = service.context.caller(token, Some(address));
@@ -203,7 +203,7 @@ fn identify(
         Vec::from_iter(names.map(|names| Identity { scheme: Identity::X509.into(), id: names.distinguished }));
     let account = budget.clone().account(service.context.client(&caller));
     let credentials = Credentials { address: Some(address), identities, is_superuser: false };
-    (Client { caller, credentials, account }, implicit_token)
+    (ZooKeeperCaller { caller, credentials, account }, implicit_token)
 }
 
 /// The response to a handshake if it succeeds, and what the store needs for that. Only a new session has a quota.
@@ -227,7 +227,7 @@ fn negotiate(service: &Service, address: IpAddr, zxid: u64, mut hello: Hello) ->
 async fn receive(
     service: &Service,
     (mut input, mut frames): (ReadHalf<BoxStream>, Frames),
-    lease: &Lease,
+    lease: &ConnectionLease,
     stats: &ConnectionStats,
     account: watch::Receiver<Account>,
     inbox: mpsc::Sender<Vec<Queued>>,

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::Service;
 use crate::api::metrics::Labels;
 use crate::error::Error;
-use crate::store::zookeeper::Ended;
+use crate::store::zookeeper::LeaseLossReason;
 use crate::telemetry::metrics::Metric;
 use crate::telemetry::metrics::Value::{Counter, Gauge};
 use crate::world::{Instant, ProblemKind, World};
@@ -42,12 +42,12 @@ impl From<Error> for Closed {
     }
 }
 
-impl From<Ended> for Closed {
-    fn from(ended: Ended) -> Closed {
+impl From<LeaseLossReason> for Closed {
+    fn from(ended: LeaseLossReason) -> Closed {
         match ended {
-            Ended::Session => Closed::SessionEnded,
-            Ended::Silent => Closed::Silent,
-            Ended::NoLeader => Closed::NoLeader,
+            LeaseLossReason::Session => Closed::SessionEnded,
+            LeaseLossReason::Silent => Closed::Silent,
+            LeaseLossReason::NoLeader => Closed::NoLeader,
         }
     }
 }

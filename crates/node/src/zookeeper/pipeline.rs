@@ -30,7 +30,7 @@ use crate::limits;
 use crate::serve::{ImplicitToken, view};
 use crate::state::zookeeper::{self, Code, Identity, Op};
 use crate::store::Caller;
-use crate::store::zookeeper::{Lease, Query, Read, Resumed, Session};
+use crate::store::zookeeper::{ConnectionLease, ResumedWatches, ZnodeRead, ZnodeReadKind, ZooKeeperSession};
 use crate::world::{BoxStream, Instant, World};
 
 /// A request that waits for its turn.
@@ -68,7 +68,7 @@ impl Drop for Begun {
 pub(super) struct Output<'a> {
     world: &'a World,
     socket: WriteHalf<BoxStream>,
-    lease: &'a Lease,
+    lease: &'a ConnectionLease,
     stats: &'a ConnectionStats,
     pub frames: Writer,
     permits: Vec<Permit>,
@@ -80,7 +80,7 @@ impl<'a> Output<'a> {
     pub fn new(
         world: &'a World,
         socket: WriteHalf<BoxStream>,
-        lease: &'a Lease,
+        lease: &'a ConnectionLease,
         stats: &'a ConnectionStats,
     ) -> Output<'a> {
         Output { world, socket, lease, stats, frames: Writer::default(), permits: Vec::new(), is_closed: false }
@@ -153,7 +153,7 @@ impl<'a> Output<'a> {
 
 pub(super) struct Pipeline<'a> {
     service: &'a Service,
-    session: Session,
+    session: ZooKeeperSession,
     output: Output<'a>,
     queue: VecDeque<Queued>,
     /// The number of queued requests that had arrived when the last round or entry began. They need no other round.
@@ -175,7 +175,7 @@ impl<'a> Pipeline<'a> {
     /// `promised` is the zxid of the client's handshake.
     pub fn new(
         service: &'a Service,
-        session: Session,
+        session: ZooKeeperSession,
         output: Output<'a>,
         promised: u64,
         (budget, account): (budget::Connection, watch::Sender<Account>),
@@ -403,10 +403,10 @@ impl<'a> Pipeline<'a> {
     }
 
     /// Sets the watches in parts, as if the client had sent several requests.
-    async fn resume_watches(&mut self, mut rest: Resumed) -> Result<u64, Closed> {
+    async fn resume_watches(&mut self, mut rest: ResumedWatches) -> Result<u64, Closed> {
         loop {
             let mut room = self.service.world.entropy.portion(limits::ZOOKEEPER_RESUMED_AT_ONCE);
-            let Resumed { zxid, data, missing, children, persistent, recursive } = &mut rest;
+            let ResumedWatches { zxid, data, missing, children, persistent, recursive } = &mut rest;
             let lists = [data, children, missing, persistent, recursive];
             let is_last = lists.iter().map(|paths| paths.len()).sum::<usize>() <= room;
             let [data, children, missing, persistent, recursive] = lists.map(|paths| {
@@ -414,7 +414,7 @@ impl<'a> Pipeline<'a> {
                 room -= part.len();
                 part
             });
-            let part = Resumed { zxid: *zxid, data, missing, children, persistent, recursive };
+            let part = ResumedWatches { zxid: *zxid, data, missing, children, persistent, recursive };
             let zxid = self.session.resume_watches(&part)?;
             if is_last {
                 return Ok(zxid);
@@ -429,8 +429,8 @@ impl<'a> Pipeline<'a> {
         status
     }
 
-    async fn read(&mut self, to: ReplyTo, reads: &[Read]) -> Result<Result<(), Code>, Closed> {
-        if let [Read { query: Query::Ephemerals, path, .. }] = reads {
+    async fn read(&mut self, to: ReplyTo, reads: &[ZnodeRead]) -> Result<Result<(), Code>, Closed> {
+        if let [ZnodeRead { query: ZnodeReadKind::Ephemerals, path, .. }] = reads {
             let (zxid, paths) = self.session.ephemerals()?;
             let reply = Box::pin(LongReply::to_paths(&to, zxid, paths, path.trim())).await;
             return Box::pin(self.send_long(&to, zxid, reply)).await;

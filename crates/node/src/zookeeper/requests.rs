@@ -3,7 +3,7 @@
 use super::wire::opcode::*;
 use super::wire::{Malformed, Reader};
 use crate::state::zookeeper::{self, Code, Mode, Op};
-use crate::store::zookeeper::{Query, Read, Resumed, Watches};
+use crate::store::zookeeper::{ResumedWatches, ZnodeRead, ZnodeReadKind, ZnodeWatchKinds};
 
 /// The longest TTL of a node in ZooKeeper, in milliseconds.
 const MAX_TTL: i64 = (1 << 40) - 1;
@@ -18,15 +18,15 @@ pub(super) struct Request {
 
 pub(super) enum Body {
     Write(zookeeper::Request),
-    Reads(Vec<Read>),
+    Reads(Vec<ZnodeRead>),
     Sync(String),
     Ping,
     Auth { scheme: String, secret: Vec<u8> },
     Sasl(Vec<u8>),
     WhoAmI,
-    ResumeWatches(Box<Resumed>),
-    AddWatch(String, Watches),
-    FindWatch(String, Watches),
+    ResumeWatches(Box<ResumedWatches>),
+    AddWatch(String, ZnodeWatchKinds),
+    FindWatch(String, ZnodeWatchKinds),
     Refused(Code),
 }
 
@@ -38,7 +38,7 @@ impl Request {
             MULTI => Body::Write(zookeeper::Request::Ops(multi(fields, &mut parts, operation)?)),
             MULTI_READ => Body::Reads(multi(fields, &mut parts, |opcode, fields| match opcode {
                 // ZooKeeper sets no watches here.
-                GET_DATA | GET_CHILDREN => Ok(read(opcode, fields)?.map(|read| Read { watch: false, ..read })),
+                GET_DATA | GET_CHILDREN => Ok(read(opcode, fields)?.map(|read| ZnodeRead { watch: false, ..read })),
                 _ => Ok(None),
             })?),
             CLOSE_SESSION => Body::Write(zookeeper::Request::Close),
@@ -51,16 +51,16 @@ impl Request {
             WHO_AM_I => Body::WhoAmI,
             SET_WATCHES | SET_ALL_WATCHES => Body::ResumeWatches(resumed(opcode, fields)?.into()),
             ADD_WATCH => match (fields.text()?, fields.int()?) {
-                (path, 0) => Body::AddWatch(path, Watches::PERSISTENT),
-                (path, 1) => Body::AddWatch(path, Watches::RECURSIVE),
+                (path, 0) => Body::AddWatch(path, ZnodeWatchKinds::PERSISTENT),
+                (path, 1) => Body::AddWatch(path, ZnodeWatchKinds::RECURSIVE),
                 _ => Body::Refused(Code::BadArguments),
             },
             CHECK_WATCHES | REMOVE_WATCHES => match (fields.text()?, fields.int()?) {
-                (path, 1) => Body::FindWatch(path, Watches::CHILDREN),
-                (path, 2) => Body::FindWatch(path, Watches::DATA),
-                (path, 3) => Body::FindWatch(path, Watches::ANY),
-                (path, 4) => Body::FindWatch(path, Watches::PERSISTENT),
-                (path, 5) => Body::FindWatch(path, Watches::RECURSIVE),
+                (path, 1) => Body::FindWatch(path, ZnodeWatchKinds::CHILDREN),
+                (path, 2) => Body::FindWatch(path, ZnodeWatchKinds::DATA),
+                (path, 3) => Body::FindWatch(path, ZnodeWatchKinds::ANY),
+                (path, 4) => Body::FindWatch(path, ZnodeWatchKinds::PERSISTENT),
+                (path, 5) => Body::FindWatch(path, ZnodeWatchKinds::RECURSIVE),
                 _ => Body::Refused(Code::BadArguments),
             },
             RECONFIG => Body::Refused(Code::ReconfigDisabled),
@@ -152,23 +152,23 @@ fn operation(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<Op>, Malform
 }
 
 /// `None` if the opcode is no read.
-fn read(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<Read>, Malformed> {
+fn read(opcode: i32, fields: &mut Reader<'_>) -> Result<Option<ZnodeRead>, Malformed> {
     let (query, can_watch) = match opcode {
-        EXISTS => (Query::Exists, true),
-        GET_DATA => (Query::Data, true),
-        GET_CHILDREN | GET_CHILDREN_WITH_STAT => (Query::Children, true),
-        GET_ACL => (Query::Acl, false),
-        COUNT_DESCENDANTS => (Query::Descendants, false),
-        GET_EPHEMERALS => (Query::Ephemerals, false),
+        EXISTS => (ZnodeReadKind::Exists, true),
+        GET_DATA => (ZnodeReadKind::Data, true),
+        GET_CHILDREN | GET_CHILDREN_WITH_STAT => (ZnodeReadKind::Children, true),
+        GET_ACL => (ZnodeReadKind::Acl, false),
+        COUNT_DESCENDANTS => (ZnodeReadKind::Descendants, false),
+        GET_EPHEMERALS => (ZnodeReadKind::Ephemerals, false),
         _ => return Ok(None),
     };
-    Ok(Some(Read { query, path: fields.text()?, watch: can_watch && fields.flag()? }))
+    Ok(Some(ZnodeRead { query, path: fields.text()?, watch: can_watch && fields.flag()? }))
 }
 
-fn resumed(opcode: i32, fields: &mut Reader<'_>) -> Result<Resumed, Malformed> {
+fn resumed(opcode: i32, fields: &mut Reader<'_>) -> Result<ResumedWatches, Malformed> {
     let zxid = fields.unsigned()?;
     let mut paths = |is_sent: bool| if is_sent { fields.list(Reader::text) } else { Ok(Vec::new()) };
     let (data, missing, children) = (paths(true)?, paths(true)?, paths(true)?);
     let (persistent, recursive) = (paths(opcode == SET_ALL_WATCHES)?, paths(opcode == SET_ALL_WATCHES)?);
-    Ok(Resumed { zxid, data, missing, children, persistent, recursive })
+    Ok(ResumedWatches { zxid, data, missing, children, persistent, recursive })
 }

@@ -10,7 +10,7 @@ use crate::error::Result;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::{Key, State};
-use crate::store::zookeeper::Client;
+use crate::store::zookeeper::ZooKeeperCaller;
 
 /// Clients read the version to choose their features. The Go client demands a date, and builds of quorate have none.
 const VERSION: &str = "3.9.0-quorate, built on 01/01/1970 00:00 UTC";
@@ -60,7 +60,7 @@ impl Text {
     }
 }
 
-pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Client) -> Result<Text> {
+pub(super) async fn respond(service: &Opaque<Service>, word: String, client: ZooKeeperCaller) -> Result<Text> {
     let is_long = matches!(word.as_str(), "cons" | "dump" | "stat" | "wchc" | "wchp" | "wchs");
     let shared = service.clone();
     let work = move || {
@@ -73,7 +73,7 @@ pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Cli
 }
 
 /// Adds the lists of a response to `text`, and returns what follows them.
-fn render(service: &Service, word: &str, client: &Client, text: &mut Text) -> String {
+fn render(service: &Service, word: &str, client: &ZooKeeperCaller, text: &mut Text) -> String {
     let store = service.store();
     let may_inspect = service.nodes.may_inspect(client);
     let (zxid, counts) = store.here(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
@@ -212,7 +212,7 @@ fn list_connections(service: &Service, with_sessions: bool, text: &mut Text) {
 }
 
 /// Each path with its sessions, or each session with its paths.
-fn list_watches(service: &Service, client: &Client, state: &State, by_path: bool, text: &mut Text) {
+fn list_watches(service: &Service, client: &ZooKeeperCaller, state: &State, by_path: bool, text: &mut Text) {
     let visible = |path: Key| {
         let path = String::from_utf8_lossy(path.as_bytes()).into_owned();
         service.nodes.may_see(client, state, &path).then_some(path)
@@ -230,7 +230,7 @@ fn list_watches(service: &Service, client: &Client, state: &State, by_path: bool
 }
 
 /// The sessions of the whole cluster, their ephemeral nodes, and the connections of this server.
-fn dump(service: &Service, client: &Client, state: &State, text: &mut Text) {
+fn dump(service: &Service, client: &ZooKeeperCaller, state: &State, text: &mut Text) {
     let namespace = state.zookeeper();
     text.push(&format!("SessionTracker dump:\nGlobal Sessions({}):\n", namespace.counts().sessions));
     text.list(namespace.sessions().map(|it| format!("{:#x}\t{}ms\n", it.id, it.timeout.as_millis())));

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use twox_hash::XxHash3_128;
 
-use super::{AccessError, AuthorizedStore, Caller, Writer};
+use super::{AccessError, AuthorizedStore, AuthorizedWriter, Caller};
 use crate::acl::{self, AccessLevel, AclResource, AclRules, Authorizer, PermissionDenied, Permissions, TokenBearer};
 use crate::coordinate::Coordinate;
 use crate::error::Error;
@@ -20,9 +20,9 @@ use crate::world::Instant;
 
 /// The start of the current interval, and the hashes of the warnings in it.
 #[derive(Default)]
-pub(super) struct Warnings(Mutex<(Instant, BTreeSet<u128>)>);
+pub(super) struct AntiEntropyWarnings(Mutex<(Instant, BTreeSet<u128>)>);
 
-impl Warnings {
+impl AntiEntropyWarnings {
     fn is_due(&self, node: &str, reason: &str, now: Instant) -> bool {
         let (since, logged) = &mut *self.0.locked();
         if logged.is_empty() || now.since(*since) >= limits::SYNC_WARNING_INTERVAL {
@@ -33,12 +33,12 @@ impl Warnings {
     }
 }
 
-impl Writer<'_> {
-    /// Writes a registration or a deregistration of an agent. Like [`Writer::write`], it does not validate the
-    /// fields of the command.
+impl AuthorizedWriter<'_> {
+    /// Writes a registration or a deregistration of an agent. Like [`AuthorizedWriter::write`], it does not validate
+    /// the fields of the command.
     ///
     /// # Errors
-    /// As [`Writer::write`]. [`Error::Request`] for any other command.
+    /// As [`AuthorizedWriter::write`]. [`Error::Request`] for any other command.
     pub async fn sync(&self, command: Command) -> Result<Reply, WriteError> {
         if !matches!(command, Command::Register(_) | Command::Deregister { .. }) {
             return Err(Error::Request("an agent changes nothing but the catalog".into()).into());
@@ -50,7 +50,7 @@ impl Writer<'_> {
     /// Writes a registration or a deregistration of a client or an agent.
     ///
     /// # Errors
-    /// As [`Writer::write`].
+    /// As [`AuthorizedWriter::write`].
     pub async fn write_catalog(&self, mut command: Command) -> Result<Reply, WriteError> {
         if let Command::Register(registration) = &mut command
             && registration.skip_node

@@ -21,14 +21,14 @@ pub struct Caller {
     pub(super) may_be_user: bool,
     pub(super) common_name: Option<Arc<str>>,
     pub(super) needs: &'static [CommandAuthorization],
-    pub(super) confirm: Confirm,
+    pub(super) confirm: ConfirmWithLeader,
     filtered: FilteredByAclFlag,
     fence: Option<Arc<Fence>>,
 }
 
 /// Whether a server needs its leader to decide about permissions that its own state does not give.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Confirm {
+pub enum ConfirmWithLeader {
     /// Without a leader, the request fails.
     Always,
     /// For requests about the server itself. It decides alone if the leader does not respond at once, provided that it
@@ -41,7 +41,7 @@ pub enum Confirm {
 impl Caller {
     /// A client of this agent in this datacenter. An empty token is the anonymous one.
     pub fn client(token: Secret, address: Option<IpAddr>, agent: Arc<str>, datacenter: Arc<str>) -> Caller {
-        let (confirm, filtered) = (Confirm::Always, FilteredByAclFlag::default());
+        let (confirm, filtered) = (ConfirmWithLeader::Always, FilteredByAclFlag::default());
         Caller {
             token,
             address,
@@ -89,8 +89,8 @@ impl Caller {
         self.may_be_user && state.users().is_enabled()
     }
 
-    /// Replaces [`Confirm::Always`].
-    pub fn confirming(self, confirm: Confirm) -> Caller {
+    /// Replaces [`ConfirmWithLeader::Always`].
+    pub fn confirming(self, confirm: ConfirmWithLeader) -> Caller {
         Caller { confirm, ..self }
     }
 

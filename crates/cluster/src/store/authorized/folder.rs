@@ -2,7 +2,7 @@
 
 use uuid::Uuid;
 
-use super::{AccessError, Writer};
+use super::{AccessError, AuthorizedWriter};
 use crate::error::Error;
 use crate::limits;
 use crate::state::folder::{Commit, Edit, FolderChange, Outcome};
@@ -10,11 +10,11 @@ use crate::state::{Command, Entry, Fence, Reply};
 use crate::store::{ReadOptions, WriteError};
 use crate::world::FaultPoint;
 
-impl Writer<'_> {
+impl AuthorizedWriter<'_> {
     /// Writes a change of any size as one revision, or stores it as a draft.
     ///
     /// # Errors
-    /// As [`Writer::write`].
+    /// As [`AuthorizedWriter::write`].
     pub async fn commit(&self, commit: Commit) -> Result<Reply, WriteError> {
         self.write_staged(commit, &FolderChange::Commit).await
     }
@@ -22,7 +22,7 @@ impl Writer<'_> {
     /// Stages the edits that do not fit into one entry, and writes the `change` with the rest.
     ///
     /// # Errors
-    /// As [`Writer::write`].
+    /// As [`AuthorizedWriter::write`].
     pub async fn write_staged(
         &self,
         mut commit: Commit,
@@ -72,7 +72,7 @@ impl Writer<'_> {
         written
     }
 
-    /// What [`Writer::commit`] would return now, with the revision that the folder has. It writes nothing.
+    /// What [`AuthorizedWriter::commit`] would return now, with the revision that the folder has. It writes nothing.
     ///
     /// # Errors
     /// The same.

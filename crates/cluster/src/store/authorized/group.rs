@@ -14,14 +14,14 @@ use super::{AuthorizedStore, Caller};
 use crate::acl::{Authorizer, Permissions};
 use crate::state::acl::TokenRow;
 use crate::state::{State, Subject};
-use crate::store::Scope;
+use crate::store::WatchScope;
 use crate::sync::MutexExt;
 
 /// Callers, by numbers that its owner chooses.
 pub struct CallerGroup {
     store: AuthorizedStore,
     id: Uuid,
-    members: BTreeMap<u64, Member>,
+    members: BTreeMap<u64, CallerGroupMember>,
     by_source: BTreeSet<(Uuid, u64)>,
     /// A token expires without a change of the state (A3).
     expiring: BTreeMap<u64, Arc<TokenRow>>,
@@ -30,7 +30,7 @@ pub struct CallerGroup {
     changes: watch::Sender<()>,
 }
 
-struct Member {
+struct CallerGroupMember {
     caller: Caller,
     authorizer: Authorizer,
     sources: BTreeSet<Uuid>,
@@ -68,7 +68,7 @@ impl CallerGroup {
             self.store.0.subscriptions.locked().groups.insert((*source, self.id), self.changes.clone());
         }
         let permissions = authorizer.permissions().clone();
-        self.members.insert(number, Member { caller, authorizer, sources, revision: state.revision() });
+        self.members.insert(number, CallerGroupMember { caller, authorizer, sources, revision: state.revision() });
         Some(permissions)
     }
 
@@ -94,7 +94,7 @@ impl CallerGroup {
         let state = &view.state;
         let index = state.index_of(Subject::Acl);
         let mut outdated = self.changed_up_to(index).unwrap_or_else(|| {
-            self.select(|Member { caller, authorizer, sources, revision }| {
+            self.select(|CallerGroupMember { caller, authorizer, sources, revision }| {
                 *sources != sources_of(state, authorizer)
                     || !self.store.is_authorized_since(caller, authorizer, since.max(*revision))
             })
@@ -112,7 +112,7 @@ impl CallerGroup {
 
     /// The members with a source that has changed. `None` if all may have one.
     fn changed_up_to(&self, index: u64) -> Option<BTreeSet<u64>> {
-        let scope = Scope::Prefix(Subject::Acl, "".into());
+        let scope = WatchScope::Prefix(Subject::Acl, "".into());
         let mut changed = BTreeSet::new();
         for (key, revision) in self.store.unchecked().changes_between(&scope, self.checked, index)? {
             if key.as_bytes().is_empty() {
@@ -128,7 +128,7 @@ impl CallerGroup {
         self.by_source.range((source, 0)..=(source, u64::MAX)).map(|(_, number)| *number)
     }
 
-    fn select(&self, is_selected: impl Fn(&Member) -> bool) -> BTreeSet<u64> {
+    fn select(&self, is_selected: impl Fn(&CallerGroupMember) -> bool) -> BTreeSet<u64> {
         self.members.iter().filter(|(_, member)| is_selected(member)).map(|(number, _)| *number).collect()
     }
 }

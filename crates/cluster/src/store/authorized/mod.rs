@@ -5,7 +5,7 @@
 //! served again. A write carries the index of the permissions that allowed it, and the state refuses it if they have
 //! changed since. So a permission that was taken away before a request came never counts for it.
 //!
-//! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`Writer::write`]. This file finds
+//! This module knows no protocol. Start with [`AuthorizedStore::read`] and [`AuthorizedWriter::write`]. This file finds
 //! the permissions of a caller, and decides in which state they count.
 
 mod anti_entropy;
@@ -28,7 +28,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::{Consistency, ReadOptions, Store};
+use super::{ReadConsistency, ReadOptions, Store};
 use crate::acl::{AccessControl, Authorizer, PermissionDenied, Permissions, UnknownToken};
 use crate::budget::Client;
 use crate::error::Error;
@@ -38,12 +38,12 @@ use crate::state::State;
 use crate::state::acl::ANONYMOUS;
 use crate::sync::Mutex;
 
-pub use caller::{Caller, Confirm};
+pub use caller::{Caller, ConfirmWithLeader};
 pub use denials::DenialReporter;
 pub use group::CallerGroup;
 pub use stream::AuthorizedStream;
 pub use validate::WriteOptions;
-pub use write::Writer;
+pub use write::AuthorizedWriter;
 pub(super) use write::attempts_exhausted;
 
 /// Why the request of a caller has failed.
@@ -62,19 +62,19 @@ pub enum AccessError {
 
 /// Looks at a state with the caller's permissions in that state. As a trait object, it lets all handlers share one copy
 /// of the code that waits.
-type Evaluate<'a, T, E> = &'a (dyn Fn(&State, &Authorizer) -> Result<T, E> + Sync + 'a);
+type AuthorizedReadFn<'a, T, E> = &'a (dyn Fn(&State, &Authorizer) -> Result<T, E> + Sync + 'a);
 
 /// A [`Store`] that checks permissions. Cloning it returns another handle.
 #[derive(Clone)]
-pub struct AuthorizedStore(Opaque<Inner>);
+pub struct AuthorizedStore(Opaque<AuthorizedStoreInner>);
 
-struct Inner {
+struct AuthorizedStoreInner {
     store: Store,
     access: Arc<AccessControl>,
     is_recovery: Box<dyn Fn(&str) -> bool + Send + Sync>,
-    subscriptions: Mutex<subscriptions::Subscriptions>,
-    warnings: anti_entropy::Warnings,
-    parsers: validate::Parsers,
+    subscriptions: Mutex<subscriptions::TokenSubscriptions>,
+    warnings: anti_entropy::AntiEntropyWarnings,
+    parsers: validate::SharedParserState,
     stopping: watch::Receiver<bool>,
 }
 
@@ -91,8 +91,8 @@ impl AuthorizedStore {
     ) -> AuthorizedStore {
         let subscriptions = Mutex::default();
         let warnings = Default::default();
-        let parsers = validate::Parsers::new();
-        let this = AuthorizedStore(Opaque::new(Inner {
+        let parsers = validate::SharedParserState::new();
+        let this = AuthorizedStore(Opaque::new(AuthorizedStoreInner {
             store,
             access,
             is_recovery,
@@ -148,14 +148,14 @@ impl AuthorizedStore {
     /// a whole.
     ///
     /// # Errors
-    /// A permission is missing, or no leader confirms the permissions (see [`Confirm`]).
+    /// A permission is missing, or no leader confirms the permissions (see [`ConfirmWithLeader`]).
     pub async fn authorize(
         &self,
         caller: &Caller,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Authorizer, AccessError> {
         let permitted = |_: &State, authorizer: &Authorizer| Ok(may(authorizer).map(|()| authorizer.clone())?);
-        self.decide(caller, caller.confirm != Confirm::AtStart, &permitted).await
+        self.decide(caller, caller.confirm != ConfirmWithLeader::AtStart, &permitted).await
     }
 
     /// What the caller may see according to this state.
@@ -181,23 +181,24 @@ impl AuthorizedStore {
     }
 
     /// Looks at this server's state, unless `newest`. If that refuses the caller, looks at the newest state, because
-    /// another server may have just added the permission. The caller's [`Confirm`] says what happens without a leader.
+    /// another server may have just added the permission. The caller's [`ConfirmWithLeader`] says what happens without
+    /// a leader.
     async fn decide<T, E: From<AccessError>>(
         &self,
         caller: &Caller,
         newest: bool,
-        evaluate: Evaluate<'_, T, E>,
+        evaluate: AuthorizedReadFn<'_, T, E>,
     ) -> Result<T, E> {
         let store = &self.0.store;
         let at = |state: &State| evaluate(state, &self.authorizer(caller, state)?);
-        let stale = caller.confirm == Confirm::IfPossible;
+        let stale = caller.confirm == ConfirmWithLeader::IfPossible;
         if (!newest || stale)
             && let Ok(found) = store.here(at)
         {
             return Ok(found);
         }
         // A server that has heard no leader since its start may not have applied its own log yet.
-        if stale || (caller.confirm == Confirm::AtStart && self.leader_contact().await.is_some()) {
+        if stale || (caller.confirm == ConfirmWithLeader::AtStart && self.leader_contact().await.is_some()) {
             Box::pin(self.catch_up()).await;
             return store.here(at);
         }
@@ -207,7 +208,7 @@ impl AuthorizedStore {
 
     /// Whether this server hears a leader. `None` if it has heard none since its start.
     async fn leader_contact(&self) -> Option<bool> {
-        let stale = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
+        let stale = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
         let response = self.0.store.glance(&stale, |_| ()).await.ok()?;
         (response.last_contact != Duration::MAX).then_some(response.known_leader)
     }

@@ -6,15 +6,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::watch;
 
-use super::{AccessError, AuthorizedStore, Caller, Evaluate, stopped};
+use super::{AccessError, AuthorizedReadFn, AuthorizedStore, Caller, stopped};
 use crate::acl::{AccessControl, Authorizer, Permissions, UnknownToken};
 use crate::error::Error;
 use crate::limits;
 use crate::state::{Key, KvTable, State};
-use crate::store::{Forgotten, ReadOptions, ReadResponse, ReadResult, Scope, Store};
+use crate::store::{HistoryCompacted, ReadOptions, ReadResponse, ReadResult, Store, WatchScope};
 
 /// What a read has found, without its type.
-type Erased = Box<dyn Any + Send>;
+type ErasedReadResult = Box<dyn Any + Send>;
 
 impl AuthorizedStore {
     /// Reads what the caller may see, after a wait if `options` ask for one. `evaluate` checks the permissions, and can
@@ -26,12 +26,12 @@ impl AuthorizedStore {
         &self,
         caller: &Caller,
         options: &ReadOptions,
-        scope: Scope,
+        scope: WatchScope,
         evaluate: impl Fn(&State, &Authorizer) -> Result<ReadResult<T>, E> + Sync,
     ) -> Result<ReadResponse<T>, E> {
         let erased = |state: &State, authorizer: &Authorizer| {
             let ReadResult { value, index } = evaluate(state, authorizer)?;
-            Ok::<_, E>(ReadResult { value: value.map(|value| Box::new(value) as Erased), index })
+            Ok::<_, E>(ReadResult { value: value.map(|value| Box::new(value) as ErasedReadResult), index })
         };
         let response = self.read_erased(caller, options, &scope, &erased).await?;
         // Every value comes from `erased`, so it has this type.
@@ -43,9 +43,9 @@ impl AuthorizedStore {
         &self,
         caller: &Caller,
         options: &ReadOptions,
-        scope: &Scope,
-        evaluate: Evaluate<'_, ReadResult<Erased>, E>,
-    ) -> Result<ReadResponse<Erased>, E> {
+        scope: &WatchScope,
+        evaluate: AuthorizedReadFn<'_, ReadResult<ErasedReadResult>, E>,
+    ) -> Result<ReadResponse<ErasedReadResult>, E> {
         // Access control is turned on a moment before the first tokens exist.
         let is_early = AtomicBool::new(false);
         let authorized = |state: &State| {
@@ -127,7 +127,7 @@ impl AuthorizedStore {
         options: &ReadOptions,
         prefix: Key,
         at: u64,
-    ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), Forgotten>, AccessError> {
+    ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), HistoryCompacted>, AccessError> {
         let then = self.0.store.past(options, prefix, at).await?;
         let authorizer = self.authorizer(caller, &self.look(caller, options).await?.view.state)?;
         Ok(then.map(|then| (then, authorizer)))
@@ -142,7 +142,7 @@ impl AuthorizedStore {
         caller: &Caller,
         options: &ReadOptions,
         at: u64,
-    ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), Forgotten>, AccessError> {
+    ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), HistoryCompacted>, AccessError> {
         let now = self.0.store.remembering(options, at).await?;
         // That read has made this server's state as fresh as `options` say.
         let authorizer = self.authorizer_here(caller)?;
@@ -173,8 +173,8 @@ impl Store {
 
 /// Turns a refusal inside of a response into an error.
 fn settled<E: From<AccessError>>(
-    response: Result<ReadResponse<Result<Erased, E>>, Error>,
-) -> Result<ReadResponse<Erased>, E> {
+    response: Result<ReadResponse<Result<ErasedReadResult, E>>, Error>,
+) -> Result<ReadResponse<ErasedReadResult>, E> {
     let mut refused = None;
     let response =
         response.map_err(AccessError::from)?.map(|result| result.map_err(|reason| refused = Some(reason)).ok());

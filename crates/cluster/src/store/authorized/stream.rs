@@ -6,12 +6,12 @@ use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::Authorizer;
 use crate::error::Error;
 use crate::state::Key;
-use crate::store::stream::{ScanBudget, Scanned};
-use crate::store::{Consistency, Event, Forgotten, ReadOptions, Stream};
+use crate::store::stream::{HistoryScanResult, ScanBudget};
+use crate::store::{HistoryCompacted, KeyChangeStream, KeyStreamEvent, ReadConsistency, ReadOptions};
 
-/// A [`Stream`] without the changes that its caller may not see.
+/// A [`KeyChangeStream`] without the changes that its caller may not see.
 pub struct AuthorizedStream {
-    stream: Stream,
+    stream: KeyChangeStream,
     store: AuthorizedStore,
     caller: Caller,
     prefix: Key,
@@ -31,7 +31,7 @@ impl AuthorizedStore {
         options: &ReadOptions,
         prefix: Key,
         since: Option<u64>,
-    ) -> Result<Result<AuthorizedStream, Forgotten>, AccessError> {
+    ) -> Result<Result<AuthorizedStream, HistoryCompacted>, AccessError> {
         let begun = self.0.store.stream(options, prefix.clone(), since).await?;
         // An unknown token gets an error, and not an empty stream.
         let view = self.look(caller, options).await?.view;
@@ -50,7 +50,7 @@ impl AuthorizedStore {
 
 impl AuthorizedStream {
     /// [`AuthorizedStream::ready`] within a budget, for a thread that also serves others.
-    pub fn scan(&mut self, budget: &mut ScanBudget) -> Option<Scanned> {
+    pub fn scan(&mut self, budget: &mut ScanBudget) -> Option<HistoryScanResult> {
         while !self.revoked {
             let scanned = self.stream.scan(budget)?;
             if self.stream.is_over() {
@@ -66,19 +66,19 @@ impl AuthorizedStream {
                 break;
             };
             let (revision, mut changes) = match scanned {
-                Scanned::Event(Event::Changes { revision, changes }) => (revision, changes),
+                HistoryScanResult::Event(KeyStreamEvent::Changes { revision, changes }) => (revision, changes),
                 // A bookmark says that the client is up to date.
-                Scanned::Event(_) => return self.is_fresh().then_some(scanned),
-                Scanned::Long(mut long) => {
+                HistoryScanResult::Event(_) => return self.is_fresh().then_some(scanned),
+                HistoryScanResult::Long(mut long) => {
                     long.authorizer = authorizer;
-                    return Some(Scanned::Long(long));
+                    return Some(HistoryScanResult::Long(long));
                 }
-                Scanned::Paused => return Some(scanned),
+                HistoryScanResult::Paused => return Some(scanned),
             };
             changes.retain(|change| authorizer.key(change.key.as_bytes()));
             if !changes.is_empty() {
                 self.stream.postpone_bookmark();
-                return Some(Scanned::Event(Event::Changes { revision, changes }));
+                return Some(HistoryScanResult::Event(KeyStreamEvent::Changes { revision, changes }));
             }
         }
         None
@@ -86,13 +86,13 @@ impl AuthorizedStream {
 }
 
 impl AuthorizedStream {
-    /// See [`Stream::position`].
+    /// See [`KeyChangeStream::position`].
     pub fn position(&self) -> u64 {
         self.stream.position()
     }
 
     /// The next event that the caller may see, if there is one now.
-    pub fn ready(&mut self) -> Option<Event> {
+    pub fn ready(&mut self) -> Option<KeyStreamEvent> {
         self.scan(&mut ScanBudget::new(usize::MAX))?.into_event()
     }
 
@@ -101,7 +101,7 @@ impl AuthorizedStream {
         let raft = self.store.0.store.raft();
         match self.options.max_stale {
             Some(most) => !raft.lags() || raft.last_contact().is_some_and(|age| age < most),
-            None => !raft.lags() || self.options.consistency == Consistency::Stale,
+            None => !raft.lags() || self.options.consistency == ReadConsistency::Stale,
         }
     }
 
@@ -113,7 +113,7 @@ impl AuthorizedStream {
             let age = store.raft().last_contact().unwrap_or(Duration::MAX);
             store.world().sleep(self.options.max_stale.unwrap_or_default().saturating_sub(age)).await;
         };
-        let has_bound = self.options.max_stale.is_some() || self.options.consistency != Consistency::Stale;
+        let has_bound = self.options.max_stale.is_some() || self.options.consistency != ReadConsistency::Stale;
         tokio::select! {
             biased;
             () = self.stream.changed() => {}

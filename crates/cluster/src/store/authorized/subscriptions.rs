@@ -12,24 +12,24 @@ use super::{AuthorizedStore, Caller, stopped};
 use crate::limits;
 use crate::state::acl::ANONYMOUS;
 use crate::state::{Acl, Key, Subject};
-use crate::store::Scope;
+use crate::store::WatchScope;
 use crate::sync::{Mutex, MutexExt};
 
 /// The accessor id of a token. `None` stands for all secrets that the state lacks, such as those that the primary
 /// datacenter resolves. Every change concerns these.
-type Token = Option<Uuid>;
+type SubscribedToken = Option<Uuid>;
 
 #[derive(Default)]
-pub(super) struct Subscriptions {
+pub(super) struct TokenSubscriptions {
     /// With the sources of the token's permissions. Dropping the sender wakes the reads.
-    tokens: BTreeMap<Token, (watch::Sender<()>, BTreeSet<Uuid>)>,
-    by_source: BTreeSet<(Uuid, Token)>,
+    tokens: BTreeMap<SubscribedToken, (watch::Sender<()>, BTreeSet<Uuid>)>,
+    by_source: BTreeSet<(Uuid, SubscribedToken)>,
     /// Each [`CallerGroup`](super::CallerGroup), by the sources of its members and its id.
     pub groups: BTreeMap<(Uuid, Uuid), watch::Sender<()>>,
 }
 
-impl Subscriptions {
-    fn subscribe(&mut self, acl: &Acl, token: Token) -> watch::Receiver<()> {
+impl TokenSubscriptions {
+    fn subscribe(&mut self, acl: &Acl, token: SubscribedToken) -> watch::Receiver<()> {
         let (sender, _) = self.tokens.entry(token).or_insert_with(|| {
             let sources = token.map(|accessor| acl.sources_of(accessor)).unwrap_or_default();
             self.by_source.extend(sources.iter().map(|source| (*source, token)));
@@ -38,7 +38,7 @@ impl Subscriptions {
         sender.subscribe()
     }
 
-    fn end(&mut self, token: Token) {
+    fn end(&mut self, token: SubscribedToken) {
         for source in self.tokens.remove(&token).into_iter().flat_map(|(_, sources)| sources) {
             self.by_source.remove(&(source, token));
         }
@@ -61,13 +61,13 @@ impl Subscriptions {
 }
 
 /// One read's part in the subscription of its token.
-pub(super) struct Subscriber<'a> {
-    all: &'a Mutex<Subscriptions>,
-    token: Token,
+pub(super) struct TokenSubscriber<'a> {
+    all: &'a Mutex<TokenSubscriptions>,
+    token: SubscribedToken,
     receiver: Option<watch::Receiver<()>>,
 }
 
-impl Subscriber<'_> {
+impl TokenSubscriber<'_> {
     /// Waits for the first change since the subscription began.
     pub async fn changed(mut self) {
         if let Some(receiver) = &mut self.receiver {
@@ -76,7 +76,7 @@ impl Subscriber<'_> {
     }
 }
 
-impl Drop for Subscriber<'_> {
+impl Drop for TokenSubscriber<'_> {
     fn drop(&mut self) {
         self.receiver = None;
         let mut all = self.all.locked();
@@ -87,7 +87,7 @@ impl Drop for Subscriber<'_> {
 }
 
 impl AuthorizedStore {
-    pub(super) fn subscribe(&self, caller: &Caller) -> Subscriber<'_> {
+    pub(super) fn subscribe(&self, caller: &Caller) -> TokenSubscriber<'_> {
         let all = &self.0.subscriptions;
         // The state is read under the lock. So a change is either in this state, or ends the subscription later.
         let mut locked = all.locked();
@@ -96,7 +96,7 @@ impl AuthorizedStore {
                 "" => Some(ANONYMOUS),
                 secret => state.acl().by_secret(secret).map(|(accessor, _)| accessor),
             };
-            Subscriber { all, token, receiver: Some(locked.subscribe(state.acl(), token)) }
+            TokenSubscriber { all, token, receiver: Some(locked.subscribe(state.acl(), token)) }
         })
     }
 
@@ -107,7 +107,7 @@ impl AuthorizedStore {
             let wait = loop {
                 // Without access control, this would count as a blocking query that no client has sent.
                 if self.0.access.is_on()
-                    && let Ok(wait) = store.inner.watch.wait(Scope::Prefix(Subject::Acl, "".into()))
+                    && let Ok(wait) = store.inner.watch.wait(WatchScope::Prefix(Subject::Acl, "".into()))
                 {
                     break wait;
                 }
@@ -156,9 +156,12 @@ mod tests {
             (MANAGEMENT.as_bytes(), [true, false, true]),
             (b"", [true, true, true]),
         ] {
-            let all = Mutex::new(Subscriptions::default());
-            let subscribe =
-                |token| Subscriber { all: &all, token, receiver: Some(all.locked().subscribe(state.acl(), token)) };
+            let all = Mutex::new(TokenSubscriptions::default());
+            let subscribe = |token| TokenSubscriber {
+                all: &all,
+                token,
+                receiver: Some(all.locked().subscribe(state.acl(), token)),
+            };
             let reads = [Some(manager), Some(reader), None].map(subscribe);
             drop(subscribe(Some(manager)));
             all.locked().notify(&Key::from(changed));

@@ -20,7 +20,7 @@ use crate::state::txn::{KvVerb, Operation};
 use crate::state::{AutopilotConfig, ClusterChange, Command, Registration, Reply, STATE_FORMAT, Subject};
 use crate::storage::checkpoint::MemoryCheckpoint;
 use crate::storage::wal::Wal;
-use crate::store::{Event, ReadResponse, ReadResult, Scope, WatchIndex, WriteError};
+use crate::store::{KeyStreamEvent, ReadResponse, ReadResult, WatchIndex, WatchScope, WriteError};
 use crate::world::{MemoryDisk, World, real};
 
 /// The secret of the one token, and the ids of it and of its policy.
@@ -117,7 +117,7 @@ impl Server {
             authorizer.demand(AclResource::Key, "app/a", AccessLevel::Read)?;
             Ok(ReadResult { value: state.kv().get(b"app/a").map(|row| row.modify_index), index: state.kv().index() })
         };
-        self.store.read(caller, &options, Scope::Key(Subject::Kv, "app/a".into()), evaluate).await
+        self.store.read(caller, &options, WatchScope::Key(Subject::Kv, "app/a".into()), evaluate).await
     }
 }
 
@@ -178,7 +178,7 @@ fn a_stream_leaves_out_what_is_hidden_and_ends_with_its_token() {
         let mut stream = server.store.stream(&caller, &options, "".into(), None).await.unwrap().unwrap();
         server.apply(set("other")).await;
         server.apply(set("app/a")).await;
-        let Some(Event::Changes { changes, .. }) = stream.ready() else { panic!("no changes") };
+        let Some(KeyStreamEvent::Changes { changes, .. }) = stream.ready() else { panic!("no changes") };
         assert_eq!(changes.iter().map(|change| change.key.to_string()).collect::<Vec<_>>(), ["app/a"]);
         assert!(caller.filtered().get() && !stream.is_over());
 

@@ -20,15 +20,15 @@ use crate::turns::Turns;
 use crate::{busy, limits, validation};
 
 /// What the parsers of a server share.
-pub(super) struct Parsers {
+pub(super) struct SharedParserState {
     /// A turn is also the reservation of [`limits::VALIDATION_MEMORY`], within which its parser stays.
     turns: Turns,
     schemas: Arc<validation::SchemaCache>,
 }
 
-impl Parsers {
-    pub fn new() -> Parsers {
-        Parsers { turns: Turns::new(limits::VALIDATIONS, 1), schemas: Arc::default() }
+impl SharedParserState {
+    pub fn new() -> SharedParserState {
+        SharedParserState { turns: Turns::new(limits::VALIDATIONS, 1), schemas: Arc::default() }
     }
 }
 
@@ -44,7 +44,7 @@ pub struct WriteOptions {
 }
 
 /// A command that the rules allow.
-pub(super) struct Validated {
+pub(super) struct ValidatedCommand {
     /// The command with its stamp and its fence, if it needs one of them.
     pub annotated: Option<Command>,
     /// The index of the rules, if they concern the command.
@@ -60,18 +60,18 @@ impl AuthorizedStore {
         options: &WriteOptions,
         fence: Option<&Fence>,
         newest: bool,
-    ) -> Result<Validated, AccessError> {
+    ) -> Result<ValidatedCommand, AccessError> {
         let is_folder = matches!(command, Command::Folder(_));
         let mut names_keys = is_folder;
         command.key_writes(&mut |_| names_keys = true);
         let plain = |state: &State| (!command.has_rule(state.rules())).then(|| state.index_of(Subject::Revoked));
         if !names_keys && fence.is_none() {
-            return Ok(Validated { annotated: None, index: None });
+            return Ok(ValidatedCommand { annotated: None, index: None });
         }
         if !(newest || is_folder || options.expire.is_some() || fence.is_some())
             && let Some(index) = self.0.store.here(plain)
         {
-            return Ok(Validated { annotated: None, index: Some(index) });
+            return Ok(ValidatedCommand { annotated: None, index: Some(index) });
         }
         // Boxed, so that the future of a write without a rule stays small.
         Box::pin(self.validate_ruled(caller, command, options, fence, newest)).await
@@ -102,7 +102,7 @@ impl AuthorizedStore {
         options: &WriteOptions,
         fence: Option<&Fence>,
         mut newest: bool,
-    ) -> Result<Validated, AccessError> {
+    ) -> Result<ValidatedCommand, AccessError> {
         let store = &self.0.store;
         // The annotation hides the version of its command from the leader.
         store.raft().require_version(command.first_version()).await?;
@@ -126,7 +126,7 @@ impl AuthorizedStore {
             None if is_stamped => Some(command.clone().annotated(stamp(), options.expire)?),
             None => None,
         };
-        Ok(Validated { annotated, index: Some(state.index_of(Subject::Revoked)) })
+        Ok(ValidatedCommand { annotated, index: Some(state.index_of(Subject::Revoked)) })
     }
 
     /// Checks the values of a command against the rules in this server's state.

@@ -6,8 +6,8 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::anti_entropy::own_sync_as_removal;
-use super::validate::Validated;
-use super::{AccessError, AuthorizedStore, Caller, Confirm, WriteOptions, stopped};
+use super::validate::ValidatedCommand;
+use super::{AccessError, AuthorizedStore, Caller, ConfirmWithLeader, WriteOptions, stopped};
 use crate::acl::{self, AccessLevel, AclResource, Authorizer, CommandAuthorization, Permissions};
 use crate::api::session::NewSession;
 use crate::error::Error;
@@ -16,13 +16,13 @@ use crate::leader::requests;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
 use crate::state::{Command, Fence, IdempotencyKey, Key, Origin, Quota, Reply, Session, State, Subject, etcd};
-use crate::store::{Alive, ReadOptions, WriteError, unlogged};
+use crate::store::{LiveSession, ReadOptions, WriteError, unlogged};
 use crate::world::{FaultPoint, World};
 use crate::{busy, limits};
 
 /// A command that its caller may send. The default is that of a cluster without access control.
 #[derive(Default)]
-pub(super) struct Permitted {
+pub(super) struct PermittedCommand {
     /// The accessor id of the token that allows it.
     token: Option<Uuid>,
     /// The index of the permissions that allow it.
@@ -32,17 +32,17 @@ pub(super) struct Permitted {
 }
 
 /// One attempt of a write, authorized and validated.
-struct Attempt {
+struct WriteAttempt {
     origin: Origin,
     /// The annotated form that takes the place of the command.
     annotated: Option<Command>,
-    /// See [`Permitted::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
+    /// See [`PermittedCommand::unlogged`]. Locks and new sessions always need a permission, so they ignore it.
     unlogged: Option<Box<State>>,
 }
 
 /// The writes of one caller. [`AuthorizedStore::writer`] returns one.
 #[must_use]
-pub struct Writer<'a> {
+pub struct AuthorizedWriter<'a> {
     pub(super) store: &'a AuthorizedStore,
     pub(super) caller: &'a Caller,
     pub(super) request: Option<IdempotencyKey>,
@@ -52,27 +52,27 @@ pub struct Writer<'a> {
 
 impl AuthorizedStore {
     /// Writes with the permissions and the fence of this caller, without a request id and without options.
-    pub fn writer<'a>(&'a self, caller: &'a Caller) -> Writer<'a> {
+    pub fn writer<'a>(&'a self, caller: &'a Caller) -> AuthorizedWriter<'a> {
         static NO_OPTIONS: WriteOptions = WriteOptions { message: String::new(), expire: None, etag: None };
-        Writer { store: self, caller, request: None, fence: caller.fence(), options: &NO_OPTIONS }
+        AuthorizedWriter { store: self, caller, request: None, fence: caller.fence(), options: &NO_OPTIONS }
     }
 }
 
-impl<'a> Writer<'a> {
+impl<'a> AuthorizedWriter<'a> {
     /// Sets the id with which the client can repeat its request (R3). The id stands for one write, so a second write of
     /// this writer would get the response of the first.
     pub fn with_request(self, request: Option<IdempotencyKey>) -> Self {
-        Writer { request, ..self }
+        AuthorizedWriter { request, ..self }
     }
 
     /// For an entry that changes nothing by itself.
     pub(super) fn without_fence(self) -> Self {
-        Writer { fence: None, ..self }
+        AuthorizedWriter { fence: None, ..self }
     }
 
     /// Sets the message and the expiry.
     pub fn with_options(self, options: &'a WriteOptions) -> Self {
-        Writer { options, ..self }
+        AuthorizedWriter { options, ..self }
     }
 
     /// Writes a command, if the caller has the permission to.
@@ -95,7 +95,7 @@ impl<'a> Writer<'a> {
             Some(fence) => fence.onto_key_write(command),
             None => command,
         };
-        let write = |Attempt { origin, annotated, unlogged }| async move {
+        let write = |WriteAttempt { origin, annotated, unlogged }| async move {
             let command = annotated.as_ref().unwrap_or(command);
             let response = match unlogged {
                 Some(state) => unlogged::respond(&state, origin, command.clone())?,
@@ -117,8 +117,9 @@ impl<'a> Writer<'a> {
         debug_assert!(self.fence.is_none(), "G3: a request for a lock would drop its fence");
         let command = Command::LockQueue { lock: lock.clone(), session, wait: Duration::ZERO };
         let (store, stopping) = (self.store.unchecked(), &self.store.0.stopping);
-        let queue =
-            |Attempt { origin, .. }| store.acquire_lock(origin, lock.clone(), session, wait, stopped(stopping.clone()));
+        let queue = |WriteAttempt { origin, .. }| {
+            store.acquire_lock(origin, lock.clone(), session, wait, stopped(stopping.clone()))
+        };
         self.authorize_and_submit(&command, false, queue).await
     }
 
@@ -126,14 +127,19 @@ impl<'a> Writer<'a> {
     ///
     /// # Errors
     /// The permission is missing, or as that function.
-    pub async fn create_session(&self, mut new: NewSession, quota: Option<Quota>) -> Result<Option<Alive>, WriteError> {
+    pub async fn create_session(
+        &self,
+        mut new: NewSession,
+        quota: Option<Quota>,
+    ) -> Result<Option<LiveSession>, WriteError> {
         debug_assert!(self.fence.is_none(), "G3: a new session would drop its fence");
         if new.node.is_empty() {
             new.node = self.caller.agent().into();
         }
         let session = Session { node: new.node.clone(), ..Session::default() };
         let command = Command::SessionCreate { id: Uuid::nil(), session };
-        let create = |Attempt { origin, .. }| self.store.unchecked().open_session(origin, new.clone(), quota.clone());
+        let create =
+            |WriteAttempt { origin, .. }| self.store.unchecked().open_session(origin, new.clone(), quota.clone());
         self.authorize_and_submit(&command, false, create).await
     }
 
@@ -143,12 +149,13 @@ impl<'a> Writer<'a> {
         &self,
         command: &Command,
         newest: bool,
-        submit: impl Fn(Attempt) -> F,
+        submit: impl Fn(WriteAttempt) -> F,
     ) -> Result<T, WriteError> {
-        let Writer { store, caller, options, .. } = *self;
+        let AuthorizedWriter { store, caller, options, .. } = *self;
         let fence = if matches!(command, Command::KvFenced { .. }) { None } else { self.fence };
         for _ in store.attempts() {
-            let Permitted { token, permissions_index, mut unlogged } = store.permit(caller, command, newest).await?;
+            let PermittedCommand { token, permissions_index, mut unlogged } =
+                store.permit(caller, command, newest).await?;
             // The reply tells of the lock, so a caller that exercises no permission to write must be able to read it.
             if let (Some(Fence { lock, .. }), Some(state)) = (fence, &unlogged) {
                 let authorizer = store.authorizer(caller, state)?;
@@ -163,7 +170,7 @@ impl<'a> Writer<'a> {
                 }
                 Ok::<_, WriteError>(validated)
             };
-            let Validated { annotated, index } = match validated.await {
+            let ValidatedCommand { annotated, index } = match validated.await {
                 Ok(validated) => validated,
                 // A retry gets the first response, also if a newer rule would refuse its values (R3).
                 Err(invalid) => {
@@ -171,13 +178,13 @@ impl<'a> Writer<'a> {
                     unlogged = Some(
                         store.unchecked().here(|state| is_retry(state).then(|| state.clone().into())).ok_or(invalid)?,
                     );
-                    Validated { annotated: None, index: None }
+                    ValidatedCommand { annotated: None, index: None }
                 }
             };
             let permissions_index = permissions_index.into_iter().chain(index).min();
             let origin = Origin::new(self.request, token, permissions_index);
             store.unchecked().world().stall_point(FaultPoint::AuthorizedWrite).await;
-            let revision = match submit(Attempt { origin, annotated, unlogged }).await {
+            let revision = match submit(WriteAttempt { origin, annotated, unlogged }).await {
                 Err(WriteError::PermissionsChanged(revision)) => revision,
                 done => return done.map_err(WriteError::widen),
             };
@@ -204,13 +211,13 @@ impl AuthorizedStore {
         caller: &Caller,
         command: &Command,
         newest: bool,
-    ) -> Result<Permitted, AccessError> {
+    ) -> Result<PermittedCommand, AccessError> {
         // With this index, the state refuses a write that has missed `auth enable`.
         let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(Subject::Revoked)));
         let (must_authenticate, permissions_index) =
             if caller.may_be_user { self.0.store.here(by_users) } else { (false, None) };
         if !(must_authenticate || self.0.access.may_be_on()) {
-            return Ok(Permitted { permissions_index, ..Permitted::default() });
+            return Ok(PermittedCommand { permissions_index, ..PermittedCommand::default() });
         }
         let is_on = must_authenticate || self.0.access.is_on();
         // The log does not check again what these commands replace or delete, so this server must not be behind.
@@ -227,7 +234,7 @@ impl AuthorizedStore {
                 }
             });
             let unlogged = (!authorization?.may_propose).then(|| state.clone().into());
-            Ok::<_, AccessError>(Permitted {
+            Ok::<_, AccessError>(PermittedCommand {
                 token: authorizer.accessor(),
                 permissions_index: Some(state.index_of(Subject::Revoked)),
                 unlogged,
@@ -246,7 +253,7 @@ impl AuthorizedStore {
         }
         let newest = newest || changes_catalog;
         let found = self.decide(caller, newest, &permitted).await?;
-        let is_linearizable = newest && caller.confirm == Confirm::Always;
+        let is_linearizable = newest && caller.confirm == ConfirmWithLeader::Always;
         if is_linearizable || found.unlogged.is_none() {
             return Ok(found);
         }
@@ -296,14 +303,14 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// The permission is missing, or as that function.
-    pub async fn renew_session(&self, caller: &Caller, id: Uuid) -> Result<Option<Alive>, AccessError> {
+    pub async fn renew_session(&self, caller: &Caller, id: Uuid) -> Result<Option<LiveSession>, AccessError> {
         let store = &self.0.store;
         for _ in self.attempts() {
-            let Permitted { token, permissions_index, .. } =
+            let PermittedCommand { token, permissions_index, .. } =
                 self.permit(caller, &Command::SessionDestroy { id }, false).await?;
             let guard = permissions_index.map(|permissions_index| Guard { token, permissions_index });
             if let Some(renewed) = guarded::send(store.raft(), guard, requests::RenewSession(id)).await? {
-                return Ok(Alive::after(id, renewed));
+                return Ok(LiveSession::after(id, renewed));
             }
         }
         Err(attempts_exhausted(store.world()).into())

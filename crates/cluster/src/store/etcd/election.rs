@@ -7,17 +7,17 @@ use std::time::Duration;
 use futures_util::StreamExt;
 
 use super::lock::{deletion, first_of, first_rows, queue_of, single};
-use super::watch::Changes;
+use super::watch::EtcdWatchChanges;
 use super::writer::EtcdWriter;
-use super::{Batch, EtcdError, EtcdStore, Transacted};
+use super::{EtcdError, EtcdStore, EtcdTxnResult, EtcdWatchBatch};
 use crate::limits;
 use crate::state::Key;
 use crate::state::etcd::{Event, KeyRange, KeyRow, Op, Query, Refusal, Target, Txn};
-use crate::store::{Caller, Consistency, WriteError};
+use crate::store::{Caller, ReadConsistency, WriteError};
 
 /// The first key of an election.
 #[non_exhaustive]
-pub struct Leader {
+pub struct ElectionLeader {
     pub key: Key,
     pub row: Arc<KeyRow>,
     /// A revision at which it led with this row.
@@ -25,19 +25,19 @@ pub struct Leader {
 }
 
 /// A position in the history of an election. Nothing is queued for it.
-pub struct Observer {
+pub struct ElectionObserver {
     queue: KeyRange,
     revision: u64,
     /// The leader at that revision, and its mod revision.
     leader: Option<(Key, u64)>,
 }
 
-impl Observer {
+impl ElectionObserver {
     /// Returns the leader if it has changed.
-    fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<KeyRow>)>) -> Option<Leader> {
+    fn move_to(&mut self, revision: u64, leader: Option<(Key, Arc<KeyRow>)>) -> Option<ElectionLeader> {
         let before = self.leader.take();
         (self.revision, self.leader) = (revision, leader.as_ref().map(|(key, row)| (key.clone(), row.mod_revision)));
-        leader.filter(|_| self.leader != before).map(|(key, row)| Leader { key, row, revision })
+        leader.filter(|_| self.leader != before).map(|(key, row)| ElectionLeader { key, row, revision })
     }
 }
 
@@ -47,7 +47,7 @@ impl EtcdWriter<'_> {
     /// # Errors
     /// As [`EtcdWriter::transact`].
     pub async fn resign(&self, key: &Key, created: i64) -> Result<u64, WriteError<EtcdError>> {
-        Ok(self.transact(deletion(key, Target::Created(created)), Consistency::Default).await?.revision)
+        Ok(self.transact(deletion(key, Target::Created(created)), ReadConsistency::Default).await?.revision)
     }
 }
 
@@ -56,9 +56,13 @@ impl EtcdStore {
     ///
     /// # Errors
     /// As `EtcdWriter::transact`.
-    pub async fn observe(&self, caller: &Caller, name: &[u8]) -> Result<(Option<Leader>, Observer), EtcdError> {
-        let mut observer = Observer { queue: queue_of(name), revision: 0, leader: None };
-        Ok((self.read_leader(caller, &mut observer, None, Consistency::Default).await?, observer))
+    pub async fn observe(
+        &self,
+        caller: &Caller,
+        name: &[u8],
+    ) -> Result<(Option<ElectionLeader>, ElectionObserver), EtcdError> {
+        let mut observer = ElectionObserver { queue: queue_of(name), revision: 0, leader: None };
+        Ok((self.read_leader(caller, &mut observer, None, ReadConsistency::Default).await?, observer))
     }
 
     /// Waits for the next leader, or the next value of the same one. An observer that has fallen behind the history
@@ -66,7 +70,11 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The caller has lost its permission, or too many reads are waiting.
-    pub async fn next_leader(&self, caller: &Caller, observer: &mut Observer) -> Result<Leader, EtcdError> {
+    pub async fn next_leader(
+        &self,
+        caller: &Caller,
+        observer: &mut ElectionObserver,
+    ) -> Result<ElectionLeader, EtcdError> {
         loop {
             let range = observer.leader.as_ref().map_or_else(|| observer.queue.clone(), |(key, _)| single(key));
             let event = self.next_event(caller, range, observer.revision).await?;
@@ -75,9 +83,10 @@ impl EtcdStore {
                     observer.move_to(*revision, Some((key.clone(), row.clone())))
                 }
                 event => {
-                    match self.read_leader(caller, observer, event.map(|it| it.revision), Consistency::Stale).await {
+                    match self.read_leader(caller, observer, event.map(|it| it.revision), ReadConsistency::Stale).await
+                    {
                         Err(EtcdError::Refused(Refusal::Compacted)) => {
-                            self.read_leader(caller, observer, None, Consistency::Stale).await?
+                            self.read_leader(caller, observer, None, ReadConsistency::Stale).await?
                         }
                         read => read?,
                     }
@@ -93,12 +102,12 @@ impl EtcdStore {
     async fn read_leader(
         &self,
         caller: &Caller,
-        observer: &mut Observer,
+        observer: &mut ElectionObserver,
         at: Option<u64>,
-        consistency: Consistency,
-    ) -> Result<Option<Leader>, EtcdError> {
+        consistency: ReadConsistency,
+    ) -> Result<Option<ElectionLeader>, EtcdError> {
         let txn = Txn::of(Op::Range(Query { revision: at, ..first_of(&observer.queue) }));
-        let Transacted { revision, results } =
+        let EtcdTxnResult { revision, results } =
             Box::pin(self.writer(caller).transact(txn, consistency)).await.map_err(WriteError::untyped)?;
         Ok(observer.move_to(at.unwrap_or(revision), first_rows(results).next().flatten()))
     }
@@ -112,13 +121,13 @@ impl EtcdStore {
             // Other tasks run while it goes through a long history.
             let pause = || store.world().sleep(Duration::from_millis(1));
             match store.here(|state| self.changes(caller, &mut watch, state))? {
-                Changes::Batch(Batch::Compacted(_)) => return Ok(None),
-                Changes::Batch(Batch::Events { events, .. }) if !events.is_empty() => {
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(_)) => return Ok(None),
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, .. }) if !events.is_empty() => {
                     return Ok(events.into_iter().next());
                 }
-                Changes::Batch(Batch::Events { is_complete: false, .. }) => pause().await,
-                Changes::Batch(Batch::Events { .. }) => {}
-                Changes::Long(long) => {
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Events { is_complete: false, .. }) => pause().await,
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Events { .. }) => {}
+                EtcdWatchChanges::Long(long) => {
                     for (seen, event) in (1_usize..).zip(long.events()) {
                         if event.is_some() {
                             return Ok(event);

@@ -16,7 +16,7 @@ use futures_util::future::select;
 use quorate_base::probe;
 
 use super::writer::EtcdWriter;
-use super::{EtcdError, EtcdStore, Transacted};
+use super::{EtcdError, EtcdStore, EtcdTxnResult};
 use crate::acl::{AccessLevel, AclResource, Permissions};
 use crate::error::Error;
 use crate::limits;
@@ -24,11 +24,11 @@ use crate::state::etcd::{
     Block, Change, Compare, KeyRange, KeyRow, Op, OpResult, Put, Query, Refusal, Relation, Sort, Target, Txn,
 };
 use crate::state::{Command, Key, State, Subject};
-use crate::store::{Consistency, Scope, WriteError};
+use crate::store::{ReadConsistency, WatchScope, WriteError};
 use crate::world::FaultPoint;
 
 /// One call's position in the queue of a lock or an election.
-pub struct Candidate {
+pub struct LockCandidate {
     pub key: Key,
     /// The create revision of the key.
     pub created: u64,
@@ -44,7 +44,7 @@ pub struct Candidate {
     epoch: u64,
 }
 
-/// How the wait of a [`Candidate`] ends.
+/// How the wait of a [`LockCandidate`] ends.
 pub enum Turn {
     /// Its key was the first at this revision.
     Granted(u64),
@@ -95,7 +95,7 @@ impl EtcdWriter<'_> {
         name: &[u8],
         lease: i64,
         value: Option<Bytes>,
-    ) -> Result<Candidate, WriteError<EtcdError>> {
+    ) -> Result<LockCandidate, WriteError<EtcdError>> {
         // As Go prints it.
         let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
         let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
@@ -105,21 +105,21 @@ impl EtcdWriter<'_> {
         // A new key is the last, so the length of the queue tells whether it is the first.
         let count = Op::Range(Query { count_only: true, ..Query::all(queue.clone()) });
         let txn = provided(&key, Target::Created(0), vec![put, count], vec![Op::Range(Query::all(single(&key)))]);
-        let Transacted { revision, results } = self.transact(txn, Consistency::Default).await?;
+        let EtcdTxnResult { revision, results } = self.transact(txn, ReadConsistency::Default).await?;
         let Some(OpResult::Range { page, .. }) = results.last() else {
             return Err(Error::Bug("a transaction has a result for each operation".into()).into());
         };
         let existing = page.rows.first().map(|(_, row)| row.create_revision);
         let (created, is_shared) = (existing.unwrap_or(revision), existing.is_some());
         let was_first = !is_shared && page.count == 1;
-        Ok(Candidate { key, created, queue, lease, value, is_shared, was_first, epoch })
+        Ok(LockCandidate { key, created, queue, lease, value, is_shared, was_first, epoch })
     }
 
     /// Waits until a candidate is the first, or its key is gone.
     ///
     /// # Errors
     /// The caller has lost a permission, there is no leader, or too many reads are waiting.
-    pub async fn wait_for_turn(&self, candidate: &Candidate) -> Result<Turn, WriteError<EtcdError>> {
+    pub async fn wait_for_turn(&self, candidate: &LockCandidate) -> Result<Turn, WriteError<EtcdError>> {
         Ok(match self.wait_until_first(candidate).await {
             Ok(Some(revision)) => Turn::Granted(revision),
             Ok(None) if self.keys.store().here(State::epoch) == candidate.epoch => Turn::Deleted,
@@ -129,8 +129,8 @@ impl EtcdWriter<'_> {
     }
 
     /// Returns a revision at which the candidate's key was the first. `None` if it is gone.
-    async fn wait_until_first(&self, candidate: &Candidate) -> Result<Option<u64>, WriteError<EtcdError>> {
-        let Candidate { key, created, queue, lease, value, is_shared, was_first, .. } = candidate;
+    async fn wait_until_first(&self, candidate: &LockCandidate) -> Result<Option<u64>, WriteError<EtcdError>> {
+        let LockCandidate { key, created, queue, lease, value, is_shared, was_first, .. } = candidate;
         if *was_first {
             return Ok(Some(*created));
         }
@@ -140,7 +140,7 @@ impl EtcdWriter<'_> {
         let txn = Txn(vec![Block { success: reads.map(Op::Range).collect(), ..Block::default() }]);
         loop {
             // One linearizable read has the own key and those before it. A server that lags must not grant the lock.
-            let Transacted { revision, results } = self.transact(txn.clone(), Consistency::Default).await?;
+            let EtcdTxnResult { revision, results } = self.transact(txn.clone(), ReadConsistency::Default).await?;
             let mut rows = first_rows(results);
             if rows.next().flatten().is_none_or(|(_, row)| row.create_revision != *created) {
                 probe!("the key of a waiting etcd lock is gone");
@@ -161,12 +161,12 @@ impl EtcdWriter<'_> {
     /// Waits until the candidate's key or the one ahead of it is gone from this server.
     async fn wait_for_deletion(
         &self,
-        Candidate { key, created, queue, .. }: &Candidate,
+        LockCandidate { key, created, queue, .. }: &LockCandidate,
         ahead: (Key, u64),
     ) -> Result<(), EtcdError> {
         let store = self.keys.store();
         store.world().stall_point(FaultPoint::EtcdLockWait).await;
-        let wait = |key: &Key| store.inner.watch.wait(Scope::Key(Subject::Etcd, key.clone()));
+        let wait = |key: &Key| store.inner.watch.wait(WatchScope::Key(Subject::Etcd, key.clone()));
         let (own, other) = (wait(key)?, wait(&ahead.0)?);
         let may = |permissions: &Permissions| {
             permissions.demand_range(queue, AccessLevel::Read)?;
@@ -203,7 +203,7 @@ impl EtcdWriter<'_> {
         // 0 would match a key that does not exist.
         let created = i64::try_from(created).ok().filter(|created| *created > 0).unwrap_or(-1);
         let txn = provided(&put.key.clone(), Target::Created(created), vec![Op::Put(put)], Vec::new());
-        let Transacted { revision, results } = self.transact(txn, Consistency::Default).await?;
+        let EtcdTxnResult { revision, results } = self.transact(txn, ReadConsistency::Default).await?;
         Ok((results.first() == Some(&OpResult::Txn { succeeded: true })).then_some(revision))
     }
 }
@@ -214,7 +214,7 @@ impl EtcdStore {
     ///
     /// # Errors
     /// As [`Store::submit`](crate::store::Store::submit).
-    pub async fn withdraw(&self, candidate: &Candidate) -> Result<(), Error> {
+    pub async fn withdraw(&self, candidate: &LockCandidate) -> Result<(), Error> {
         if candidate.is_shared {
             return Ok(());
         }

@@ -14,8 +14,8 @@ pub mod writer;
 use std::cell::Cell;
 use std::sync::Arc;
 
-use self::snapshots::Snapshots;
-use super::{AccessError, AuthorizedStore, Caller, Consistency, ReadOptions, Store};
+use self::snapshots::RevisionSnapshotCache;
+use super::{AccessError, AuthorizedStore, Caller, ReadConsistency, ReadOptions, Store};
 use crate::acl::{self, AccessLevel, PermissionDenied};
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
@@ -25,9 +25,9 @@ use crate::state::etcd::{
 use crate::turns::Turns;
 use crate::{busy, limits};
 
-pub use election::{Leader, Observer};
-pub use lock::{Candidate, Turn};
-pub use watch::{Batch, Watch};
+pub use election::{ElectionLeader, ElectionObserver};
+pub use lock::{LockCandidate, Turn};
+pub use watch::{EtcdWatch, EtcdWatchBatch};
 
 /// Why a call has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -44,7 +44,7 @@ impl<E: Into<AccessError>> From<E> for EtcdError {
 }
 
 /// The response to a transaction.
-pub struct Transacted {
+pub struct EtcdTxnResult {
     /// The revision after it.
     pub revision: u64,
     /// Its own result, followed by those of its operations.
@@ -53,7 +53,7 @@ pub struct Transacted {
 
 /// A checksum of all keys at one revision.
 #[non_exhaustive]
-pub struct Hashed {
+pub struct KeySpaceHash {
     pub hash: u32,
     pub revision: u64,
     /// As [`KeySpace::compacted`].
@@ -63,14 +63,14 @@ pub struct Hashed {
 /// The key space through one server.
 pub struct EtcdStore {
     authorized: AuthorizedStore,
-    snapshots: Arc<Snapshots>,
+    snapshots: Arc<RevisionSnapshotCache>,
     long_reads: Turns,
     max_operations: usize,
 }
 
 impl EtcdStore {
     pub fn new(authorized: AuthorizedStore) -> EtcdStore {
-        let snapshots = Arc::new(Snapshots::new(authorized.unchecked().world()));
+        let snapshots = Arc::new(RevisionSnapshotCache::new(authorized.unchecked().world()));
         let long_reads = Turns::new(limits::ETCD_LONG_READS, 1);
         EtcdStore { authorized, snapshots, long_reads, max_operations: limits::MAX_ETCD_OPERATIONS }
     }
@@ -116,9 +116,9 @@ impl EtcdStore {
         &self,
         (caller, account): (&Caller, Option<&Account>),
         txn: &Txn,
-        consistency: Consistency,
+        consistency: ReadConsistency,
         executed: Option<&mut Executed>,
-    ) -> Result<Charged<Transacted>, EtcdError> {
+    ) -> Result<ChargedResult<EtcdTxnResult>, EtcdError> {
         let Some(executed) = executed else { return self.read(caller, account, txn, consistency).await };
         let (results, working) = match executed.results.take() {
             Some(results) => (results, None),
@@ -126,14 +126,14 @@ impl EtcdStore {
                 .await
                 .ok_or_else(response_lost)?,
         };
-        Ok((Transacted { revision: executed.revision, results }, working))
+        Ok((EtcdTxnResult { revision: executed.revision, results }, working))
     }
 
     /// Hashes the keys of this server at a revision, or else at its newest one. It asks no other server.
     ///
     /// # Errors
     /// The caller may not read all keys, or the revision is compacted or in the future.
-    pub async fn hash(&self, caller: &Caller, revision: Option<u64>) -> Result<Hashed, EtcdError> {
+    pub async fn hash(&self, caller: &Caller, revision: Option<u64>) -> Result<KeySpaceHash, EtcdError> {
         let view = self.store().inner.raft.view();
         self.permit(caller, &view.state, |permissions| {
             permissions.demand_range(&KeyRange::prefix(b""), AccessLevel::Read)
@@ -149,7 +149,7 @@ impl EtcdStore {
                     .await?
             }
         };
-        Ok(Hashed { hash: digest.ok_or(EtcdError::Refused(Refusal::Compacted))?.0 as u32, revision, compacted })
+        Ok(KeySpaceHash { hash: digest.ok_or(EtcdError::Refused(Refusal::Compacted))?.0 as u32, revision, compacted })
     }
 
     /// Begins a read that [`Scan::supports`], and returns the newest revision with it.
@@ -160,7 +160,7 @@ impl EtcdStore {
         &self,
         caller: &Caller,
         query: Query,
-        consistency: Consistency,
+        consistency: ReadConsistency,
     ) -> Result<(Scan, u64), EtcdError> {
         let txn = Txn::of(Op::Range(query.clone()));
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
@@ -199,8 +199,8 @@ impl EtcdStore {
         caller: &Caller,
         account: Option<&Account>,
         txn: &Txn,
-        consistency: Consistency,
-    ) -> Result<Charged<Transacted>, EtcdError> {
+        consistency: ReadConsistency,
+    ) -> Result<ChargedResult<EtcdTxnResult>, EtcdError> {
         let view = self.authorized.look(caller, &ReadOptions { consistency, ..ReadOptions::default() }).await?.view;
         let keys = view.state.etcd();
         self.permit(caller, &view.state, |permissions| acl::etcd::permit_txn(keys, permissions, txn))?;
@@ -209,15 +209,15 @@ impl EtcdStore {
             && let Executed { revision, results: Some(results), .. } =
                 keys.read(txn, limits::MAX_TXN_RESULTS, &near).map_err(EtcdError::Refused)?
         {
-            return Ok((Transacted { revision, results }, None));
+            return Ok((EtcdTxnResult { revision, results }, None));
         }
         let (txn, account, revision) = (txn.clone(), account.cloned(), keys.revision());
-        let read = move |keys: &KeySpace, past: &Past<'_>| {
+        let read = move |keys: &KeySpace, past: &PastSnapshot<'_>| {
             let working = account.map(|account| account.charge(Resource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
             let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
             match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
-                Some(results) => Ok((Transacted { revision, results }, working)),
+                Some(results) => Ok((EtcdTxnResult { revision, results }, working)),
                 None if is_compacted.get() => Err(EtcdError::Refused(Refusal::Compacted)),
                 None => Err(Error::Request(READS_TOO_MUCH.into()).into()),
             }
@@ -232,9 +232,9 @@ impl EtcdStore {
         account: Option<Account>,
         txn: Txn,
         executed: Executed,
-    ) -> Option<Charged<Vec<OpResult>>> {
+    ) -> Option<ChargedResult<Vec<OpResult>>> {
         let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
-        let evaluate = move |keys: &KeySpace, past: &Past<'_>| {
+        let evaluate = move |keys: &KeySpace, past: &PastSnapshot<'_>| {
             let working =
                 account.map(|own| own.charge(Resource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
             let results = cost::deletion_results(keys, &txn, &executed);
@@ -248,7 +248,7 @@ impl EtcdStore {
         &self,
         caller: &Caller,
         keys: KeySpace,
-        read: impl FnOnce(&KeySpace, &Past<'_>) -> T + Send + 'static,
+        read: impl FnOnce(&KeySpace, &PastSnapshot<'_>) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (world, snapshots) = (self.store().world(), self.snapshots.clone());
         let turn = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
@@ -280,10 +280,10 @@ fn response_lost() -> Error {
 }
 
 /// Results, with the charge for the long work that has made them. Keep it until the results have a charge of their own.
-type Charged<T> = (T, Option<Permit>);
+type ChargedResult<T> = (T, Option<Permit>);
 
 /// The keys at an earlier revision, if the history reaches back to it.
-type Past<'a> = dyn Fn(u64) -> Option<Snapshot> + 'a;
+type PastSnapshot<'a> = dyn Fn(u64) -> Option<Snapshot> + 'a;
 
 impl EtcdStore {
     /// Frees all cached earlier revisions, with the replaced rows that they keep. It can take as long as those are many.

@@ -11,28 +11,31 @@ use crate::state::etcd::{KeySpace, Snapshot};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
-pub(super) struct Snapshots {
+pub(super) struct RevisionSnapshotCache {
     world: World,
     /// By revision.
-    cached: Mutex<Lru<u64, Cached>>,
+    cached: Mutex<Lru<u64, CachedSnapshot>>,
 }
 
-struct Cached {
+struct CachedSnapshot {
     snapshot: Snapshot,
     used: Instant,
 }
 
-impl Snapshots {
-    pub fn new(world: &World) -> Snapshots {
-        Snapshots { world: world.clone(), cached: Mutex::new(Lru::counting(limits::ETCD_SNAPSHOTS)) }
+impl RevisionSnapshotCache {
+    pub fn new(world: &World) -> RevisionSnapshotCache {
+        RevisionSnapshotCache { world: world.clone(), cached: Mutex::new(Lru::counting(limits::ETCD_SNAPSHOTS)) }
     }
 
     /// The keys at a revision. `None` if that would visit more than `most` changes, or the history lacks them.
     pub fn get(&self, keys: &KeySpace, revision: u64, most: usize) -> Option<Snapshot> {
         let cached = self.lock().get(&revision).map(|cached| cached.snapshot.clone());
         let snapshot = cached.or_else(|| self.derive(keys, revision, most))?;
-        let evicted =
-            self.lock().insert(revision, Cached { snapshot: snapshot.clone(), used: self.world.clock.now() }, 0);
+        let evicted = self.lock().insert(
+            revision,
+            CachedSnapshot { snapshot: snapshot.clone(), used: self.world.clock.now() },
+            0,
+        );
         // Freeing its rows can take a while, so it comes after the lock.
         drop(evicted);
         Some(snapshot)
@@ -55,12 +58,12 @@ impl Snapshots {
     pub fn evict(&self, unused: Duration) {
         let now = self.world.clock.now();
         let mut all = self.lock();
-        let is_idle = |cached: &Cached| now.since(cached.used) >= unused;
-        let idle: Vec<Cached> = std::iter::from_fn(|| all.evict_if(is_idle)).collect();
+        let is_idle = |cached: &CachedSnapshot| now.since(cached.used) >= unused;
+        let idle: Vec<CachedSnapshot> = std::iter::from_fn(|| all.evict_if(is_idle)).collect();
         drop((all, idle));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Lru<u64, Cached>> {
+    fn lock(&self) -> MutexGuard<'_, Lru<u64, CachedSnapshot>> {
         self.cached.locked()
     }
 }

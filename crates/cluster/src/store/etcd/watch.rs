@@ -16,12 +16,12 @@ use crate::state::State;
 use crate::state::cursor::{Cursor, etcd_changes};
 use crate::state::etcd::{Event, KeyRange, KeyRow, KeySpace};
 use crate::state::history::History;
-use crate::store::watch::Wait;
-use crate::store::{AccessError, Caller, Confirm};
+use crate::store::watch::WatchRegistration;
+use crate::store::{AccessError, Caller, ConfirmWithLeader};
 
-pub struct Watch {
+pub struct EtcdWatch {
     range: KeyRange,
-    wait: Arc<Wait>,
+    wait: Arc<WatchRegistration>,
     /// The client has got all changes up to this revision.
     position: u64,
     /// The revision that it begins with.
@@ -31,7 +31,7 @@ pub struct Watch {
 }
 
 /// What a watch has found.
-pub enum Batch {
+pub enum EtcdWatchBatch {
     Events {
         /// Whole revisions. Can be empty.
         events: Vec<Arc<Event>>,
@@ -43,13 +43,13 @@ pub enum Batch {
 }
 
 /// The next changes of a watch.
-pub enum Changes {
-    Batch(Batch),
+pub enum EtcdWatchChanges {
+    Batch(EtcdWatchBatch),
     /// More may follow it in the same state.
     Long(Box<LongRevision>),
 }
 
-/// A revision with too many changes for a [`Batch`]. It keeps its history in memory.
+/// A revision with too many changes for a [`EtcdWatchBatch`]. It keeps its history in memory.
 pub struct LongRevision {
     pub revision: u64,
     history: History<KeyRow>,
@@ -79,23 +79,33 @@ impl EtcdStore {
     ///
     /// # Errors
     /// The caller may not read the whole range, or too many reads are waiting.
-    pub async fn watch(&self, caller: &Caller, range: KeyRange, start: Option<u64>) -> Result<(Watch, u64), EtcdError> {
+    pub async fn watch(
+        &self,
+        caller: &Caller,
+        range: KeyRange,
+        start: Option<u64>,
+    ) -> Result<(EtcdWatch, u64), EtcdError> {
         let may = |authorizer: &Authorizer| authorizer.permissions().demand_range(&range, AccessLevel::Read);
         let revision = self.store().here(|state| state.etcd().revision());
         if self.authorized.may_enforce(caller) {
-            self.authorized.authorize(&caller.clone().confirming(Confirm::IfPossible), &may).await?;
+            self.authorized.authorize(&caller.clone().confirming(ConfirmWithLeader::IfPossible), &may).await?;
         }
         let wait = Arc::new(self.store().inner.watch.wait_for_range(&range)?);
         wait.wake();
         let (has_started, start) = (start.is_none(), start.unwrap_or(revision + 1));
-        Ok((Watch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
+        Ok((EtcdWatch { range, wait, position: start.saturating_sub(1), start, has_started }, revision))
     }
 
     /// The next changes of a watch in a state of this server. No state may be older than the one before.
     ///
     /// # Errors
     /// The caller has lost the permission to the range.
-    pub fn changes(&self, caller: &Caller, watch: &mut Watch, state: &State) -> Result<Changes, AccessError> {
+    pub fn changes(
+        &self,
+        caller: &Caller,
+        watch: &mut EtcdWatch,
+        state: &State,
+    ) -> Result<EtcdWatchChanges, AccessError> {
         self.permit(caller, state, |permissions| permissions.demand_range(&watch.range, AccessLevel::Read))?;
         let delivered = watch.position;
         let changes = watch.advance(state.etcd(), self.store().world().entropy.portion(limits::ETCD_WATCH_SCAN));
@@ -104,7 +114,7 @@ impl EtcdStore {
     }
 }
 
-impl Watch {
+impl EtcdWatch {
     /// Has an item whenever there may be something for [`EtcdStore::changes`].
     pub fn wakes(&self) -> impl Stream<Item = ()> + Send + use<> {
         stream::unfold(self.wait.clone(), |wait| async move {
@@ -119,17 +129,17 @@ impl Watch {
     }
 
     /// Stops at the end of the revision in which it has seen `scan` changes, or before a revision that has more of them.
-    fn advance(&mut self, keys: &KeySpace, scan: usize) -> Changes {
+    fn advance(&mut self, keys: &KeySpace, scan: usize) -> EtcdWatchChanges {
         // Only a new watch notices a compaction of what the history still has.
         let compacted = if std::mem::replace(&mut self.has_started, true) { 0 } else { keys.compacted() };
         // So a compaction does not end a watch that has missed nothing.
         self.position = self.wait.quiet_after(self.position);
         if self.start < compacted || self.position < keys.history().floor() {
             probe!("an etcd watch needs a revision that is compacted");
-            return Changes::Batch(Batch::Compacted(keys.compacted()));
+            return EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(keys.compacted()));
         }
         if self.position >= keys.revision() {
-            return Changes::Batch(Batch::Events { events: Vec::new(), is_complete: true });
+            return EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events: Vec::new(), is_complete: true });
         }
         // A watch that has waited for its turn must not pay for the changes of all others meanwhile.
         let (woken, published) = self.wait.quiet_etcd_span();
@@ -158,16 +168,16 @@ impl Watch {
             }
         }
         self.position = self.position.max(keys.revision());
-        Changes::Batch(Batch::Events { events, is_complete: true })
+        EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: true })
     }
 
     /// Whatever a step has skipped, it returns what a plain scan of the history finds.
-    fn assert_complete(&self, keys: &KeySpace, delivered: u64, changes: &Changes) {
+    fn assert_complete(&self, keys: &KeySpace, delivered: u64, changes: &EtcdWatchChanges) {
         assert!(delivered <= self.position, "E2: a watch goes back");
         let (events, upto) = match changes {
-            Changes::Batch(Batch::Events { events, .. }) => (&events[..], self.position),
-            Changes::Long(long) => (&[][..], long.revision - 1),
-            Changes::Batch(Batch::Compacted(_)) => return,
+            EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, .. }) => (&events[..], self.position),
+            EtcdWatchChanges::Long(long) => (&[][..], long.revision - 1),
+            EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(_)) => return,
         };
         let passed = keys.history().after(delivered).take_while(|event| event.revision <= upto);
         let expected = passed.filter(|event| self.range.contains(event.key.as_bytes()));
@@ -179,20 +189,20 @@ impl Watch {
         );
     }
 
-    fn pause(&self, events: Vec<Arc<Event>>) -> Changes {
+    fn pause(&self, events: Vec<Arc<Event>>) -> EtcdWatchChanges {
         self.wait.wake();
-        Changes::Batch(Batch::Events { events, is_complete: false })
+        EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: false })
     }
 
     /// The revision at the position is too long for a batch. It comes alone, after the events before it.
-    fn leave_long_revision(&mut self, earlier: Vec<Arc<Event>>, keys: &KeySpace, compacted: u64) -> Changes {
+    fn leave_long_revision(&mut self, earlier: Vec<Arc<Event>>, keys: &KeySpace, compacted: u64) -> EtcdWatchChanges {
         if !earlier.is_empty() {
             self.position -= 1;
             return self.pause(earlier);
         }
         self.wait.wake();
         let (history, range) = (keys.history().clone(), self.range.clone());
-        Changes::Long(Box::new(LongRevision { revision: self.position, history, range, compacted }))
+        EtcdWatchChanges::Long(Box::new(LongRevision { revision: self.position, history, range, compacted }))
     }
 }
 
@@ -209,7 +219,7 @@ mod tests {
         let index = Arc::<WatchIndex>::default();
         index.starting_at(&View::default());
         let wait = Arc::new(index.wait_for_range(&KeyRange::new(b"own", b"")).unwrap());
-        let mut watch = Watch { range: KeyRange::new(b"own", b""), wait, position: 1, start: 2, has_started: true };
+        let mut watch = EtcdWatch { range: KeyRange::new(b"own", b""), wait, position: 1, start: 2, has_started: true };
         let mut state = State::default();
         let others = std::iter::repeat_n(("other", true), limits::ETCD_WATCH_SCAN);
         for (key, is_published) in [("own", true)].into_iter().chain(others).chain([("own", false)]) {
@@ -224,7 +234,9 @@ mod tests {
             }
         }
         let changes = watch.advance(state.etcd(), limits::ETCD_WATCH_SCAN);
-        let Changes::Batch(Batch::Events { events, is_complete: true }) = changes else { panic!("it needs two turns") };
+        let EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, is_complete: true }) = changes else {
+            panic!("it needs two turns")
+        };
         assert_eq!(Vec::from_iter(events.iter().map(|event| event.revision)), [2, state.etcd().revision()]);
     }
 
@@ -242,15 +254,15 @@ mod tests {
         }
         let range = KeyRange::prefix(b"a");
         let wait = Arc::new(Arc::<WatchIndex>::default().wait_for_range(&range).unwrap());
-        let mut watch = Watch { range, wait, position: 199, start: 200, has_started: true };
+        let mut watch = EtcdWatch { range, wait, position: 199, start: 200, has_started: true };
         let revisions = [(); 3].map(|()| {
             let before = quorate_base::visits::total();
             let changes = watch.advance(state.etcd(), 10);
             assert!(quorate_base::visits::total() - before <= 2 * 10);
             let events = match changes {
-                Changes::Batch(Batch::Events { events, .. }) => events,
-                Changes::Long(long) => long.events().flatten().collect(),
-                Changes::Batch(Batch::Compacted(_)) => panic!("the history has all changes"),
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, .. }) => events,
+                EtcdWatchChanges::Long(long) => long.events().flatten().collect(),
+                EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(_)) => panic!("the history has all changes"),
             };
             Vec::from_iter(events.iter().map(|event| event.revision))
         });

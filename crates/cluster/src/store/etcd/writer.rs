@@ -1,11 +1,11 @@
 //! Transactions and other changes of a caller. The files of leases, locks and elections add theirs to [`EtcdWriter`].
 
-use super::{EtcdError, EtcdStore, Transacted, response_lost};
+use super::{EtcdError, EtcdStore, EtcdTxnResult, response_lost};
 use crate::budget::{Account, Permit, Resource};
 use crate::error::Error;
 use crate::state::etcd::{Change, Executed, OpResult, Txn};
 use crate::state::{Command, Reply, users};
-use crate::store::{Caller, Consistency, WriteError};
+use crate::store::{Caller, ReadConsistency, WriteError};
 
 /// The calls of one caller that can write. etcd's protocol has neither request ids nor options.
 #[must_use]
@@ -19,7 +19,11 @@ impl EtcdWriter<'_> {
     ///
     /// # Errors
     /// It is invalid, or as [`EtcdWriter::write`].
-    pub async fn transact(&self, txn: Txn, consistency: Consistency) -> Result<Transacted, WriteError<EtcdError>> {
+    pub async fn transact(
+        &self,
+        txn: Txn,
+        consistency: ReadConsistency,
+    ) -> Result<EtcdTxnResult, WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
         let mut executed = self.commit(&txn).await?;
         Ok(self.keys.results((self.caller, None), &txn, consistency, executed.as_mut()).await?.0)
@@ -34,9 +38,9 @@ impl EtcdWriter<'_> {
         &self,
         account: &Account,
         txn: Txn,
-        consistency: Consistency,
+        consistency: ReadConsistency,
         size: &(dyn Fn(&[OpResult]) -> usize + Sync),
-    ) -> Result<(Transacted, Permit), WriteError<EtcdError>> {
+    ) -> Result<(EtcdTxnResult, Permit), WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(&txn).await?, None);
         loop {
@@ -60,7 +64,7 @@ impl EtcdWriter<'_> {
     /// Writes a change to the log.
     ///
     /// # Errors
-    /// As [`Writer::write`](crate::store::authorized::Writer::write).
+    /// As [`AuthorizedWriter::write`](crate::store::authorized::Writer::write).
     pub async fn write(&self, change: Change) -> Result<Executed, WriteError<EtcdError>> {
         let written = self.keys.authorized.writer(self.caller).write(Command::Etcd(change.into())).await;
         match written.map_err(WriteError::widen::<EtcdError>)? {

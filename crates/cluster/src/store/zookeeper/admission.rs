@@ -21,9 +21,9 @@ use crate::world::{Instant, ProblemKind};
 use crate::{busy, limits};
 
 /// The handshakes of each address that no token has paid for.
-pub(super) struct Debts(Mutex<Lru<Option<IpAddr>, Vec<Debt>>>);
+pub(super) struct UnauthenticatedHandshakes(Mutex<Lru<Option<IpAddr>, Vec<UnauthenticatedHandshake>>>);
 
-struct Debt {
+struct UnauthenticatedHandshake {
     session: i64,
     timer: Uuid,
     /// Whether the handshake has opened the session.
@@ -32,13 +32,13 @@ struct Debt {
     until: Instant,
 }
 
-impl Default for Debts {
+impl Default for UnauthenticatedHandshakes {
     fn default() -> Self {
-        Debts(Mutex::new(Lru::counting(limits::ZOOKEEPER_ANONYMOUS_ADDRESSES)))
+        UnauthenticatedHandshakes(Mutex::new(Lru::counting(limits::ZOOKEEPER_ANONYMOUS_ADDRESSES)))
     }
 }
 
-impl Debts {
+impl UnauthenticatedHandshakes {
     /// Charges a handshake that would give this row, unless the address has used up its credit.
     fn try_add(&self, address: Option<IpAddr>, row: &Session, is_new: bool, state: &State, now: Instant) -> bool {
         let mut all = self.0.locked();
@@ -50,7 +50,7 @@ impl Debts {
         let fits = debts.len() < limits::ZOOKEEPER_ANONYMOUS_HANDSHAKES || (!is_new && may_resume());
         if fits {
             let until = now + limits::ZOOKEEPER_ANONYMOUS_WINDOW;
-            debts.push(Debt { session: row.id, timer: row.timer(), is_new, until });
+            debts.push(UnauthenticatedHandshake { session: row.id, timer: row.timer(), is_new, until });
         }
         all.insert(address, debts, 0);
         fits

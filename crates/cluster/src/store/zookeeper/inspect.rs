@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::iter::{Peekable, from_fn, successors};
 
-use super::{Client, ZooKeeperStore};
+use super::{ZooKeeperCaller, ZooKeeperStore};
 use crate::acl::{AccessLevel, AclResource};
 use crate::error::Result;
 use crate::state::zookeeper::{Permission, path};
@@ -29,7 +29,7 @@ impl ZooKeeperStore {
     }
 
     /// Whether a client may know of a path: it is valid, and the client may list the nearest ancestor that exists.
-    pub fn may_see(&self, client: &Client, state: &State, path: &str) -> bool {
+    pub fn may_see(&self, client: &ZooKeeperCaller, state: &State, path: &str) -> bool {
         let Ok(permissions) = self.permissions(&client.caller, state) else { return false };
         // A client can watch any text, of any length and with line breaks.
         if !path::is_valid(path) {
@@ -47,7 +47,7 @@ impl ZooKeeperStore {
 
 impl ZooKeeperStore {
     /// Whether a client may see the sessions and addresses of others. It needs no leader.
-    pub fn may_inspect(&self, client: &Client) -> bool {
+    pub fn may_inspect(&self, client: &ZooKeeperCaller) -> bool {
         let authorizer = self.authorized.authorizer_here(&client.caller);
         authorizer.is_ok_and(|authorizer| authorizer.demand(AclResource::Operator, "", AccessLevel::Read).is_ok())
     }
@@ -58,7 +58,7 @@ impl ZooKeeperStore {
     /// This server has no tokens yet.
     pub fn visible_ephemerals(
         &self,
-        client: &Client,
+        client: &ZooKeeperCaller,
         state: &State,
         session: i64,
     ) -> Result<impl Iterator<Item = String>> {

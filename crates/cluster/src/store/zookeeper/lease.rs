@@ -24,13 +24,13 @@ use crate::leader::{RenewZooKeeperResponse, requests};
 use crate::limits;
 use crate::state::zookeeper::{Change, Session};
 use crate::state::{Command, State};
-use crate::store::watch::Wait;
+use crate::store::watch::WatchRegistration;
 use crate::store::{Caller, Store};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 /// The lease of one connection.
-pub struct Lease {
+pub struct ConnectionLease {
     store: Arc<ZooKeeperStore>,
     session: i64,
     timer: Uuid,
@@ -45,12 +45,12 @@ pub struct Lease {
     wanted: Notify,
     renewed: Notify,
     /// For the end of the session's generation.
-    end: Wait,
+    end: WatchRegistration,
 }
 
 /// Why a connection has lost its lease.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Ended {
+pub enum LeaseLossReason {
     /// The session has ended, has another connection, or may not be renewed any more.
     Session,
     /// The client has sent nothing for the whole timeout.
@@ -59,16 +59,16 @@ pub enum Ended {
     NoLeader,
 }
 
-impl Lease {
+impl ConnectionLease {
     pub(super) fn new(
         store: Arc<ZooKeeperStore>,
         session: &Session,
         caller: Caller,
         asked: Instant,
-        end: Wait,
-    ) -> Lease {
+        end: WatchRegistration,
+    ) -> ConnectionLease {
         let (timer, timeout, (is_released, wanted, renewed)) = (session.timer(), session.timeout, Default::default());
-        Lease {
+        ConnectionLease {
             store,
             session: session.id,
             timer,
@@ -113,7 +113,7 @@ impl Lease {
         age < grace || (age < 2 * grace && age < self.age(&self.heard) + grace)
     }
 
-    /// Waits until [`Lease::is_valid`].
+    /// Waits until [`ConnectionLease::is_valid`].
     pub async fn valid(&self) {
         while !self.is_valid() {
             probe!("a frame for a ZooKeeper client waits for a renewal");
@@ -127,13 +127,13 @@ impl Lease {
     }
 
     /// Renews the lease until the connection must be closed.
-    pub async fn keep(&self) -> Ended {
+    pub async fn keep(&self) -> LeaseLossReason {
         let ended = tokio::select! {
             biased;
-            () = self.session_ended() => Ended::Session,
+            () = self.session_ended() => LeaseLossReason::Session,
             ended = self.renew() => ended,
         };
-        probe!(ended == Ended::NoLeader, "a ZooKeeper connection ends because no leader renews it");
+        probe!(ended == LeaseLossReason::NoLeader, "a ZooKeeper connection ends because no leader renews it");
         if self.is_released.load(Relaxed) {
             self.world().sleep(self.timeout / 3).await;
         }
@@ -150,7 +150,7 @@ impl Lease {
         }
     }
 
-    async fn renew(&self) -> Ended {
+    async fn renew(&self) -> LeaseLossReason {
         let world = self.world();
         // The first renewal is for the handshake, which precedes the token.
         let mut needs_token = false;
@@ -160,16 +160,16 @@ impl Lease {
                 async { if !needs_token || self.authorize().await { Some(self.obtain().await) } else { None } };
             match world.timeout(self.timeout / 3, renewal).await {
                 Some(Some(asked)) => self.granted.store(asked.0, Relaxed),
-                Some(None) => return Ended::Session,
-                None => return Ended::NoLeader,
+                Some(None) => return LeaseLossReason::Session,
+                None => return LeaseLossReason::NoLeader,
             }
             needs_token = true;
             self.renewed.notify_one();
         }
-        Ended::Silent
+        LeaseLossReason::Silent
     }
 
-    /// [`Lease::authorize_or_condemn`], repeated until it can decide.
+    /// [`ConnectionLease::authorize_or_condemn`], repeated until it can decide.
     async fn authorize(&self) -> bool {
         loop {
             let decision = match Box::pin(self.is_permitted()).await {
@@ -248,15 +248,15 @@ impl Lease {
 }
 
 /// A timer, and who waits for its renewal.
-type Renewal = (Uuid, oneshot::Sender<bool>);
+type PendingRenewal = (Uuid, oneshot::Sender<bool>);
 
 /// Sends the renewals of all connections to the leader, many in one question.
-pub(super) struct Renewals(mpsc::Sender<Renewal>);
+pub(super) struct LeaseRenewalBatcher(mpsc::Sender<PendingRenewal>);
 
-impl Renewals {
-    pub fn new(store: Store) -> (Renewals, impl Future<Output = ()>) {
+impl LeaseRenewalBatcher {
+    pub fn new(store: Store) -> (LeaseRenewalBatcher, impl Future<Output = ()>) {
         let (sender, queue) = mpsc::channel(limits::ZOOKEEPER_RENEWALS);
-        (Renewals(sender), forward(store, queue))
+        (LeaseRenewalBatcher(sender), forward(store, queue))
     }
 
     async fn request(&self, timer: Uuid) -> bool {
@@ -265,7 +265,7 @@ impl Renewals {
     }
 }
 
-async fn forward(store: Store, mut queue: mpsc::Receiver<Renewal>) {
+async fn forward(store: Store, mut queue: mpsc::Receiver<PendingRenewal>) {
     let clock = &store.world().clock;
     let (mut open, mut batch, mut last) = (FuturesUnordered::new(), Vec::new(), clock.now());
     loop {
@@ -290,7 +290,7 @@ async fn forward(store: Store, mut queue: mpsc::Receiver<Renewal>) {
     }
 }
 
-async fn ask(store: &Store, batch: Vec<Renewal>) {
+async fn ask(store: &Store, batch: Vec<PendingRenewal>) {
     let request = requests::RenewZooKeeper(batch.iter().map(|(timer, _)| *timer).collect());
     if let Ok(RenewZooKeeperResponse(granted)) = requests::send(&store.inner.raft, request).await {
         // The connection may have stopped waiting.

@@ -19,9 +19,9 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 
-use self::lease::Renewals;
-use self::watches::WatchTable;
-use super::{AccessError, AuthorizedStore, Caller, Scope, Store};
+use self::lease::LeaseRenewalBatcher;
+use self::watches::ZnodeWatchTable;
+use super::{AccessError, AuthorizedStore, Caller, Store, WatchScope};
 use crate::budget::{Account, Host};
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
@@ -30,24 +30,24 @@ use crate::world::ProblemKind;
 use crate::world::retry::Retry;
 use crate::{busy, limits};
 
-pub use lease::{Ended, Lease};
+pub use lease::{ConnectionLease, LeaseLossReason};
 pub use permissions::Permissions;
-pub use read::{Query, Read, Resumed, ZnodeReadResult};
-pub use session::Session;
-pub use watches::Watches;
+pub use read::{ResumedWatches, ZnodeRead, ZnodeReadKind, ZnodeReadResult};
+pub use session::ZooKeeperSession;
+pub use watches::ZnodeWatchKinds;
 
 /// The key space through one server.
 pub struct ZooKeeperStore {
     authorized: AuthorizedStore,
-    renewals: Renewals,
+    renewals: LeaseRenewalBatcher,
     /// Connections take turns, so that workers seldom wait for the same lock.
-    tables: Vec<Arc<WatchTable>>,
+    tables: Vec<Arc<ZnodeWatchTable>>,
     connections: AtomicUsize,
-    debts: admission::Debts,
+    debts: admission::UnauthenticatedHandshakes,
 }
 
 /// Who is at the other end of a connection.
-pub struct Client {
+pub struct ZooKeeperCaller {
     pub caller: Caller,
     pub credentials: Credentials,
     /// Pays for its watches.
@@ -58,9 +58,9 @@ impl ZooKeeperStore {
     /// The future renews leases and fires watches. It must run as long as there are connections.
     pub fn new(authorized: AuthorizedStore, workers: usize) -> (Arc<ZooKeeperStore>, impl Future<Output = ()> + use<>) {
         let store = authorized.unchecked().clone();
-        let (renewals, renewing) = Renewals::new(store.clone());
-        let tables = Vec::from_iter((0..workers.max(1)).map(|_| WatchTable::new(store.clone())));
-        let following = join_all(tables.iter().cloned().map(WatchTable::follow));
+        let (renewals, renewing) = LeaseRenewalBatcher::new(store.clone());
+        let tables = Vec::from_iter((0..workers.max(1)).map(|_| ZnodeWatchTable::new(store.clone())));
+        let following = join_all(tables.iter().cloned().map(ZnodeWatchTable::follow));
         let this =
             Arc::new(ZooKeeperStore { authorized, renewals, tables, connections: 0.into(), debts: Default::default() });
         (this, async { drop(join(renewing, following).await) })
@@ -96,10 +96,10 @@ impl ZooKeeperStore {
     /// The client must try again, perhaps at another server.
     pub async fn connect(
         self: &Arc<Self>,
-        client: Client,
+        client: ZooKeeperCaller,
         handshake: Handshake,
         quota: Option<Quota>,
-    ) -> Result<Option<(Session, Lease)>> {
+    ) -> Result<Option<(ZooKeeperSession, ConnectionLease)>> {
         // The leader begins a lease when it applies the entry, so the entry is the first renewal.
         let asked = self.store().world().clock.now();
         let change = quota.map_or(Change::Resume(handshake), |quota| Change::Open(handshake, quota));
@@ -116,11 +116,11 @@ impl ZooKeeperStore {
             other => return Err(Error::Bug(format!("{other:?} answers a handshake"))),
         };
         let key = Key::from(&row.timer().as_bytes()[..]);
-        let end = self.store().inner.watch.wait(Scope::Key(Subject::ZooKeeperSession, key))?;
+        let end = self.store().inner.watch.wait(WatchScope::Key(Subject::ZooKeeperSession, key))?;
         let table = &self.tables[self.connections.fetch_add(1, Relaxed) % self.tables.len()];
-        let lease = Lease::new(self.clone(), &row, client.caller.clone(), asked, end);
+        let lease = ConnectionLease::new(self.clone(), &row, client.caller.clone(), asked, end);
         let watcher = table.watcher(row.id);
-        Ok(Some((Session::new(self.clone(), row, client, watcher), lease)))
+        Ok(Some((ZooKeeperSession::new(self.clone(), row, client, watcher), lease)))
     }
 
     /// Writes a command once, also across an election, and waits until this server has applied it. `None` if the

@@ -10,12 +10,12 @@ use crate::store::authorized::DenialReporter;
 use crate::world::World;
 
 pub struct Permissions {
-    token: Token,
+    token: ConnectionToken,
     /// See [`Authorizer::accessor`].
     pub(super) accessor: Option<uuid::Uuid>,
 }
 
-enum Token {
+enum ConnectionToken {
     /// Access control is off.
     Unneeded,
     Known(acl::Permissions),
@@ -23,7 +23,7 @@ enum Token {
 }
 
 /// What a request needs.
-pub(super) struct Need<'a> {
+pub(super) struct RequiredAccess<'a> {
     /// The path to which the token's rules apply.
     path: Cow<'a, str>,
     access: AccessLevel,
@@ -31,13 +31,13 @@ pub(super) struct Need<'a> {
     listed: Option<(&'a str, Permission)>,
 }
 
-impl<'a> Need<'a> {
-    pub fn to_read(path: &'a str) -> Need<'a> {
-        Need { path: path.into(), access: AccessLevel::Read, listed: Some((path, Permission::Read)) }
+impl<'a> RequiredAccess<'a> {
+    pub fn to_read(path: &'a str) -> RequiredAccess<'a> {
+        RequiredAccess { path: path.into(), access: AccessLevel::Read, listed: Some((path, Permission::Read)) }
     }
 
     /// `None` if the operation is refused already.
-    pub fn of(op: &'a Op) -> Option<Need<'a>> {
+    pub fn of(op: &'a Op) -> Option<RequiredAccess<'a>> {
         let (path, node, permission): (Cow<'a, str>, _, _) = match op {
             Op::Create { path, is_sequential: true, .. } => {
                 (format!("{path}{:010}", 0).into(), path::parent(path), Permission::Create)
@@ -46,10 +46,10 @@ impl<'a> Need<'a> {
             Op::Delete { path, .. } => (path.into(), path::parent(path), Permission::Delete),
             Op::SetData { path, .. } => (path.into(), Some(path.as_str()), Permission::Write),
             Op::SetAcl { path, .. } => (path.into(), Some(path.as_str()), Permission::Admin),
-            Op::Check { path, .. } => return Some(Need::to_read(path)),
+            Op::Check { path, .. } => return Some(RequiredAccess::to_read(path)),
             Op::Refused(_) => return None,
         };
-        Some(Need { path, access: AccessLevel::Write, listed: node.map(|node| (node, permission)) })
+        Some(RequiredAccess { path, access: AccessLevel::Write, listed: node.map(|node| (node, permission)) })
     }
 }
 
@@ -57,25 +57,25 @@ impl Permissions {
     /// `None` stands for a token that does not exist.
     pub fn of(authorizer: Option<&Authorizer>) -> Permissions {
         let token = match authorizer {
-            Some(authorizer) if authorizer.is_open() => Token::Unneeded,
-            Some(authorizer) => Token::Known(authorizer.permissions().clone()),
-            None => Token::Unknown,
+            Some(authorizer) if authorizer.is_open() => ConnectionToken::Unneeded,
+            Some(authorizer) => ConnectionToken::Known(authorizer.permissions().clone()),
+            None => ConnectionToken::Unknown,
         };
         Permissions { token, accessor: authorizer.and_then(Authorizer::accessor) }
     }
 
     pub(super) fn without_tokens() -> Permissions {
-        Permissions { token: Token::Unneeded, accessor: None }
+        Permissions { token: ConnectionToken::Unneeded, accessor: None }
     }
 
     pub(super) fn is_unknown(&self) -> bool {
-        matches!(self.token, Token::Unknown)
+        matches!(self.token, ConnectionToken::Unknown)
     }
 
     /// Fails while the primary datacenter is away. A watch that a passing denial took would never be set again.
     pub(super) fn confirmed(&self) -> crate::error::Result<()> {
         match &self.token {
-            Token::Known(permissions) if permissions.is_unconfirmed() => {
+            ConnectionToken::Known(permissions) if permissions.is_unconfirmed() => {
                 Err(Error::Retry("the primary datacenter does not confirm the token".into()))
             }
             _ => Ok(()),
@@ -84,7 +84,7 @@ impl Permissions {
 
     /// A renewal needs a token that exists, and that may write all ephemeral nodes of the session (G1.10).
     pub(super) fn permits_renewal(&self, mut owned: impl Iterator<Item = String>) -> crate::error::Result<bool> {
-        let Token::Known(permissions) = &self.token else { return Ok(!self.is_unknown()) };
+        let ConnectionToken::Known(permissions) = &self.token else { return Ok(!self.is_unknown()) };
         let is_permitted = permissions.allows_all(AclResource::Znode, path::ROOT, AccessLevel::Write)
             || owned.all(|path| permissions.allows(AclResource::Znode, path, AccessLevel::Write));
         if is_permitted { Ok(true) } else { self.confirmed().map(|()| false) }
@@ -92,7 +92,7 @@ impl Permissions {
 
     /// Whoever can change tokens can also save a backup, so no access list applies to them.
     pub fn is_superuser(&self) -> bool {
-        matches!(&self.token, Token::Known(permissions) if permissions.allows(AclResource::Acl, "", AccessLevel::Write))
+        matches!(&self.token, ConnectionToken::Known(permissions) if permissions.allows(AclResource::Acl, "", AccessLevel::Write))
     }
 
     /// Whether a node's access list gives a permission.
@@ -103,18 +103,18 @@ impl Permissions {
     /// Checks the rules of the token.
     pub(super) fn demand(&self, path: &[u8], wanted: AccessLevel) -> Result<(), Code> {
         let is_allowed = match &self.token {
-            Token::Unneeded => true,
+            ConnectionToken::Unneeded => true,
             // Every client of Curator reads it, and it is empty.
             _ if wanted == AccessLevel::Read && path == path::CONFIG.as_bytes() => true,
-            Token::Known(permissions) => permissions.allows(AclResource::Znode, path, wanted),
-            Token::Unknown => false,
+            ConnectionToken::Known(permissions) => permissions.allows(AclResource::Znode, path, wanted),
+            ConnectionToken::Unknown => false,
         };
         if is_allowed { Ok(()) } else { Err(Code::NoAuth) }
     }
 
     /// The same for an operation. The state checks the access lists.
     pub(super) fn permit(&self, op: &Op) -> Result<(), Code> {
-        Need::of(op).map_or(Ok(()), |need| self.demand(need.path.as_bytes(), need.access))
+        RequiredAccess::of(op).map_or(Ok(()), |need| self.demand(need.path.as_bytes(), need.access))
     }
 
     /// Tells the operator whether the token or an access list has caused a [`Code::NoAuth`]. It names no identity,
@@ -124,19 +124,19 @@ impl Permissions {
         world: &World,
         (caller, credentials): (&Caller, &Credentials),
         namespace: &Namespace,
-        need: &Need<'_>,
+        need: &RequiredAccess<'_>,
     ) {
         const OPERATION: &str = "a request of ZooKeeper";
         let reporter = DenialReporter::new(caller);
         let bearer = match &self.token {
-            Token::Unknown => return reporter.unknown_token(world, OPERATION),
-            Token::Known(permissions) => {
+            ConnectionToken::Unknown => return reporter.unknown_token(world, OPERATION),
+            ConnectionToken::Known(permissions) => {
                 match permissions.demand(AclResource::Znode, need.path.as_bytes(), need.access) {
                     Ok(()) => permissions.bearer(),
                     Err(denied) => return reporter.missing_permission(world, OPERATION, &denied),
                 }
             }
-            Token::Unneeded => &TokenBearer::Anonymous,
+            ConnectionToken::Unneeded => &TokenBearer::Anonymous,
         };
         if let Some((path, permission)) = need.listed
             && namespace.get(path).is_some_and(|node| !self.is_listed(&node.acl, credentials, permission))

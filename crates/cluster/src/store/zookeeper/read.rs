@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Permissions, Watches};
+use super::{Permissions, ZnodeWatchKinds};
 use crate::acl::AccessLevel;
 use crate::limits;
 use crate::state::zookeeper::{
@@ -10,15 +10,15 @@ use crate::state::zookeeper::{
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Read {
-    pub query: Query,
+pub struct ZnodeRead {
+    pub query: ZnodeReadKind,
     pub path: String,
     /// Whether it sets a watch that fires once.
     pub watch: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Query {
+pub enum ZnodeReadKind {
     Exists,
     Data,
     Children,
@@ -28,7 +28,7 @@ pub enum Query {
     Ephemerals,
 }
 
-/// The response to a [`Query`]. Only [`ZnodeReadResult::Paths`] takes memory of its own.
+/// The response to a [`ZnodeReadKind`]. Only [`ZnodeReadResult::Paths`] takes memory of its own.
 pub enum ZnodeReadResult {
     Stat(Stat),
     Data(Arc<Znode>),
@@ -40,7 +40,7 @@ pub enum ZnodeReadResult {
 
 /// The watches that a client had on its last connection.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Resumed {
+pub struct ResumedWatches {
     /// It has all events up to this zxid.
     pub zxid: u64,
     pub data: Vec<String>,
@@ -52,19 +52,19 @@ pub struct Resumed {
 }
 
 /// One connection's view of one state.
-pub(super) struct Reader<'a> {
+pub(super) struct ZnodeReader<'a> {
     pub namespace: &'a Namespace,
     pub session: i64,
     pub permissions: Permissions,
     pub credentials: &'a Credentials,
 }
 
-impl Reader<'_> {
-    pub fn read(&self, Read { query, path, watch }: &Read) -> Result<ZnodeReadResult, Code> {
+impl ZnodeReader<'_> {
+    pub fn read(&self, ZnodeRead { query, path, watch }: &ZnodeRead) -> Result<ZnodeReadResult, Code> {
         let find = |permissions: &[Permission]| {
             if let Err(denied) = self.permissions.demand(path.as_bytes(), AccessLevel::Read) {
                 // Such a client would wait for an event that it may not get.
-                let awaits_creation = *watch && *query == Query::Exists;
+                let awaits_creation = *watch && *query == ZnodeReadKind::Exists;
                 return Err(if !awaits_creation && self.sees_absence(path) { Code::NoNode } else { denied });
             }
             let node = self.namespace.get(path).ok_or(Code::NoNode)?;
@@ -76,17 +76,19 @@ impl Reader<'_> {
         };
         let readable = || find(&[Permission::Read]);
         Ok(match query {
-            Query::Exists => ZnodeReadResult::Stat(readable()?.stat()),
-            Query::Data => ZnodeReadResult::Data(readable()?.clone()),
-            Query::Children => ZnodeReadResult::Children(self.namespace.children(path), readable()?.stat()),
-            Query::Descendants => readable().map(|_| ZnodeReadResult::Count(self.namespace.descendants(path)))?,
-            Query::Acl => match find(&[Permission::Read, Permission::Admin])? {
+            ZnodeReadKind::Exists => ZnodeReadResult::Stat(readable()?.stat()),
+            ZnodeReadKind::Data => ZnodeReadResult::Data(readable()?.clone()),
+            ZnodeReadKind::Children => ZnodeReadResult::Children(self.namespace.children(path), readable()?.stat()),
+            ZnodeReadKind::Descendants => {
+                readable().map(|_| ZnodeReadResult::Count(self.namespace.descendants(path)))?
+            }
+            ZnodeReadKind::Acl => match find(&[Permission::Read, Permission::Admin])? {
                 node if self.is_listed(&node.acl, Permission::Admin) => {
                     ZnodeReadResult::Acl(node.acl.clone(), node.stat())
                 }
                 node => ZnodeReadResult::Acl(node.acl.redacted(), node.stat()),
             },
-            Query::Ephemerals => ZnodeReadResult::Paths(
+            ZnodeReadKind::Ephemerals => ZnodeReadResult::Paths(
                 self.namespace.ephemerals(self.session).filter(|own| own.starts_with(path.trim())).collect(),
             ),
         })
@@ -117,28 +119,30 @@ impl Reader<'_> {
     }
 }
 
-impl Read {
+impl ZnodeRead {
     /// The watch that it sets with this result.
-    pub(super) fn watches(&self, result: &Result<ZnodeReadResult, Code>) -> Option<Watches> {
+    pub(super) fn watches(&self, result: &Result<ZnodeReadResult, Code>) -> Option<ZnodeWatchKinds> {
         match (self.query, result) {
             _ if !self.watch => None,
-            (Query::Exists, Ok(_) | Err(Code::NoNode)) | (Query::Data, Ok(_)) => Some(Watches::DATA),
-            (Query::Children, Ok(_)) => Some(Watches::CHILDREN),
+            (ZnodeReadKind::Exists, Ok(_) | Err(Code::NoNode)) | (ZnodeReadKind::Data, Ok(_)) => {
+                Some(ZnodeWatchKinds::DATA)
+            }
+            (ZnodeReadKind::Children, Ok(_)) => Some(ZnodeWatchKinds::CHILDREN),
             _ => None,
         }
     }
 }
 
-impl Resumed {
+impl ResumedWatches {
     /// Takes out the watches whose events a client would not get. No event uses up a persistent one, so for that only
     /// the token counts.
-    pub(super) fn take_unreadable(&mut self, reader: &Reader<'_>) -> Resumed {
+    pub(super) fn take_unreadable(&mut self, reader: &ZnodeReader<'_>) -> ResumedWatches {
         let is_denied = |path: &mut String| reader.permissions.demand(path.as_bytes(), AccessLevel::Read).is_err();
         let is_unreadable = |path: &mut String| {
             is_denied(path)
                 || reader.namespace.get(path).is_some_and(|node| !reader.is_listed(&node.acl, Permission::Read))
         };
-        Resumed {
+        ResumedWatches {
             zxid: self.zxid,
             data: self.data.extract_if(.., is_unreadable).collect(),
             missing: self.missing.extract_if(.., is_unreadable).collect(),
@@ -162,7 +166,7 @@ impl Resumed {
     pub(super) fn missed<'a>(
         &'a self,
         namespace: &'a Namespace,
-    ) -> impl Iterator<Item = (&'a str, Watches, Option<Event>)> {
+    ) -> impl Iterator<Item = (&'a str, ZnodeWatchKinds, Option<Event>)> {
         let each = move |paths: &'a [String], watches, missed: fn(Option<&Znode>, u64) -> Option<EventKind>| {
             paths.iter().map(move |path| {
                 let node = namespace.get(path).map(Arc::as_ref);
@@ -171,15 +175,15 @@ impl Resumed {
                 (path.as_str(), watches, missed(node, self.zxid).map(event))
             })
         };
-        let data = each(&self.data, Watches::DATA, |node, seen| {
+        let data = each(&self.data, ZnodeWatchKinds::DATA, |node, seen| {
             node.map_or(Some(EventKind::Deleted), |node| (node.mzxid > seen).then_some(EventKind::Changed))
         });
-        let children = each(&self.children, Watches::CHILDREN, |node, seen| {
+        let children = each(&self.children, ZnodeWatchKinds::CHILDREN, |node, seen| {
             node.map_or(Some(EventKind::Deleted), |node| (node.pzxid > seen).then_some(EventKind::Children))
         });
-        data.chain(each(&self.missing, Watches::DATA, |node, _| node.map(|_| EventKind::Created)))
+        data.chain(each(&self.missing, ZnodeWatchKinds::DATA, |node, _| node.map(|_| EventKind::Created)))
             .chain(children)
-            .chain(each(&self.persistent, Watches::PERSISTENT, |_, _| None))
-            .chain(each(&self.recursive, Watches::RECURSIVE, |_, _| None))
+            .chain(each(&self.persistent, ZnodeWatchKinds::PERSISTENT, |_, _| None))
+            .chain(each(&self.recursive, ZnodeWatchKinds::RECURSIVE, |_, _| None))
     }
 }

@@ -1,16 +1,18 @@
 //! A session through one connection: its writes, its reads and its events.
 //!
 //! Each call needs the session for itself, so a connection has one entry under way, and its requests take effect in
-//! order (Z1). Every result has a zxid. The caller sends the [events](Session::events) up to it first (Z2).
+//! order (Z1). Every result has a zxid. The caller sends the [events](ZooKeeperSession::events) up to it first (Z2).
 //!
 //! After an error the connection must be closed, because the protocol has no other way to say that an outcome is unknown.
 
 use std::sync::Arc;
 
-use super::permissions::Need;
-use super::read::Reader;
-use super::watches::{Locked, Watcher};
-use super::{Client, Permissions, Read, Resumed, Watches, ZnodeReadResult, ZooKeeperStore};
+use super::permissions::RequiredAccess;
+use super::read::ZnodeReader;
+use super::watches::{LockedWatches, ZnodeWatcher};
+use super::{
+    Permissions, ResumedWatches, ZnodeRead, ZnodeReadResult, ZnodeWatchKinds, ZooKeeperCaller, ZooKeeperStore,
+};
 use crate::acl::AccessLevel;
 use crate::budget::{Permit, Resource};
 use crate::error::{Error, Result};
@@ -21,16 +23,16 @@ use crate::store::{Caller, ReadOptions};
 use crate::world::ProblemKind;
 use crate::{busy, limits};
 
-pub struct Session {
+pub struct ZooKeeperSession {
     store: Arc<ZooKeeperStore>,
     row: zookeeper::Session,
-    pub client: Client,
-    watcher: Watcher,
+    pub client: ZooKeeperCaller,
+    watcher: ZnodeWatcher,
     /// Watches of an earlier connection that wait for the client's credentials, with their memory.
-    deferred: Vec<(Resumed, Permit)>,
+    deferred: Vec<(ResumedWatches, Permit)>,
 }
 
-impl Session {
+impl ZooKeeperSession {
     /// The paths of its ephemeral nodes in the newest state of this server, and the zxid of that state.
     pub fn ephemerals(&self) -> Result<(u64, impl Cursor<String> + use<>)> {
         let view = self.store.store().inner.raft.view();
@@ -45,14 +47,14 @@ impl Session {
     }
 }
 
-impl Session {
+impl ZooKeeperSession {
     pub(super) fn new(
         store: Arc<ZooKeeperStore>,
         row: zookeeper::Session,
-        client: Client,
-        watcher: Watcher,
-    ) -> Session {
-        Session { store, row, client, watcher, deferred: Vec::new() }
+        client: ZooKeeperCaller,
+        watcher: ZnodeWatcher,
+    ) -> ZooKeeperSession {
+        ZooKeeperSession { store, row, client, watcher, deferred: Vec::new() }
     }
 
     /// Whether the caller's token exists, or none is needed. One with a permission pays for the handshake.
@@ -79,7 +81,7 @@ impl Session {
         self.report_denial(requests.iter().zip(&written).find_map(|(request, written)| {
             match (request, &written.result) {
                 (Request::Ops(ops), Err(Failure { operation, code: Code::NoAuth })) => {
-                    Need::of(ops.get(*operation as usize)?)
+                    RequiredAccess::of(ops.get(*operation as usize)?)
                 }
                 _ => None,
             }
@@ -88,7 +90,7 @@ impl Session {
     }
 
     async fn execute(&mut self, requests: &[Request]) -> Result<Vec<Written>> {
-        let (store, Client { caller, credentials, .. }) = (self.store.store(), &self.client);
+        let (store, ZooKeeperCaller { caller, credentials, .. }) = (self.store.store(), &self.client);
         let access = self.store.authorized.access();
         self.wait_for_token(caller).await?;
         let mut is_newest = false;
@@ -129,21 +131,21 @@ impl Session {
     }
 
     /// Serves reads from the newest state of this server, and returns its zxid.
-    pub fn read(&mut self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
+    pub fn read(&mut self, reads: &[ZnodeRead]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
         let (zxid, results) = self.serve_reads(reads)?;
         let denied = reads.iter().zip(&results).find(|(_, result)| matches!(result, Err(Code::NoAuth)));
-        self.report_denial(denied.map(|(read, _)| Need::to_read(&read.path)));
+        self.report_denial(denied.map(|(read, _)| RequiredAccess::to_read(&read.path)));
         Ok((zxid, results))
     }
 
-    fn serve_reads(&self, reads: &[Read]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
+    fn serve_reads(&self, reads: &[ZnodeRead]) -> Result<(u64, Vec<Result<ZnodeReadResult, Code>>)> {
         if !reads.iter().any(|read| read.watch) {
             let view = self.store.store().inner.raft.view();
             let reader = self.reader(&view.state)?;
             return Ok((reader.namespace.zxid(), reads.iter().map(|read| reader.read(read)).collect()));
         }
         self.watching(|reader, table| {
-            let response = |read: &Read| {
+            let response = |read: &ZnodeRead| {
                 let result = reader.read(read);
                 read.watches(&result).map_or(Ok(()), |watches| table.add(&read.path, watches)).and(result)
             };
@@ -152,18 +154,18 @@ impl Session {
     }
 
     /// Sets a watch that stays.
-    pub fn add_watch(&mut self, path: &str, watches: Watches) -> Result<(u64, Result<(), Code>)> {
+    pub fn add_watch(&mut self, path: &str, watches: ZnodeWatchKinds) -> Result<(u64, Result<(), Code>)> {
         let (zxid, status) = self.watching(|reader, table| {
             reader.permissions.demand(path.as_bytes(), AccessLevel::Read).and_then(|()| table.add(path, watches))
         })?;
-        self.report_denial((status == Err(Code::NoAuth)).then(|| Need::to_read(path)));
+        self.report_denial((status == Err(Code::NoAuth)).then(|| RequiredAccess::to_read(path)));
         Ok((zxid, status))
     }
 
     /// Takes what the first refused request of a call needed, if there is one. Its reply has only a code.
-    fn report_denial(&self, need: Option<Need<'_>>) {
+    fn report_denial(&self, need: Option<RequiredAccess<'_>>) {
         let Some(need) = need else { return };
-        let (store, Client { caller, credentials, .. }) = (self.store.store(), &self.client);
+        let (store, ZooKeeperCaller { caller, credentials, .. }) = (self.store.store(), &self.client);
         let view = store.inner.raft.view();
         if let Ok(permissions) = self.store.permissions(caller, &view.state) {
             permissions.report_denial(store.world(), (caller, credentials), view.state.zookeeper(), &need);
@@ -171,7 +173,12 @@ impl Session {
     }
 
     /// Checks that the connection has one of these watches, and removes them if it is told to.
-    pub fn find_watch(&mut self, path: &str, watches: Watches, remove: bool) -> Result<(u64, Result<(), Code>)> {
+    pub fn find_watch(
+        &mut self,
+        path: &str,
+        watches: ZnodeWatchKinds,
+        remove: bool,
+    ) -> Result<(u64, Result<(), Code>)> {
         self.watching(|reader, table| {
             // Whether a watch has fired tells of a change, so a client without the permission finds none.
             let is_found = table.find(path, watches, remove);
@@ -187,8 +194,8 @@ impl Session {
     /// Sets the watches of an earlier connection again. Those that have missed an event fire at once.
     ///
     /// Some clients repeat their credentials only after their watches. So those that the client may not read yet are
-    /// deferred until [`Session::retry_watches`] or [`Session::settle_watches`].
-    pub fn resume_watches(&mut self, resumed: &Resumed) -> Result<u64> {
+    /// deferred until [`ZooKeeperSession::retry_watches`] or [`ZooKeeperSession::settle_watches`].
+    pub fn resume_watches(&mut self, resumed: &ResumedWatches) -> Result<u64> {
         let view = self.store.store().inner.raft.view();
         let mut readable = resumed.clone();
         let deferred = readable.take_unreadable(&self.reader(&view.state)?);
@@ -210,7 +217,7 @@ impl Session {
         deferred.try_for_each(|resumed| self.set_watches(&resumed).map(drop))
     }
 
-    fn set_watches(&self, resumed: &Resumed) -> Result<u64> {
+    fn set_watches(&self, resumed: &ResumedWatches) -> Result<u64> {
         let (zxid, result) = self.watching(|reader, table| {
             reader.permissions.confirmed()?;
             let has_token = !self.client.caller.token().is_empty() && !reader.permissions.is_unknown();
@@ -250,21 +257,21 @@ impl Session {
     }
 
     /// Changes watches in the same state that it reads.
-    fn watching<T>(&self, change: impl FnOnce(&Reader<'_>, &mut Locked<'_>) -> T) -> Result<(u64, T)> {
+    fn watching<T>(&self, change: impl FnOnce(&ZnodeReader<'_>, &mut LockedWatches<'_>) -> T) -> Result<(u64, T)> {
         let (view, mut table) = self.watcher.lock(&self.client.account)?;
         let reader = self.reader(&view.state)?;
         Ok((reader.namespace.zxid(), change(&reader, &mut table)))
     }
 
-    fn reader<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
+    fn reader<'a>(&'a self, state: &'a State) -> Result<ZnodeReader<'a>> {
         state.zookeeper().session(self.row.timer()).ok_or_else(ended)?;
         self.reader_after_end(state)
     }
 
-    fn reader_after_end<'a>(&'a self, state: &'a State) -> Result<Reader<'a>> {
-        let Client { caller, credentials, .. } = &self.client;
+    fn reader_after_end<'a>(&'a self, state: &'a State) -> Result<ZnodeReader<'a>> {
+        let ZooKeeperCaller { caller, credentials, .. } = &self.client;
         let permissions = self.store.permissions(caller, state)?;
-        Ok(Reader { namespace: state.zookeeper(), session: self.row.id, permissions, credentials })
+        Ok(ZnodeReader { namespace: state.zookeeper(), session: self.row.id, permissions, credentials })
     }
 
     async fn wait_for_token(&self, caller: &Caller) -> Result<()> {

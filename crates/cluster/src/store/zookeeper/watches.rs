@@ -22,7 +22,7 @@ use crate::raft::View;
 use crate::state::cursor::znode_events_after;
 use crate::state::zookeeper::{Code, Event, EventKind};
 use crate::state::{Key, Subject};
-use crate::store::{Scope, Store};
+use crate::store::{Store, WatchScope};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::retry::Retry;
 use crate::world::{FaultPoint, ProblemKind};
@@ -30,16 +30,16 @@ use crate::{busy, limits};
 
 /// Kinds of watches. A connection can have several on one path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Watches(u8);
+pub struct ZnodeWatchKinds(u8);
 
-impl Watches {
-    /// It fires once, like [`Watches::CHILDREN`].
-    pub const DATA: Watches = Watches(1);
-    pub const CHILDREN: Watches = Watches(2);
-    pub const PERSISTENT: Watches = Watches(4);
+impl ZnodeWatchKinds {
+    /// It fires once, like [`ZnodeWatchKinds::CHILDREN`].
+    pub const DATA: ZnodeWatchKinds = ZnodeWatchKinds(1);
+    pub const CHILDREN: ZnodeWatchKinds = ZnodeWatchKinds(2);
+    pub const PERSISTENT: ZnodeWatchKinds = ZnodeWatchKinds(4);
     /// For a node and all below it.
-    pub const RECURSIVE: Watches = Watches(8);
-    pub const ANY: Watches = Watches(15);
+    pub const RECURSIVE: ZnodeWatchKinds = ZnodeWatchKinds(8);
+    pub const ANY: ZnodeWatchKinds = ZnodeWatchKinds(15);
     const ONCE: u8 = Self::DATA.0 | Self::CHILDREN.0;
 
     /// Those that an event fires on its own path.
@@ -52,23 +52,23 @@ impl Watches {
     }
 }
 
-pub(super) struct WatchTable {
+pub(super) struct ZnodeWatchTable {
     store: Store,
-    inner: Mutex<Inner>,
+    inner: Mutex<ZnodeWatchTableInner>,
     /// Notified when a connection sets its first watch, and when such a connection ends.
     usage: Notify,
 }
 
 #[derive(Default)]
-struct Inner {
+struct ZnodeWatchTableInner {
     /// All events up to this zxid are with their connections.
     position: u64,
     /// The state that the table is on its way to, and how many of its events after `position` have been fired.
     backlog: Option<(Arc<View>, usize)>,
     last_id: u64,
-    paths: BTreeMap<Key, Watchers>,
+    paths: BTreeMap<Key, PathWatchers>,
     /// Those that have set a watch. One that is missing later has lost events.
-    connections: BTreeMap<u64, Connection>,
+    connections: BTreeMap<u64, WatchingConnection>,
     /// The number of pairs of a path and a connection that watches it, and of the recursive watches.
     len: usize,
     recursive: usize,
@@ -77,9 +77,9 @@ struct Inner {
 /// The watches of one path, ordered by their kind, so that an event visits only those that it fires. The highest byte of
 /// an entry is one kind, and the rest the id of a connection.
 #[derive(Default)]
-struct Watchers(BTreeSet<u64>);
+struct PathWatchers(BTreeSet<u64>);
 
-impl Watchers {
+impl PathWatchers {
     const LAST_ID: u64 = u64::MAX >> 8;
 
     fn entries(kinds: u8, id: u64) -> impl Iterator<Item = u64> {
@@ -93,32 +93,32 @@ impl Watchers {
     }
 
     fn kinds(&self, id: u64) -> u8 {
-        let own = Self::entries(Watches::ANY.0, id).filter(|entry| self.0.contains(entry));
+        let own = Self::entries(ZnodeWatchKinds::ANY.0, id).filter(|entry| self.0.contains(entry));
         own.fold(0, |kinds, entry| kinds | (entry >> 56) as u8)
     }
 
     fn oldest(&self) -> Option<u64> {
-        let firsts = Self::entries(Watches::ANY.0, 0).filter_map(|first| self.0.range(first..).next());
+        let firsts = Self::entries(ZnodeWatchKinds::ANY.0, 0).filter_map(|first| self.0.range(first..).next());
         firsts.map(|entry| entry & Self::LAST_ID).min()
     }
 }
 
-struct Connection {
+struct WatchingConnection {
     session: i64,
     paths: BTreeSet<Key>,
     events: VecDeque<Event>,
-    memory: Memory,
+    memory: WatchMemoryCharge,
     ready: Arc<Notify>,
 }
 
 /// Charges an account in steps, so that most changes take no lock of the budget.
-struct Memory {
+struct WatchMemoryCharge {
     account: Account,
     used: usize,
     permits: Vec<Permit>,
 }
 
-impl Memory {
+impl WatchMemoryCharge {
     fn take(&mut self, bytes: usize) -> Result<(), Code> {
         while self.used + bytes > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
             let permit = self.account.acquire_now(Resource::Watches, limits::ZOOKEEPER_WATCH_STEP);
@@ -142,12 +142,12 @@ impl Memory {
     }
 }
 
-impl WatchTable {
-    pub fn new(store: Store) -> Arc<WatchTable> {
-        Arc::new(WatchTable { store, inner: Mutex::default(), usage: Notify::new() })
+impl ZnodeWatchTable {
+    pub fn new(store: Store) -> Arc<ZnodeWatchTable> {
+        Arc::new(ZnodeWatchTable { store, inner: Mutex::default(), usage: Notify::new() })
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
+    fn lock(&self) -> MutexGuard<'_, ZnodeWatchTableInner> {
         self.inner.locked()
     }
 
@@ -168,7 +168,7 @@ impl WatchTable {
     /// The sessions that watch a path.
     pub fn sessions_of(&self, path: &Key) -> Vec<i64> {
         let inner = self.lock();
-        let ids = inner.paths.get(path).into_iter().flat_map(|watchers| watchers.with(Watches::ANY.0));
+        let ids = inner.paths.get(path).into_iter().flat_map(|watchers| watchers.with(ZnodeWatchKinds::ANY.0));
         ids.filter_map(|id| Some(inner.connections.get(&id)?.session)).collect()
     }
 
@@ -185,10 +185,16 @@ impl WatchTable {
         self.lock().connections.get(&connection)?.paths.range::<Key, _>(range).next().cloned()
     }
 
-    pub fn watcher(self: &Arc<Self>, session: i64) -> Watcher {
+    pub fn watcher(self: &Arc<Self>, session: i64) -> ZnodeWatcher {
         let mut inner = self.lock();
         inner.last_id += 1;
-        Watcher { table: self.clone(), id: inner.last_id, session, ready: Arc::default(), has_joined: false.into() }
+        ZnodeWatcher {
+            table: self.clone(),
+            id: inner.last_id,
+            session,
+            ready: Arc::default(),
+            has_joined: false.into(),
+        }
     }
 
     /// Fires watches as the state changes. While there are none, writes wake nothing. Never returns.
@@ -198,7 +204,7 @@ impl WatchTable {
             let mut retry =
                 Retry::urgent(self.store.world(), "watches of ZooKeeper's clients", limits::FULL_DISK_RETRY);
             let wait = loop {
-                let pause = match self.store.inner.watch.wait(Scope::Key(Subject::Znode, "".into())) {
+                let pause = match self.store.inner.watch.wait(WatchScope::Key(Subject::Znode, "".into())) {
                     Ok(wait) => break wait,
                     Err(error) => retry.fail(error),
                 };
@@ -236,7 +242,7 @@ impl WatchTable {
 
     /// Takes one step towards the newest state, and returns that once it is reached. Under the lock, no later call gets an
     /// older one.
-    fn advance(&self, inner: &mut Inner) -> Option<Arc<View>> {
+    fn advance(&self, inner: &mut ZnodeWatchTableInner) -> Option<Arc<View>> {
         expensive_check(|| inner.assert_counted());
         let mut work = self.store.world().entropy.portion(limits::ZOOKEEPER_FIRED_AT_ONCE);
         if let Some((older, fired)) = inner.backlog.take()
@@ -249,7 +255,7 @@ impl WatchTable {
     }
 }
 
-impl Inner {
+impl ZnodeWatchTableInner {
     /// Fires the events of a state, and takes them and their watches off `work`. Returns whether it has reached the state.
     fn fire_events(&mut self, view: &Arc<View>, mut fired: usize, work: &mut usize) -> bool {
         let namespace = view.state.zookeeper();
@@ -275,13 +281,13 @@ impl Inner {
     /// Paths and connections name each other, and the counters and charges equal a recount.
     fn assert_counted(&self) {
         let (mut len, mut recursive, mut watches) = (0, 0, 0);
-        for (id, Connection { paths, events, memory, .. }) in &self.connections {
+        for (id, WatchingConnection { paths, events, memory, .. }) in &self.connections {
             let mut bytes: usize = events.iter().map(Event::bytes).sum();
             for path in paths {
                 let kinds = self.kinds(*id, path);
                 assert_ne!(kinds, 0, "a connection lists a path that it does not watch");
                 len += 1;
-                recursive += usize::from(kinds & Watches::RECURSIVE.0 != 0);
+                recursive += usize::from(kinds & ZnodeWatchKinds::RECURSIVE.0 != 0);
                 watches += kinds.count_ones() as usize;
                 let pays = self.paths[path].oldest() == Some(*id);
                 bytes += limits::ZOOKEEPER_SHARED_WATCH + if pays { path_bytes(path) } else { 0 };
@@ -296,22 +302,26 @@ impl Inner {
 
     /// Returns the number of connections that get the event.
     fn fire(&mut self, event: &Event) -> usize {
-        let (path, fired) = (event.path.as_bytes(), Watches::fired_by(event.kind));
+        let (path, fired) = (event.path.as_bytes(), ZnodeWatchKinds::fired_by(event.kind));
         let watching = |path: &[u8], wanted: u8| self.paths.get(path).into_iter().flat_map(move |own| own.with(wanted));
         let mut ids = Vec::from_iter(watching(path, fired));
         if self.recursive > 0 && event.kind != EventKind::Children {
             let ancestors = (0..path.len()).filter(|end| path[*end] == b'/').map(|end| &path[..end.max(1)]);
-            ids.extend(ancestors.flat_map(|ancestor| watching(ancestor, Watches::RECURSIVE.0)));
+            ids.extend(ancestors.flat_map(|ancestor| watching(ancestor, ZnodeWatchKinds::RECURSIVE.0)));
         }
         // One event serves all watches of a connection.
         ids.sort_unstable();
         ids.dedup();
         for &id in &ids {
-            self.remove(id, &event.path, fired & Watches::ONCE);
+            self.remove(id, &event.path, fired & ZnodeWatchKinds::ONCE);
             if self.push(id, event.clone()).is_err() {
                 self.evict(id);
             }
-            debug_assert_eq!(self.kinds(id, &event.path) & fired & Watches::ONCE, 0, "Z2: a watch can fire twice");
+            debug_assert_eq!(
+                self.kinds(id, &event.path) & fired & ZnodeWatchKinds::ONCE,
+                0,
+                "Z2: a watch can fire twice"
+            );
         }
         ids.len()
     }
@@ -342,16 +352,16 @@ impl Inner {
             }
             self.len += 1;
         }
-        self.recursive += usize::from(added & !old & Watches::RECURSIVE.0 != 0);
-        self.paths.entry(path).or_default().0.extend(Watchers::entries(added, id));
+        self.recursive += usize::from(added & !old & ZnodeWatchKinds::RECURSIVE.0 != 0);
+        self.paths.entry(path).or_default().0.extend(PathWatchers::entries(added, id));
         Ok(())
     }
 
     fn remove(&mut self, id: u64, path: &Key, removed: u8) {
         let old = self.kinds(id, path);
         let Some(watchers) = self.paths.get_mut(path).filter(|_| old & removed != 0) else { return };
-        self.recursive -= usize::from(removed & old & Watches::RECURSIVE.0 != 0);
-        Watchers::entries(old & removed, id).for_each(|entry| _ = watchers.0.remove(&entry));
+        self.recursive -= usize::from(removed & old & ZnodeWatchKinds::RECURSIVE.0 != 0);
+        PathWatchers::entries(old & removed, id).for_each(|entry| _ = watchers.0.remove(&entry));
         if old & !removed != 0 {
             return;
         }
@@ -373,7 +383,7 @@ impl Inner {
     /// Removes a connection with its watches and events.
     fn evict(&mut self, id: u64) {
         let Some(connection) = self.connections.remove(&id) else { return };
-        connection.paths.iter().for_each(|path| self.remove(id, path, Watches::ANY.0));
+        connection.paths.iter().for_each(|path| self.remove(id, path, ZnodeWatchKinds::ANY.0));
         connection.ready.notify_one();
     }
 }
@@ -383,8 +393,8 @@ fn path_bytes(path: &Key) -> usize {
 }
 
 /// The place of one connection in a table. Dropping it removes its watches.
-pub(super) struct Watcher {
-    table: Arc<WatchTable>,
+pub(super) struct ZnodeWatcher {
+    table: Arc<ZnodeWatchTable>,
     id: u64,
     session: i64,
     ready: Arc<Notify>,
@@ -392,19 +402,19 @@ pub(super) struct Watcher {
 }
 
 /// The watches of one connection, while its table stands still.
-pub(super) struct Locked<'a> {
-    inner: MutexGuard<'a, Inner>,
+pub(super) struct LockedWatches<'a> {
+    inner: MutexGuard<'a, ZnodeWatchTableInner>,
     id: u64,
 }
 
-impl Watcher {
-    /// See [`WatchTable::catch_up`].
+impl ZnodeWatcher {
+    /// See [`ZnodeWatchTable::catch_up`].
     pub async fn catch_up(&self) {
         self.table.catch_up().await;
     }
 
-    /// Locks the table at the newest state. That takes only a moment after [`Watcher::catch_up`].
-    pub fn lock(&self, account: &Account) -> Result<(Arc<View>, Locked<'_>)> {
+    /// Locks the table at the newest state. That takes only a moment after [`ZnodeWatcher::catch_up`].
+    pub fn lock(&self, account: &Account) -> Result<(Arc<View>, LockedWatches<'_>)> {
         let mut inner = self.table.lock();
         let view = loop {
             if let Some(view) = self.table.advance(&mut inner) {
@@ -416,15 +426,15 @@ impl Watcher {
             "Z2: a watch is set before the table has reached the read"
         );
         if !self.has_joined.swap(true, Relaxed) {
-            let memory = Memory { account: account.clone(), used: 0, permits: Vec::new() };
+            let memory = WatchMemoryCharge { account: account.clone(), used: 0, permits: Vec::new() };
             let (paths, events) = Default::default();
             let (session, ready) = (self.session, self.ready.clone());
-            inner.connections.insert(self.id, Connection { session, paths, events, memory, ready });
+            inner.connections.insert(self.id, WatchingConnection { session, paths, events, memory, ready });
             self.table.usage.notify_one();
         }
         // A client that reconnects can set its watches before it presents its token.
         inner.connections.get_mut(&self.id).ok_or_else(lost)?.memory.account = account.clone();
-        Ok((view, Locked { inner, id: self.id }))
+        Ok((view, LockedWatches { inner, id: self.id }))
     }
 
     /// Takes some of the events up to a zxid of this server. `None` if there are no more. After an empty list, the caller
@@ -441,7 +451,7 @@ impl Watcher {
                 return Ok(Some(Vec::new()));
             }
         }
-        let Connection { events, memory, .. } = inner.connections.get_mut(&self.id).ok_or_else(lost)?;
+        let WatchingConnection { events, memory, .. } = inner.connections.get_mut(&self.id).ok_or_else(lost)?;
         let due = events.iter().take(limits::ZOOKEEPER_EVENTS_AT_ONCE).take_while(|event| event.zxid <= zxid).count();
         let taken = events.drain(..due).inspect(|event| memory.release(event.bytes())).collect();
         if events.is_empty() {
@@ -455,7 +465,7 @@ impl Watcher {
     }
 }
 
-impl Drop for Watcher {
+impl Drop for ZnodeWatcher {
     fn drop(&mut self) {
         if self.has_joined.load(Relaxed) {
             self.table.lock().evict(self.id);
@@ -464,12 +474,12 @@ impl Drop for Watcher {
     }
 }
 
-impl Locked<'_> {
-    pub fn add(&mut self, path: &str, watches: Watches) -> Result<(), Code> {
+impl LockedWatches<'_> {
+    pub fn add(&mut self, path: &str, watches: ZnodeWatchKinds) -> Result<(), Code> {
         self.inner.add(self.id, path.into(), watches.0)
     }
 
-    pub fn find(&mut self, path: &str, watches: Watches, remove: bool) -> bool {
+    pub fn find(&mut self, path: &str, watches: ZnodeWatchKinds, remove: bool) -> bool {
         let path = Key::from(path);
         let is_found = self.inner.kinds(self.id, &path) & watches.0 != 0;
         self.inner.remove(self.id, &path, if remove { watches.0 } else { 0 });
@@ -493,29 +503,33 @@ mod tests {
     use crate::budget::{Budgets, Client, Host};
     use crate::world::real::block_on;
 
-    fn connect(table: &mut Inner, budgets: &Arc<Budgets>, id: u64) {
+    fn connect(table: &mut ZnodeWatchTableInner, budgets: &Arc<Budgets>, id: u64) {
         let account = budgets.connection().account(Client::Host(Host::new(None, "")));
-        let memory = Memory { account, used: 0, permits: Vec::new() };
+        let memory = WatchMemoryCharge { account, used: 0, permits: Vec::new() };
         let (session, paths, events, ready) = Default::default();
-        table.connections.insert(id, Connection { session, paths, events, memory, ready });
+        table.connections.insert(id, WatchingConnection { session, paths, events, memory, ready });
     }
 
     #[test]
     fn an_event_visits_only_the_watches_that_it_fires() {
         let run = block_on(async |world| {
-            let (budgets, mut table) = (Budgets::new(&world), Inner::default());
+            let (budgets, mut table) = (Budgets::new(&world), ZnodeWatchTableInner::default());
             for id in 1..=500 {
                 connect(&mut table, &budgets, id);
-                let others = [("/", Watches::PERSISTENT), ("/a/b", Watches::CHILDREN), ("/a/c", Watches::RECURSIVE)];
+                let others = [
+                    ("/", ZnodeWatchKinds::PERSISTENT),
+                    ("/a/b", ZnodeWatchKinds::CHILDREN),
+                    ("/a/c", ZnodeWatchKinds::RECURSIVE),
+                ];
                 others.into_iter().for_each(|(path, kind)| table.add(id, path.into(), kind.0).unwrap());
             }
-            table.add(7, "/".into(), Watches::RECURSIVE.0).unwrap();
-            table.add(7, "/a/b".into(), Watches::DATA.0).unwrap();
+            table.add(7, "/".into(), ZnodeWatchKinds::RECURSIVE.0).unwrap();
+            table.add(7, "/a/b".into(), ZnodeWatchKinds::DATA.0).unwrap();
             let before = quorate_base::visits::total();
             table.fire(&Event { zxid: 1, kind: EventKind::Changed, path: "/a/b".into(), acl: Default::default() });
             assert!(quorate_base::visits::total() - before <= 2);
             assert!(table.connections.iter().all(|(id, own)| own.events.len() == usize::from(*id == 7)));
-            assert_eq!(table.kinds(7, &"/a/b".into()), Watches::CHILDREN.0);
+            assert_eq!(table.kinds(7, &"/a/b".into()), ZnodeWatchKinds::CHILDREN.0);
         });
         run.unwrap();
     }
@@ -525,20 +539,21 @@ mod tests {
         let run = block_on(async |world| {
             let budgets = Budgets::new(&world);
             let path = || Key::from(&[b'/'; 100][..]);
-            let mut table = Inner::default();
+            let mut table = ZnodeWatchTableInner::default();
             for id in [2, 3, 1] {
                 connect(&mut table, &budgets, id);
-                table.add(id, path(), Watches::DATA.0).unwrap();
+                table.add(id, path(), ZnodeWatchKinds::DATA.0).unwrap();
             }
             let stored = table.connections.values().flat_map(|it| &it.paths).chain(table.paths.keys());
             assert_eq!(BTreeSet::from_iter(stored.map(|path| path.as_bytes().as_ptr())).len(), 1);
-            let charged = |table: &Inner| Vec::from_iter(table.connections.values().map(|it| it.memory.used));
+            let charged =
+                |table: &ZnodeWatchTableInner| Vec::from_iter(table.connections.values().map(|it| it.memory.used));
             assert_eq!(charged(&table), [500, 128, 128]);
             table.evict(1);
             assert_eq!(charged(&table), [500, 128]);
-            table.remove(3, &path(), Watches::ANY.0);
+            table.remove(3, &path(), ZnodeWatchKinds::ANY.0);
             assert_eq!(charged(&table), [500, 0]);
-            table.remove(2, &path(), Watches::ANY.0);
+            table.remove(2, &path(), ZnodeWatchKinds::ANY.0);
             assert_eq!((charged(&table), table.paths.len()), (vec![0, 0], 0));
         });
         run.unwrap();

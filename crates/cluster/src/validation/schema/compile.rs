@@ -10,20 +10,20 @@ use percent_encoding::percent_decode_str;
 use quorate_api::pattern::{self, Pattern};
 use url::Url;
 
-use super::keyword::{Keyword, Target};
-use super::standard::{self, Standard};
-use super::{Schema, Subschema};
+use super::keyword::{SchemaKeyword, SubschemaIndex};
+use super::standard::{self, StandardMetaSchema};
+use super::{JsonSchema, Subschema};
 use crate::limits::{KIB, MAX_SCHEMA_PATTERN, MAX_SUBSCHEMAS, MIB, PATTERN_SYNTAX_BYTES, SCHEMA_CACHE_BYTES};
-use crate::validation::Invalid;
-use crate::validation::cost::Budget;
-use crate::validation::tree::{Kind, Node};
+use crate::validation::InvalidValue;
+use crate::validation::cost::ValidationBudget;
+use crate::validation::tree::{DocumentNode, DocumentNodeKind};
 
 /// The base of relative references.
 const ADDRESS: &str = "quorate:///schema.json";
 /// The entries of a subschema in the compiler's tables, and those of a resource.
 const SUBSCHEMA_BYTES: usize = KIB;
 
-type Result<T> = std::result::Result<T, Invalid>;
+type Result<T> = std::result::Result<T, InvalidValue>;
 
 /// `Some(true)` if a keyword has a list or a map of subschemas, and `Some(false)` if it has one. `items` can also have a list.
 pub fn holds_subschemas(keyword: &str) -> Option<bool> {
@@ -36,10 +36,10 @@ pub fn holds_subschemas(keyword: &str) -> Option<bool> {
     }
 }
 
-/// All that `budget` has counted, also before this call, becomes [`Schema::memory`].
+/// All that `budget` has counted, also before this call, becomes [`JsonSchema::memory`].
 /// Only a new schema can be refused by the standard or for slow patterns: a stored one would block its folder.
-pub fn compile(document: &Node, is_new: bool, budget: &mut Budget) -> Result<Schema> {
-    let mut compiler = Compiler {
+pub fn compile(document: &DocumentNode, is_new: bool, budget: &mut ValidationBudget) -> Result<JsonSchema> {
+    let mut compiler = SchemaCompiler {
         is_new,
         draft_address: standard::address(document),
         draft: standard::draft(document).0,
@@ -67,40 +67,40 @@ pub fn compile(document: &Node, is_new: bool, budget: &mut Budget) -> Result<Sch
         compiler.allocate(size_of_val(&*keywords))?;
         subschemas.push(Subschema { resource, keywords });
     }
-    Ok(Schema { subschemas, dynamic_anchors, memory: compiler.budget.allocated() })
+    Ok(JsonSchema { subschemas, dynamic_anchors, memory: compiler.budget.allocated() })
 }
 
-struct Compiler<'a> {
+struct SchemaCompiler<'a> {
     is_new: bool,
     draft_address: String,
     draft: u16,
-    budget: &'a mut Budget,
-    resources: Vec<Resource<'a>>,
+    budget: &'a mut ValidationBudget,
+    resources: Vec<SchemaResource<'a>>,
     addresses: BTreeMap<Url, usize>,
     /// The resource of each subschema. A subschema is identified by where it is in the parsed document.
-    surveyed: BTreeMap<*const Node, usize>,
-    targets: BTreeMap<*const Node, Target>,
-    /// The subschemas that are reachable, by their [`Target`].
-    queue: Vec<&'a Node>,
-    standards: BTreeMap<String, Standard>,
+    surveyed: BTreeMap<*const DocumentNode, usize>,
+    targets: BTreeMap<*const DocumentNode, SubschemaIndex>,
+    /// The subschemas that are reachable, by their [`SubschemaIndex`].
+    queue: Vec<&'a DocumentNode>,
+    standards: BTreeMap<String, StandardMetaSchema>,
 }
 
 /// A subschema with an address of its own.
-struct Resource<'a> {
+struct SchemaResource<'a> {
     url: Url,
-    root: &'a Node,
-    anchors: BTreeMap<Cow<'a, str>, &'a Node>,
+    root: &'a DocumentNode,
+    anchors: BTreeMap<Cow<'a, str>, &'a DocumentNode>,
     /// Those that are not in the queue yet.
-    dynamic_anchors: Vec<(&'a str, &'a Node)>,
+    dynamic_anchors: Vec<(&'a str, &'a DocumentNode)>,
 }
 
-fn is_true(value: Option<&Node>) -> bool {
-    value.is_some_and(|value| matches!(value.kind, Kind::Bool(true)))
+fn is_true(value: Option<&DocumentNode>) -> bool {
+    value.is_some_and(|value| matches!(value.kind, DocumentNodeKind::Bool(true)))
 }
 
-impl<'a> Compiler<'a> {
+impl<'a> SchemaCompiler<'a> {
     /// The value of a keyword, if the draft has that keyword.
-    fn get(&self, schema: &'a Node, keyword: &str) -> Option<&'a Node> {
+    fn get(&self, schema: &'a DocumentNode, keyword: &str) -> Option<&'a DocumentNode> {
         let since = match keyword {
             "const" | "contains" | "propertyNames" => 6,
             "if" | "then" | "else" => 7,
@@ -110,15 +110,16 @@ impl<'a> Compiler<'a> {
             _ => 4,
         };
         // Up to draft 7, the keywords beside a `$ref` do not count.
-        let is_hidden = self.draft <= 7 && keyword != "$ref" && schema.field("$ref").and_then(Node::as_str).is_some();
+        let is_hidden =
+            self.draft <= 7 && keyword != "$ref" && schema.field("$ref").and_then(DocumentNode::as_str).is_some();
         schema.field(keyword).filter(|_| self.draft >= since && !is_hidden)
     }
 
-    fn text(&self, schema: &'a Node, keyword: &str) -> Option<&'a str> {
+    fn text(&self, schema: &'a DocumentNode, keyword: &str) -> Option<&'a str> {
         self.get(schema, keyword)?.as_str()
     }
 
-    fn count(&self, schema: &'a Node, keyword: &str) -> Option<usize> {
+    fn count(&self, schema: &'a DocumentNode, keyword: &str) -> Option<usize> {
         self.get(schema, keyword)?.as_f64().map(|count| count as usize)
     }
 
@@ -127,34 +128,34 @@ impl<'a> Compiler<'a> {
         if self.budget.allocated() + bytes > SCHEMA_CACHE_BYTES {
             let cause =
                 format!("it compiles to more than {} MiB: split it into several rules", SCHEMA_CACHE_BYTES / MIB);
-            return Err(Invalid::new(1, cause));
+            return Err(InvalidValue::new(1, cause));
         }
         self.budget.allocate(bytes)
     }
 
-    fn add_resource(&mut self, url: Url, root: &'a Node) -> Result<usize> {
+    fn add_resource(&mut self, url: Url, root: &'a DocumentNode) -> Result<usize> {
         self.allocate(SUBSCHEMA_BYTES + 3 * url.as_str().len())?;
         let earlier = self.addresses.insert(url.clone(), self.resources.len());
         if earlier.is_some_and(|earlier| !std::ptr::eq(self.resources[earlier].root, root)) {
-            return Err(Invalid::new(1, format!("two subschemas have the id {url}: rename one")));
+            return Err(InvalidValue::new(1, format!("two subschemas have the id {url}: rename one")));
         }
-        self.resources.push(Resource { url, root, anchors: BTreeMap::new(), dynamic_anchors: Vec::new() });
+        self.resources.push(SchemaResource { url, root, anchors: BTreeMap::new(), dynamic_anchors: Vec::new() });
         Ok(self.resources.len() - 1)
     }
 
     fn join(&mut self, resource: usize, address: &str) -> Result<Url> {
         let base = &self.resources[resource].url;
         self.budget.spend(base.as_str().len() / 64)?;
-        base.join(address).map_err(|error| Invalid::new(1, format!("{address:?} is no valid address: {error}")))
+        base.join(address).map_err(|error| InvalidValue::new(1, format!("{address:?} is no valid address: {error}")))
     }
 
     /// Finds the ids and the anchors in a subschema that is inside of `resource`. Returns its own resource.
-    fn survey(&mut self, schema: &'a Node, mut resource: usize) -> Result<usize> {
+    fn survey(&mut self, schema: &'a DocumentNode, mut resource: usize) -> Result<usize> {
         if let Some(known) = self.surveyed.get(&std::ptr::from_ref(schema)) {
             return Ok(*known);
         }
         if self.surveyed.len() == MAX_SUBSCHEMAS {
-            return Err(Invalid::new(1, "it has too many subschemas: split it into several rules"));
+            return Err(InvalidValue::new(1, "it has too many subschemas: split it into several rules"));
         }
         self.allocate(SUBSCHEMA_BYTES)?;
         let id = self.text(schema, if self.draft == 4 { "id" } else { "$id" }).unwrap_or_default();
@@ -173,7 +174,7 @@ impl<'a> Compiler<'a> {
         let own = &mut self.resources[resource];
         for name in anchors.into_iter().flatten() {
             if own.anchors.insert(name.clone(), schema).is_some_and(|earlier| !std::ptr::eq(earlier, schema)) {
-                return Err(Invalid::new(1, format!("two subschemas have the anchor {name:?}: rename one")));
+                return Err(InvalidValue::new(1, format!("two subschemas have the anchor {name:?}: rename one")));
             }
         }
         let recursive = (is_recursive && std::ptr::eq(own.root, schema)).then_some("");
@@ -191,33 +192,34 @@ impl<'a> Compiler<'a> {
     }
 
     /// Puts a subschema into the queue, once.
-    fn target(&mut self, schema: &'a Node) -> Target {
+    fn target(&mut self, schema: &'a DocumentNode) -> SubschemaIndex {
         *self.targets.entry(schema).or_insert_with(|| {
             self.queue.push(schema);
             self.queue.len() - 1
         })
     }
 
-    fn subschema(&mut self, schema: &'a Node, keyword: &str) -> Option<Target> {
+    fn subschema(&mut self, schema: &'a DocumentNode, keyword: &str) -> Option<SubschemaIndex> {
         self.get(schema, keyword).map(|value| self.target(value))
     }
 
-    fn subschemas(&mut self, schema: &'a Node, keyword: &str) -> Vec<Target> {
-        self.get(schema, keyword).into_iter().flat_map(Node::items).map(|item| self.target(item)).collect()
+    fn subschemas(&mut self, schema: &'a DocumentNode, keyword: &str) -> Vec<SubschemaIndex> {
+        self.get(schema, keyword).into_iter().flat_map(DocumentNode::items).map(|item| self.target(item)).collect()
     }
 
-    fn reference(&mut self, keyword: &str, reference: &str, mut resource: usize) -> Result<Keyword> {
+    fn reference(&mut self, keyword: &str, reference: &str, mut resource: usize) -> Result<SchemaKeyword> {
         let (address, fragment) = reference.split_once('#').unwrap_or((reference, ""));
         if !address.is_empty() {
             let url = self.join(resource, address)?;
             let Some(&named) = self.addresses.get(&url) else {
-                return self.standard(format!("{url}#{fragment}")).map(Keyword::Standard);
+                return self.standard(format!("{url}#{fragment}")).map(SchemaKeyword::Standard);
             };
             // The base address also names the resource that the root's id begins.
             resource = self.survey(self.resources[named].root, named)?;
         }
         let fragment = percent_decode_str(fragment).decode_utf8_lossy();
-        let dangling = || Invalid::new(1, format!("{keyword} names {reference:?}, and there is no such subschema"));
+        let dangling =
+            || InvalidValue::new(1, format!("{keyword} names {reference:?}, and there is no such subschema"));
         let mut resolved = self.resources[resource].root;
         if let Some(pointer) = fragment.strip_prefix('/') {
             for name in pointer.split('/') {
@@ -241,14 +243,14 @@ impl<'a> Compiler<'a> {
             _ => None,
         };
         let target = self.target(resolved);
-        Ok(anchor.map_or(Keyword::Ref(target), |name| Keyword::DynamicRef(name.into(), target)))
+        Ok(anchor.map_or(SchemaKeyword::Ref(target), |name| SchemaKeyword::DynamicRef(name.into(), target)))
     }
 
-    fn standard(&mut self, address: String) -> Result<Standard> {
+    fn standard(&mut self, address: String) -> Result<StandardMetaSchema> {
         if let Some(known) = self.standards.get(&address) {
             return Ok(known.clone());
         }
-        let standard = Standard::compile(address.trim_end_matches('#'), self.budget)?;
+        let standard = StandardMetaSchema::compile(address.trim_end_matches('#'), self.budget)?;
         Ok(self.standards.entry(address).or_insert(standard).clone())
     }
 
@@ -256,14 +258,15 @@ impl<'a> Compiler<'a> {
         self.budget.check_room(PATTERN_SYNTAX_BYTES + MAX_SCHEMA_PATTERN)?;
         self.budget.spend(if self.is_new { Pattern::ecma_steps(text) } else { 0 })?;
         let pattern = Pattern::ecma(text, MAX_SCHEMA_PATTERN).map_err(|error| {
-            Invalid::new(1, format!("the pattern '{text:.100}' cannot be used: {}", pattern::cause(&error)))
+            InvalidValue::new(1, format!("the pattern '{text:.100}' cannot be used: {}", pattern::cause(&error)))
         })?;
         self.allocate(pattern.memory()).map(|()| pattern)
     }
 
     /// The cheap keywords come first, and those that depend on all others last.
-    fn keywords(&mut self, schema: &'a Node, resource: usize) -> Result<Vec<Keyword>> {
-        let mut keywords = Vec::from_iter(matches!(schema.kind, Kind::Bool(false)).then_some(Keyword::False));
+    fn keywords(&mut self, schema: &'a DocumentNode, resource: usize) -> Result<Vec<SchemaKeyword>> {
+        let mut keywords =
+            Vec::from_iter(matches!(schema.kind, DocumentNodeKind::Bool(false)).then_some(SchemaKeyword::False));
         self.assertions(schema, &mut keywords)?;
         for keyword in ["$ref", "$recursiveRef", "$dynamicRef"] {
             if let Some(reference) = self.text(schema, keyword) {
@@ -272,35 +275,37 @@ impl<'a> Compiler<'a> {
         }
         self.for_objects(schema, &mut keywords)?;
         self.for_arrays(schema, &mut keywords);
-        keywords.extend(self.subschema(schema, "not").map(Keyword::Not));
-        keywords.extend(self.subschemas(schema, "allOf").into_iter().map(Keyword::Ref));
-        keywords.extend(self.get(schema, "anyOf").map(|_| Keyword::AnyOf(self.subschemas(schema, "anyOf"))));
-        keywords.extend(self.get(schema, "oneOf").map(|_| Keyword::OneOf(self.subschemas(schema, "oneOf"))));
+        keywords.extend(self.subschema(schema, "not").map(SchemaKeyword::Not));
+        keywords.extend(self.subschemas(schema, "allOf").into_iter().map(SchemaKeyword::Ref));
+        keywords.extend(self.get(schema, "anyOf").map(|_| SchemaKeyword::AnyOf(self.subschemas(schema, "anyOf"))));
+        keywords.extend(self.get(schema, "oneOf").map(|_| SchemaKeyword::OneOf(self.subschemas(schema, "oneOf"))));
         if let Some(condition) = self.subschema(schema, "if") {
             let then = self.subschema(schema, "then");
-            keywords.push(Keyword::If { condition, then, otherwise: self.subschema(schema, "else") });
+            keywords.push(SchemaKeyword::If { condition, then, otherwise: self.subschema(schema, "else") });
         }
         for (keyword, kind) in [("unevaluatedProperties", "object"), ("unevaluatedItems", "array")] {
-            keywords.extend(self.subschema(schema, keyword).map(|target| Keyword::Unevaluated(kind, target)));
+            keywords.extend(self.subschema(schema, keyword).map(|target| SchemaKeyword::Unevaluated(kind, target)));
         }
         Ok(keywords)
     }
 
-    fn assertions(&mut self, schema: &'a Node, keywords: &mut Vec<Keyword>) -> Result<()> {
+    fn assertions(&mut self, schema: &'a DocumentNode, keywords: &mut Vec<SchemaKeyword>) -> Result<()> {
         if let Some(names) = self.get(schema, "type") {
-            keywords.push(Keyword::Type(if names.as_str().is_some() {
+            keywords.push(SchemaKeyword::Type(if names.as_str().is_some() {
                 vec![names.clone()]
             } else {
                 names.items().into()
             }));
         }
-        let allowed = [self.get(schema, "const").map(std::slice::from_ref), self.get(schema, "enum").map(Node::items)];
-        for mut values in allowed.into_iter().flatten().map(<[Node]>::to_vec) {
-            values.sort_unstable_by(Node::compare);
-            keywords.push(Keyword::Enum { size: values.iter().map(Node::size).max().unwrap_or(0), values });
+        let allowed =
+            [self.get(schema, "const").map(std::slice::from_ref), self.get(schema, "enum").map(DocumentNode::items)];
+        for mut values in allowed.into_iter().flatten().map(<[DocumentNode]>::to_vec) {
+            values.sort_unstable_by(DocumentNode::compare);
+            keywords
+                .push(SchemaKeyword::Enum { size: values.iter().map(DocumentNode::size).max().unwrap_or(0), values });
         }
         if let Some(name) = self.text(schema, "format").filter(|_| self.draft <= 7) {
-            keywords.extend(standard::format(name).map(|format| Keyword::Format(name.into(), format)));
+            keywords.extend(standard::format(name).map(|format| SchemaKeyword::Format(name.into(), format)));
         }
         let number = |keyword| self.get(schema, keyword).filter(|value| value.as_f64().is_some()).cloned();
         for (inclusive, exclusive, side) in
@@ -308,60 +313,64 @@ impl<'a> Compiler<'a> {
         {
             // In draft 4 the second keyword is a flag of the first.
             let is_exclusive = is_true(self.get(schema, exclusive));
-            keywords.extend(number(inclusive).map(|limit| Keyword::Bound { limit, side, is_exclusive }));
-            keywords.extend(number(exclusive).map(|limit| Keyword::Bound { limit, side, is_exclusive: true }));
+            keywords.extend(number(inclusive).map(|limit| SchemaKeyword::Bound { limit, side, is_exclusive }));
+            keywords.extend(number(exclusive).map(|limit| SchemaKeyword::Bound { limit, side, is_exclusive: true }));
         }
-        keywords.extend(number("multipleOf").map(Keyword::MultipleOf));
+        keywords.extend(number("multipleOf").map(SchemaKeyword::MultipleOf));
         for (kind, least, most) in [
             ("string", "minLength", "maxLength"),
             ("array", "minItems", "maxItems"),
             ("object", "minProperties", "maxProperties"),
         ] {
             let range = self.count(schema, least).unwrap_or(0)..=self.count(schema, most).unwrap_or(usize::MAX);
-            keywords.extend((range != (0..=usize::MAX)).then_some(Keyword::Length(kind, range)));
+            keywords.extend((range != (0..=usize::MAX)).then_some(SchemaKeyword::Length(kind, range)));
         }
         if let Some(text) = self.text(schema, "pattern") {
-            keywords.push(Keyword::Pattern(text.into(), self.pattern(text)?));
+            keywords.push(SchemaKeyword::Pattern(text.into(), self.pattern(text)?));
         }
         Ok(())
     }
 
-    fn for_objects(&mut self, schema: &'a Node, keywords: &mut Vec<Keyword>) -> Result<()> {
-        keywords.extend(self.get(schema, "required").map(|it| Keyword::Required { names: it.clone(), trigger: None }));
+    fn for_objects(&mut self, schema: &'a DocumentNode, keywords: &mut Vec<SchemaKeyword>) -> Result<()> {
+        keywords.extend(
+            self.get(schema, "required").map(|it| SchemaKeyword::Required { names: it.clone(), trigger: None }),
+        );
         for keyword in ["dependencies", "dependentRequired", "dependentSchemas"] {
-            for (trigger, value) in self.get(schema, keyword).into_iter().flat_map(Node::fields) {
+            for (trigger, value) in self.get(schema, keyword).into_iter().flat_map(DocumentNode::fields) {
                 keywords.push(match value.kind {
-                    Kind::List(_) => Keyword::Required { names: value.clone(), trigger: Some(trigger.clone()) },
-                    _ => Keyword::DependentSchema(trigger.clone(), self.target(value)),
+                    DocumentNodeKind::List(_) => {
+                        SchemaKeyword::Required { names: value.clone(), trigger: Some(trigger.clone()) }
+                    }
+                    _ => SchemaKeyword::DependentSchema(trigger.clone(), self.target(value)),
                 });
             }
         }
-        let named = self.get(schema, "properties").into_iter().flat_map(Node::fields);
+        let named = self.get(schema, "properties").into_iter().flat_map(DocumentNode::fields);
         let named = BTreeMap::from_iter(named.map(|(name, value)| (name.clone(), self.target(value))));
         let mut patterns = Vec::new();
-        for (text, value) in self.get(schema, "patternProperties").into_iter().flat_map(Node::fields) {
+        for (text, value) in self.get(schema, "patternProperties").into_iter().flat_map(DocumentNode::fields) {
             patterns.push((self.pattern(text)?, self.target(value)));
         }
         let additional = self.subschema(schema, "additionalProperties");
         if !named.is_empty() || !patterns.is_empty() || additional.is_some() {
-            keywords.push(Keyword::Properties { named, patterns, additional });
+            keywords.push(SchemaKeyword::Properties { named, patterns, additional });
         }
-        keywords.extend(self.subschema(schema, "propertyNames").map(Keyword::PropertyNames));
+        keywords.extend(self.subschema(schema, "propertyNames").map(SchemaKeyword::PropertyNames));
         Ok(())
     }
 
-    fn for_arrays(&mut self, schema: &'a Node, keywords: &mut Vec<Keyword>) {
-        keywords.extend(is_true(self.get(schema, "uniqueItems")).then_some(Keyword::UniqueItems));
-        let is_tuple = self.get(schema, "items").is_some_and(|items| matches!(items.kind, Kind::List(_)));
+    fn for_arrays(&mut self, schema: &'a DocumentNode, keywords: &mut Vec<SchemaKeyword>) {
+        keywords.extend(is_true(self.get(schema, "uniqueItems")).then_some(SchemaKeyword::UniqueItems));
+        let is_tuple = self.get(schema, "items").is_some_and(|items| matches!(items.kind, DocumentNodeKind::List(_)));
         let prefix = self.subschemas(schema, if is_tuple { "items" } else { "prefixItems" });
         let rest = self.subschema(schema, if is_tuple { "additionalItems" } else { "items" });
         if !prefix.is_empty() || rest.is_some() {
-            keywords.push(Keyword::Items { prefix, rest });
+            keywords.push(SchemaKeyword::Items { prefix, rest });
         }
         if let Some(target) = self.subschema(schema, "contains") {
             let most = self.count(schema, "maxContains").unwrap_or(usize::MAX);
             let count = self.count(schema, "minContains").unwrap_or(1)..=most;
-            keywords.push(Keyword::Contains { target, count, evaluates: self.draft >= 2020 });
+            keywords.push(SchemaKeyword::Contains { target, count, evaluates: self.draft >= 2020 });
         }
     }
 }

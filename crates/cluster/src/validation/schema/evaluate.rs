@@ -4,69 +4,75 @@ use std::sync::Arc;
 
 use quorate_api::pattern::Pattern;
 
-use super::Schema;
-use super::keyword::{Keyword, Target, length, missing};
-use super::standard::{self, Standard};
+use super::JsonSchema;
+use super::keyword::{SchemaKeyword, SubschemaIndex, length, missing};
+use super::standard::{self, StandardMetaSchema};
 use crate::limits::MAX_SCHEMA_NESTING;
-use crate::validation::Invalid;
-use crate::validation::cost::Budget;
-use crate::validation::tree::{Kind, Node};
+use crate::validation::InvalidValue;
+use crate::validation::cost::ValidationBudget;
+use crate::validation::tree::{DocumentNode, DocumentNodeKind};
 
 /// The steps of a pattern's search, and the bytes of a comparison, that count as one step of a schema.
 const SEARCH_STEPS: usize = 64;
 const COMPARED_BYTES: usize = 512;
 
-pub struct Violation<'a> {
-    pub keyword: &'a Keyword,
-    pub value: Node,
+pub struct SchemaViolation<'a> {
+    pub keyword: &'a SchemaKeyword,
+    pub value: DocumentNode,
     /// From the value up to the document.
     pub reversed_path: Vec<Arc<str>>,
     /// The part of the value that the keyword objects to.
     pub detail: Option<Arc<str>>,
 }
 
-enum Failure<'a> {
-    Violation(Box<Violation<'a>>),
+enum EvaluationFailure<'a> {
+    Violation(Box<SchemaViolation<'a>>),
     /// No other alternative is tried.
-    Exhausted(Invalid),
+    Exhausted(InvalidValue),
 }
 
-impl From<Invalid> for Failure<'_> {
-    fn from(invalid: Invalid) -> Self {
-        Failure::Exhausted(invalid)
+impl From<InvalidValue> for EvaluationFailure<'_> {
+    fn from(invalid: InvalidValue) -> Self {
+        EvaluationFailure::Exhausted(invalid)
     }
 }
 
-type Verdict<'a> = Result<(), Failure<'a>>;
+type EvaluationResult<'a> = Result<(), EvaluationFailure<'a>>;
 
 pub fn first_violation<'a>(
-    schema: &'a Schema,
-    document: &Node,
-    budget: &mut Budget,
-) -> Result<Option<Box<Violation<'a>>>, Invalid> {
-    Evaluator { schema, budget, scope: Vec::new(), spelling: None }.attempt(0, document, &mut [])
+    schema: &'a JsonSchema,
+    document: &DocumentNode,
+    budget: &mut ValidationBudget,
+) -> Result<Option<Box<SchemaViolation<'a>>>, InvalidValue> {
+    SchemaEvaluator { schema, budget, scope: Vec::new(), spelling: None }.attempt(0, document, &mut [])
 }
 
-fn violated<'a>(keyword: &'a Keyword, value: &Node, detail: Option<Arc<str>>) -> Verdict<'a> {
-    Err(Failure::Violation(Box::new(Violation { keyword, value: value.clone(), reversed_path: Vec::new(), detail })))
+fn violated<'a>(keyword: &'a SchemaKeyword, value: &DocumentNode, detail: Option<Arc<str>>) -> EvaluationResult<'a> {
+    Err(EvaluationFailure::Violation(Box::new(SchemaViolation {
+        keyword,
+        value: value.clone(),
+        reversed_path: Vec::new(),
+        detail,
+    })))
 }
 
 /// In its methods, `evaluated` has a flag for each field or item of the value. It is empty if no keyword needs them.
-struct Evaluator<'a, 'b> {
-    schema: &'a Schema,
-    budget: &'b mut Budget,
+struct SchemaEvaluator<'a, 'b> {
+    schema: &'a JsonSchema,
+    budget: &'b mut ValidationBudget,
     /// The resources of the subschemas that are being applied, the outermost first.
     scope: Vec<usize>,
     /// The text that the current value was converted from.
-    spelling: Option<Node>,
+    spelling: Option<DocumentNode>,
 }
 
-impl<'a> Evaluator<'a, '_> {
+impl<'a> SchemaEvaluator<'a, '_> {
     /// Applies a subschema. It changes `evaluated` only if it succeeds.
-    fn apply(&mut self, target: Target, value: &Node, evaluated: &mut [bool]) -> Verdict<'a> {
+    fn apply(&mut self, target: SubschemaIndex, value: &DocumentNode, evaluated: &mut [bool]) -> EvaluationResult<'a> {
         self.check_nesting(1)?;
         let subschema = &self.schema.subschemas[target];
-        let is_tracked = !evaluated.is_empty() || matches!(subschema.keywords.last(), Some(Keyword::Unevaluated(..)));
+        let is_tracked =
+            !evaluated.is_empty() || matches!(subschema.keywords.last(), Some(SchemaKeyword::Unevaluated(..)));
         let flags = if is_tracked { value.items().len() + value.fields().len() } else { 0 };
         self.budget.spend(1 + subschema.keywords.len() / 8 + flags / 64)?;
         self.budget.allocate(flags)?;
@@ -81,35 +87,45 @@ impl<'a> Evaluator<'a, '_> {
     /// Applies a subschema that the value may violate.
     fn attempt(
         &mut self,
-        target: Target,
-        value: &Node,
+        target: SubschemaIndex,
+        value: &DocumentNode,
         evaluated: &mut [bool],
-    ) -> Result<Option<Box<Violation<'a>>>, Invalid> {
+    ) -> Result<Option<Box<SchemaViolation<'a>>>, InvalidValue> {
         match self.apply(target, value, evaluated) {
             Ok(()) => Ok(None),
-            Err(Failure::Violation(violation)) => Ok(Some(violation)),
-            Err(Failure::Exhausted(invalid)) => Err(invalid),
+            Err(EvaluationFailure::Violation(violation)) => Ok(Some(violation)),
+            Err(EvaluationFailure::Exhausted(invalid)) => Err(invalid),
         }
     }
 
-    /// [`Evaluator::attempt`], and if a text does not fit, again with the value that it spells.
-    fn attempt_converted(&mut self, target: Target, value: &Node) -> Result<Option<Box<Violation<'a>>>, Invalid> {
+    /// [`SchemaEvaluator::attempt`], and if a text does not fit, again with the value that it spells.
+    fn attempt_converted(
+        &mut self,
+        target: SubschemaIndex,
+        value: &DocumentNode,
+    ) -> Result<Option<Box<SchemaViolation<'a>>>, InvalidValue> {
         let Some(violation) = self.attempt(target, value, &mut [])? else { return Ok(None) };
         self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
         let Some(converted) = value.converted() else { return Ok(Some(violation)) };
         self.spelling = Some(value.clone());
         let second = self.attempt(target, &converted, &mut []);
         self.spelling = None;
-        Ok(second?.map(|second| if matches!(violation.keyword, Keyword::Type(_)) { second } else { violation }))
+        Ok(second?.map(|second| if matches!(violation.keyword, SchemaKeyword::Type(_)) { second } else { violation }))
     }
 
     /// Applies a subschema to the field or the item at a position.
-    fn descend(&mut self, target: Target, parent: &Node, position: usize, evaluated: &mut [bool]) -> Verdict<'a> {
+    fn descend(
+        &mut self,
+        target: SubschemaIndex,
+        parent: &DocumentNode,
+        position: usize,
+        evaluated: &mut [bool],
+    ) -> EvaluationResult<'a> {
         let field = parent.fields().get(position);
         let child = field.map_or_else(|| &parent.items()[position], |(_, child)| child);
         if let Some(mut violation) = self.attempt_converted(target, child)? {
             violation.reversed_path.push(field.map_or_else(|| position.to_string().into(), |(name, _)| name.clone()));
-            return Err(Failure::Violation(violation));
+            return Err(EvaluationFailure::Violation(violation));
         }
         if let Some(flag) = evaluated.get_mut(position) {
             *flag = true;
@@ -118,40 +134,45 @@ impl<'a> Evaluator<'a, '_> {
     }
 
     /// A number, or the one that a text without a type spells. Otherwise `pool=500` would pass any `maximum` as a string.
-    fn number(&mut self, value: &Node) -> Result<Option<f64>, Invalid> {
+    fn number(&mut self, value: &DocumentNode) -> Result<Option<f64>, InvalidValue> {
         self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
         Ok(value.as_f64().or_else(|| value.converted()?.as_f64()))
     }
 
-    fn check_nesting(&self, more: usize) -> Result<(), Invalid> {
+    fn check_nesting(&self, more: usize) -> Result<(), InvalidValue> {
         if self.scope.len() + more <= MAX_SCHEMA_NESTING {
             return Ok(());
         }
         let cause = format!("it takes more than {MAX_SCHEMA_NESTING} subschemas inside of each other");
-        Err(Invalid::new(1, format!("{cause}: nest less, and let no $ref lead in a circle")))
+        Err(InvalidValue::new(1, format!("{cause}: nest less, and let no $ref lead in a circle")))
     }
 
     /// Applies the keywords whose subschemas apply to the value itself, and passes the others on.
-    fn keyword(&mut self, keyword: &'a Keyword, value: &Node, evaluated: &mut [bool]) -> Verdict<'a> {
+    fn keyword(
+        &mut self,
+        keyword: &'a SchemaKeyword,
+        value: &DocumentNode,
+        evaluated: &mut [bool],
+    ) -> EvaluationResult<'a> {
         let target = match keyword {
-            Keyword::Ref(target) => Some(*target),
-            Keyword::DynamicRef(name, target) => {
+            SchemaKeyword::Ref(target) => Some(*target),
+            SchemaKeyword::DynamicRef(name, target) => {
                 self.budget.spend(self.scope.len() * (64 + name.len()) / COMPARED_BYTES)?;
                 let outermost = self.scope.iter().find_map(|resource| self.schema.dynamic_anchors[*resource].get(name));
                 Some(*outermost.unwrap_or(target))
             }
-            Keyword::DependentSchema(trigger, target) => {
+            SchemaKeyword::DependentSchema(trigger, target) => {
                 self.budget.spend(trigger.len() / COMPARED_BYTES)?;
                 value.field(trigger).map(|_| *target)
             }
-            Keyword::If { condition, then, otherwise } => {
+            SchemaKeyword::If { condition, then, otherwise } => {
                 self.attempt(*condition, value, evaluated)?.map_or(*then, |_| *otherwise)
             }
-            Keyword::Not(target) => match self.attempt(*target, value, &mut [])? {
+            SchemaKeyword::Not(target) => match self.attempt(*target, value, &mut [])? {
                 None => return violated(keyword, value, None),
                 Some(_) => None,
             },
-            Keyword::AnyOf(targets) | Keyword::OneOf(targets) => {
+            SchemaKeyword::AnyOf(targets) | SchemaKeyword::OneOf(targets) => {
                 return self.choose(keyword, targets, value, evaluated);
             }
             _ => return self.children(keyword, value, evaluated),
@@ -162,14 +183,14 @@ impl<'a> Evaluator<'a, '_> {
     /// If no alternative fits, reports the one that got deepest into the value.
     fn choose(
         &mut self,
-        keyword: &'a Keyword,
-        targets: &[Target],
-        value: &Node,
+        keyword: &'a SchemaKeyword,
+        targets: &[SubschemaIndex],
+        value: &DocumentNode,
         evaluated: &mut [bool],
-    ) -> Verdict<'a> {
-        let is_exclusive = matches!(keyword, Keyword::OneOf(_));
+    ) -> EvaluationResult<'a> {
+        let is_exclusive = matches!(keyword, SchemaKeyword::OneOf(_));
         let mut has_match = false;
-        let mut deepest = None::<Box<Violation<'a>>>;
+        let mut deepest = None::<Box<SchemaViolation<'a>>>;
         for target in targets {
             match self.attempt(*target, value, evaluated)? {
                 None if is_exclusive && has_match => return violated(keyword, value, None),
@@ -180,13 +201,18 @@ impl<'a> Evaluator<'a, '_> {
                 }
             }
         }
-        deepest.filter(|_| !has_match).map_or(Ok(()), |violation| Err(Failure::Violation(violation)))
+        deepest.filter(|_| !has_match).map_or(Ok(()), |violation| Err(EvaluationFailure::Violation(violation)))
     }
 
     /// Applies the keywords whose subschemas apply to fields or items, and passes the others on.
-    fn children(&mut self, keyword: &'a Keyword, value: &Node, evaluated: &mut [bool]) -> Verdict<'a> {
+    fn children(
+        &mut self,
+        keyword: &'a SchemaKeyword,
+        value: &DocumentNode,
+        evaluated: &mut [bool],
+    ) -> EvaluationResult<'a> {
         match (keyword, &value.kind) {
-            (Keyword::Properties { named, patterns, additional }, Kind::Map(fields)) => {
+            (SchemaKeyword::Properties { named, patterns, additional }, DocumentNodeKind::Map(fields)) => {
                 self.budget.spend(fields.iter().map(|(name, _)| 16 + name.len()).sum::<usize>() / 64)?;
                 for (position, (name, _)) in fields.iter().enumerate() {
                     let own = named.get(name);
@@ -201,25 +227,25 @@ impl<'a> Evaluator<'a, '_> {
                         }
                     }
                     let Some(target) = additional else { continue };
-                    if matches!(self.schema.subschemas[target].keywords[..], [Keyword::False]) {
+                    if matches!(self.schema.subschemas[target].keywords[..], [SchemaKeyword::False]) {
                         return violated(keyword, value, Some(name.clone()));
                     }
                     self.descend(target, value, position, evaluated)?;
                 }
             }
-            (Keyword::PropertyNames(target), Kind::Map(fields)) => {
+            (SchemaKeyword::PropertyNames(target), DocumentNodeKind::Map(fields)) => {
                 for (name, field) in fields.iter() {
-                    if self.attempt(*target, &Node::text(field.line, name.clone()), &mut [])?.is_some() {
+                    if self.attempt(*target, &DocumentNode::text(field.line, name.clone()), &mut [])?.is_some() {
                         return violated(keyword, value, Some(name.clone()));
                     }
                 }
             }
-            (Keyword::Items { prefix, rest }, Kind::List(items)) => {
+            (SchemaKeyword::Items { prefix, rest }, DocumentNodeKind::List(items)) => {
                 for (position, target) in prefix.iter().chain(rest.iter().cycle()).take(items.len()).enumerate() {
                     self.descend(*target, value, position, evaluated)?;
                 }
             }
-            (Keyword::Contains { target, count, evaluates }, Kind::List(items)) => {
+            (SchemaKeyword::Contains { target, count, evaluates }, DocumentNodeKind::List(items)) => {
                 let mut matches = 0;
                 for (position, item) in items.iter().enumerate() {
                     let fits = self.attempt(*target, item, &mut [])?.is_none();
@@ -232,14 +258,14 @@ impl<'a> Evaluator<'a, '_> {
                     return violated(keyword, value, None);
                 }
             }
-            (Keyword::Unevaluated(kind, target), _) if *kind == value.type_name() => {
+            (SchemaKeyword::Unevaluated(kind, target), _) if *kind == value.type_name() => {
                 for (position, flag) in evaluated.iter_mut().enumerate().filter(|(_, flag)| !**flag) {
                     self.descend(*target, value, position, &mut [])?;
                     *flag = true;
                 }
             }
-            (Keyword::Standard(standard), _) => {
-                self.check_nesting(value.depth() * Standard::NESTING)?;
+            (SchemaKeyword::Standard(standard), _) => {
+                self.check_nesting(value.depth() * StandardMetaSchema::NESTING)?;
                 if let Some(pointer) =
                     standard.first_error(value, self.budget, |it| it.instance_location.to_string())?
                 {
@@ -255,42 +281,43 @@ impl<'a> Evaluator<'a, '_> {
     }
 
     /// Applies the keywords without subschemas. A keyword for another type holds.
-    fn assert(&mut self, keyword: &'a Keyword, value: &Node) -> Verdict<'a> {
+    fn assert(&mut self, keyword: &'a SchemaKeyword, value: &DocumentNode) -> EvaluationResult<'a> {
         // A conversion must not get a value past the keywords for texts.
         let spelling = self.spelling.clone();
-        let is_for_text = matches!(keyword, Keyword::Format(..) | Keyword::Length(..) | Keyword::Pattern(..));
+        let is_for_text =
+            matches!(keyword, SchemaKeyword::Format(..) | SchemaKeyword::Length(..) | SchemaKeyword::Pattern(..));
         let value = spelling.as_ref().filter(|_| is_for_text).unwrap_or(value);
         let holds = match (keyword, &value.kind) {
-            (Keyword::False, _) => false,
-            (Keyword::Type(names), _) => {
+            (SchemaKeyword::False, _) => false,
+            (SchemaKeyword::Type(names), _) => {
                 // The standard allows seven names, but its schema does not look into the keywords of other drafts.
                 self.budget.spend(names.len() / 8)?;
-                names.iter().filter_map(Node::as_str).any(|name| {
+                names.iter().filter_map(DocumentNode::as_str).any(|name| {
                     name == value.type_name()
                         || (name == "integer" && value.as_f64().is_some_and(|it| it.fract() == 0.0))
                 })
             }
-            (Keyword::Enum { values, size }, _) => {
+            (SchemaKeyword::Enum { values, size }, _) => {
                 self.budget.spend(value.size().min(*size) / COMPARED_BYTES)?;
                 spelling
                     .iter()
                     .chain([value])
                     .any(|own| values.binary_search_by(|allowed| allowed.compare(own)).is_ok())
             }
-            (Keyword::Format(name, format), Kind::Text(text)) => {
+            (SchemaKeyword::Format(name, format), DocumentNodeKind::Text(text)) => {
                 standard::has_format(text, name, *format, self.budget)?
             }
-            (Keyword::Bound { limit, side, is_exclusive }, _) if let Some(number) = self.number(value)? => {
+            (SchemaKeyword::Bound { limit, side, is_exclusive }, _) if let Some(number) = self.number(value)? => {
                 let order = Some(number).partial_cmp(&limit.as_f64());
                 order.is_some_and(|order| order == *side || (order.is_eq() && !is_exclusive))
             }
-            (Keyword::MultipleOf(factor), _) => self.number(value)?.zip(factor.as_f64()).is_none_or(is_multiple),
-            (Keyword::Length(kind, range), _) if *kind == value.type_name() => {
+            (SchemaKeyword::MultipleOf(factor), _) => self.number(value)?.zip(factor.as_f64()).is_none_or(is_multiple),
+            (SchemaKeyword::Length(kind, range), _) if *kind == value.type_name() => {
                 self.budget.spend(value.as_str().map_or(0, str::len) / COMPARED_BYTES)?;
                 range.contains(&length(value))
             }
-            (Keyword::Pattern(_, pattern), Kind::Text(text)) => self.is_match(pattern, text)?,
-            (Keyword::UniqueItems, Kind::List(items)) => {
+            (SchemaKeyword::Pattern(_, pattern), DocumentNodeKind::Text(text)) => self.is_match(pattern, text)?,
+            (SchemaKeyword::UniqueItems, DocumentNodeKind::List(items)) => {
                 self.budget.spend(value.size() / size_of::<serde_json::Value>())?;
                 self.budget.check_room(items.len() * size_of::<usize>())?;
                 let mut sorted = Vec::from_iter(0..items.len());
@@ -298,7 +325,7 @@ impl<'a> Evaluator<'a, '_> {
                 let equal = sorted.windows(2).find(|pair| items[pair[0]].compare(&items[pair[1]]).is_eq());
                 return equal.map_or(Ok(()), |pair| violated(keyword, value, Some(pair[1].to_string().into())));
             }
-            (Keyword::Required { names, trigger }, Kind::Map(_)) => {
+            (SchemaKeyword::Required { names, trigger }, DocumentNodeKind::Map(_)) => {
                 self.budget.spend((names.size() + trigger.as_deref().map_or(0, str::len)) / COMPARED_BYTES)?;
                 trigger.as_ref().is_some_and(|it| value.field(it).is_none()) || missing(names, value).next().is_none()
             }
@@ -307,7 +334,7 @@ impl<'a> Evaluator<'a, '_> {
         if holds { Ok(()) } else { violated(keyword, value, None) }
     }
 
-    fn is_match(&mut self, pattern: &Pattern, text: &str) -> Result<bool, Invalid> {
+    fn is_match(&mut self, pattern: &Pattern, text: &str) -> Result<bool, InvalidValue> {
         let (is_match, steps) = pattern.search(text, self.budget.steps() * SEARCH_STEPS).unwrap_or((false, usize::MAX));
         self.budget.spend(steps / SEARCH_STEPS).map(|()| is_match)
     }

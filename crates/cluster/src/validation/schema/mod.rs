@@ -1,8 +1,9 @@
 //! JSON Schema, drafts 4 to 2020-12. A schema can refer only to itself and to the standard's own schemas.
 //!
-//! `compile` turns a schema into keywords, and `evaluate` applies them to a value within a [`Budget`]. boon cannot do that
-//! within a bound: it collects every error, needs the aliases of YAML expanded, and gives each pattern megabytes. It does
-//! check formats and the standard's schemas (`standard`), and the tests compare all verdicts with its own.
+//! `compile` turns a schema into keywords, and `evaluate` applies them to a value within a [`ValidationBudget`]. boon
+//! cannot do that within a bound: it collects every error, needs the aliases of YAML expanded, and gives each pattern
+//! megabytes. It does check formats and the standard's schemas (`standard`), and the tests compare all verdicts with
+//! its own.
 
 mod compile;
 mod evaluate;
@@ -16,17 +17,17 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
-use super::cost::Budget;
-use super::tree::Node;
-use super::{Invalid, formats};
+use super::cost::ValidationBudget;
+use super::tree::DocumentNode;
+use super::{InvalidValue, formats};
 use crate::error::{Error, Result};
 use crate::limits::{MAX_CAUSE, MAX_SCHEMA_DEPTH, SCHEMA_CACHE_BYTES};
 use crate::lru::Lru;
 use crate::sync::{Mutex, MutexExt};
 
-use keyword::Keyword;
+use keyword::SchemaKeyword;
 
-pub struct Schema {
+pub struct JsonSchema {
     /// The first is the root. Keywords name the others by their positions.
     subschemas: Vec<Subschema>,
     /// The dynamic anchors of each resource. `$recursiveAnchor` has the empty name.
@@ -38,61 +39,62 @@ pub struct Schema {
 struct Subschema {
     resource: usize,
     /// In the order of evaluation.
-    keywords: Vec<Keyword>,
+    keywords: Vec<SchemaKeyword>,
 }
 
-impl Schema {
+impl JsonSchema {
     /// Compiles the schema of a stored rule.
-    pub fn compile(text: &str) -> Result<Schema> {
-        let mut budget = Budget::full();
+    pub fn compile(text: &str) -> Result<JsonSchema> {
+        let mut budget = ValidationBudget::full();
         parse(text, &mut budget).and_then(|document| compile::compile(&document, false, &mut budget)).map_err(refusal)
     }
 
     /// Checks a new schema against the standard, and that it can check at least the smallest value.
     pub fn check_new(text: &str) -> Result<()> {
-        let mut budget = Budget::full();
+        let mut budget = ValidationBudget::full();
         budget.refill(text.len());
         let document = parse(text, &mut budget).map_err(refusal)?;
         standard::check_schema(&document, &mut budget.clone()).map_err(refusal)?;
         let schema = compile::compile(&document, true, &mut budget).map_err(refusal)?;
-        evaluate::first_violation(&schema, &Node::scalar(1, Value::Null), &mut Budget::full()).map_err(refusal)?;
+        evaluate::first_violation(&schema, &DocumentNode::scalar(1, Value::Null), &mut ValidationBudget::full())
+            .map_err(refusal)?;
         Ok(())
     }
 
     /// `line_of` finds the line of a path in the document.
     pub fn check(
         &self,
-        document: &Node,
-        budget: &mut Budget,
-        line_of: impl Fn(&[Arc<str>], &mut Budget) -> usize,
-    ) -> Result<(), Invalid> {
+        document: &DocumentNode,
+        budget: &mut ValidationBudget,
+        line_of: impl Fn(&[Arc<str>], &mut ValidationBudget) -> usize,
+    ) -> Result<(), InvalidValue> {
         let Some(violation) = evaluate::first_violation(self, document, budget)? else { return Ok(()) };
         let mut path = Vec::from_iter(violation.reversed_path.iter().rev().cloned());
         let pointer = String::from_iter(path.iter().flat_map(|name| "/".chars().chain(name.chars())).take(MAX_CAUSE));
         let cause = violation.keyword.explain(&violation.value, violation.detail.as_deref().unwrap_or_default());
         path.extend(violation.detail);
         let location = if pointer.is_empty() { "the document" } else { &pointer };
-        Err(Invalid::new(line_of(&path, budget), format!("{location}: {cause}")))
+        Err(InvalidValue::new(line_of(&path, budget), format!("{location}: {cause}")))
     }
 }
 
-fn parse(text: &str, budget: &mut Budget) -> Result<Node, Invalid> {
+fn parse(text: &str, budget: &mut ValidationBudget) -> Result<DocumentNode, InvalidValue> {
     budget.allocate(formats::json_memory(text) + 4 * text.len())?;
-    let document = serde_json::from_str::<Node>(&quorate_base::text::decode_lossy(text.as_bytes()));
-    let document = document.map_err(|error| Invalid::new(1, format!("it is not JSON: {error}")))?;
+    let document = serde_json::from_str::<DocumentNode>(&quorate_base::text::decode_lossy(text.as_bytes()));
+    let document = document.map_err(|error| InvalidValue::new(1, format!("it is not JSON: {error}")))?;
     if document.depth() > MAX_SCHEMA_DEPTH + 1 {
         let cause = format!("it is nested more than {MAX_SCHEMA_DEPTH} levels deep: move parts into its $defs");
-        return Err(Invalid::new(1, cause));
+        return Err(InvalidValue::new(1, cause));
     }
     Ok(document)
 }
 
-fn refusal(invalid: Invalid) -> Error {
+fn refusal(invalid: InvalidValue) -> Error {
     Error::Request(format!("Invalid schema: {}", invalid.cause))
 }
 
 /// Compiled schemas by their texts, so rules with the same schema share it, and a change needs no invalidation.
-pub struct SchemaCache(Mutex<Lru<String, Arc<Schema>>>);
+pub struct SchemaCache(Mutex<Lru<String, Arc<JsonSchema>>>);
 
 impl Default for SchemaCache {
     fn default() -> SchemaCache {
@@ -106,12 +108,12 @@ impl SchemaCache {
     }
 
     /// Compiles without the lock, so that a large schema delays no other client.
-    pub(super) fn get(&self, text: &str) -> Result<Arc<Schema>> {
+    pub(super) fn get(&self, text: &str) -> Result<Arc<JsonSchema>> {
         let text = text.to_owned();
         if let Some(cached) = self.0.locked().get(&text) {
             return Ok(cached.clone());
         }
-        let schema = Arc::new(Schema::compile(&text)?);
+        let schema = Arc::new(JsonSchema::compile(&text)?);
         let _evicted = self.0.locked().insert(text, schema.clone(), schema.memory);
         Ok(schema)
     }

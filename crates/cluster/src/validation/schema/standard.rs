@@ -8,9 +8,9 @@ use serde_json::json;
 
 use super::compile::holds_subschemas;
 use crate::limits::{KIB, MIB};
-use crate::validation::Invalid;
-use crate::validation::cost::Budget;
-use crate::validation::tree::{Kind, Node};
+use crate::validation::InvalidValue;
+use crate::validation::cost::ValidationBudget;
+use crate::validation::tree::{DocumentNode, DocumentNodeKind};
 
 const DRAFTS: [(u16, &str); 5] = [
     (4, "http://json-schema.org/draft-04/"),
@@ -50,8 +50,8 @@ fn offline_compiler() -> Compiler {
 }
 
 /// The number and the directory of a schema's draft. The default is the newest.
-pub fn draft(schema: &Node) -> (u16, &'static str) {
-    let named = schema.field("$schema").and_then(Node::as_str).unwrap_or_default();
+pub fn draft(schema: &DocumentNode) -> (u16, &'static str) {
+    let named = schema.field("$schema").and_then(DocumentNode::as_str).unwrap_or_default();
     let is_named = |directory: &str| directory.split_once("//").is_some_and(|(_, path)| named.contains(path));
     DRAFTS.into_iter().find(|(_, directory)| is_named(directory)).unwrap_or(DRAFTS[DRAFTS.len() - 1])
 }
@@ -61,66 +61,73 @@ pub fn format(name: &str) -> Option<SchemaIndex> {
     FORMATS.1.get(name).copied()
 }
 
-pub fn has_format(text: &str, name: &str, format: SchemaIndex, budget: &mut Budget) -> Result<bool, Invalid> {
+pub fn has_format(
+    text: &str,
+    name: &str,
+    format: SchemaIndex,
+    budget: &mut ValidationBudget,
+) -> Result<bool, InvalidValue> {
     let memory = charge_text(text, name == "regex", budget)?;
     budget.check_room(memory)?;
     Ok(FORMATS.0.validate(&text.into(), format).is_ok())
 }
 
 /// Spends the steps for checking the format of a text, and returns the memory. boon parses a pattern again for each escape.
-fn charge_text(text: &str, is_regex: bool, budget: &mut Budget) -> Result<usize, Invalid> {
+fn charge_text(text: &str, is_regex: bool, budget: &mut ValidationBudget) -> Result<usize, InvalidValue> {
     budget.spend(if is_regex { text.len().saturating_pow(2) / 16 } else { text.len() / 16 })?;
     Ok(text.len().saturating_mul(if is_regex { REGEX_BYTES } else { FORMAT_BYTES }))
 }
 
 /// Checks a schema against that of its draft.
-pub fn check_schema(schema: &Node, budget: &mut Budget) -> Result<(), Invalid> {
-    if let Some(named) = schema.field("$schema").and_then(Node::as_str).filter(|named| url::Url::parse(named).is_ok()) {
+pub fn check_schema(schema: &DocumentNode, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
+    if let Some(named) =
+        schema.field("$schema").and_then(DocumentNode::as_str).filter(|named| url::Url::parse(named).is_ok())
+    {
         let unknown =
-            |_| Invalid::new(1, format!("its $schema is {named:?}, and a schema fetches nothing: name a draft"));
-        Standard::compile(named, budget).map_err(unknown)?;
+            |_| InvalidValue::new(1, format!("its $schema is {named:?}, and a schema fetches nothing: name a draft"));
+        StandardMetaSchema::compile(named, budget).map_err(unknown)?;
     }
-    Standard::compile(&address(schema), budget)?.check(schema, budget)
+    StandardMetaSchema::compile(&address(schema), budget)?.check(schema, budget)
 }
 
 /// The address of the standard's schema for the draft of this one.
-pub fn address(schema: &Node) -> String {
+pub fn address(schema: &DocumentNode) -> String {
     format!("{}schema", draft(schema).1)
 }
 
 /// One of the standard's schemas, or a part of one.
 #[derive(Clone)]
-pub struct Standard(Arc<Schemas>, SchemaIndex);
+pub struct StandardMetaSchema(Arc<Schemas>, SchemaIndex);
 
-impl Standard {
+impl StandardMetaSchema {
     /// The subschemas that it applies inside of each other for each level of a value.
     pub const NESTING: usize = 5;
 
-    pub fn compile(address: &str, budget: &mut Budget) -> Result<Standard, Invalid> {
+    pub fn compile(address: &str, budget: &mut ValidationBudget) -> Result<StandardMetaSchema, InvalidValue> {
         budget.allocate(COMPILED_BYTES)?;
         let mut schemas = Schemas::new();
         let root = offline_compiler().compile(address, &mut schemas).map_err(|_| {
             let cause =
                 format!("it refers to {address:?}, and a schema fetches nothing: copy that part into its $defs");
-            Invalid::new(1, cause)
+            InvalidValue::new(1, cause)
         })?;
-        Ok(Standard(schemas.into(), root))
+        Ok(StandardMetaSchema(schemas.into(), root))
     }
 
     /// Checks a schema. The error can quote it.
-    pub fn check(&self, schema: &Node, budget: &mut Budget) -> Result<(), Invalid> {
+    pub fn check(&self, schema: &DocumentNode, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
         let cause =
             self.first_error(schema, budget, |error| format!("at '{}': {}", error.instance_location, error.kind))?;
-        cause.map_or(Ok(()), |cause| Err(Invalid::new(1, cause)))
+        cause.map_or(Ok(()), |cause| Err(InvalidValue::new(1, cause)))
     }
 
     /// Explains the innermost cause of the first error, if there is one.
     pub fn first_error(
         &self,
-        value: &Node,
-        budget: &mut Budget,
+        value: &DocumentNode,
+        budget: &mut ValidationBudget,
         explain: fn(&ValidationError<'_, '_>) -> String,
-    ) -> Result<Option<String>, Invalid> {
+    ) -> Result<Option<String>, InvalidValue> {
         let mut largest_text = 0;
         let errors = charge(value, ["", ""], 0, &mut largest_text, budget)?;
         budget.check_room(errors + largest_text + 4 * value.size())?;
@@ -133,14 +140,14 @@ impl Standard {
 /// Spends the steps for checking a value that has these last two names in its path. Returns the memory of the most errors
 /// that it can cause, and raises `largest_text` to the memory for checking one of its texts.
 fn charge(
-    value: &Node,
+    value: &DocumentNode,
     [parent, name]: [&str; 2],
     depth: usize,
     largest_text: &mut usize,
-    budget: &mut Budget,
-) -> Result<usize, Invalid> {
+    budget: &mut ValidationBudget,
+) -> Result<usize, InvalidValue> {
     let errors = match value.kind {
-        Kind::Map(_) | Kind::Bool(_) => 16,
+        DocumentNodeKind::Map(_) | DocumentNodeKind::Bool(_) => 16,
         // Each vocabulary reports what is no subschema.
         _ if holds_subschemas(name) == Some(false) || holds_subschemas(parent) == Some(true) => 48,
         _ if parent == "items" && name.is_empty() => 48,

@@ -9,8 +9,8 @@ use serde_json::json;
 use super::*;
 use crate::limits::VALIDATION_MEMORY;
 
-fn fits(schema: &Schema, value: &Value) -> bool {
-    schema.check(&Node::deserialize(value).unwrap(), &mut Budget::full(), |_, _| 1).is_ok()
+fn fits(schema: &JsonSchema, value: &Value) -> bool {
+    schema.check(&DocumentNode::deserialize(value).unwrap(), &mut ValidationBudget::full(), |_, _| 1).is_ok()
 }
 
 fn assert_same_verdicts(schema: &Value, values: &[Value]) {
@@ -19,9 +19,9 @@ fn assert_same_verdicts(schema: &Value, values: &[Value]) {
     compiler.use_loader(Box::new(boon::SchemeUrlLoader::new()));
     compiler.add_resource("quorate:///schema.json", schema.clone()).unwrap();
     let Ok(root) = compiler.compile("quorate:///schema.json", &mut reference) else {
-        return assert!(Schema::check_new(&schema.to_string()).is_err(), "{schema}");
+        return assert!(JsonSchema::check_new(&schema.to_string()).is_err(), "{schema}");
     };
-    let own = Schema::compile(&schema.to_string()).unwrap();
+    let own = JsonSchema::compile(&schema.to_string()).unwrap();
     for value in values {
         assert_eq!(fits(&own, value), reference.validate(value, root).is_ok(), "{schema} on {value}");
     }
@@ -106,39 +106,39 @@ fn references_and_older_forms_mean_what_they_mean_in_boon() {
         assert_same_verdicts(&schema, &[json!(1), json!(2), json!([1]), json!([2]), json!([1, 1])]);
     }
     for draft in ["http://json-schema.org/schema#", "https://json-schema.org/draft-07/schema"] {
-        Schema::check_new(&json!({"$schema": draft}).to_string()).unwrap();
+        JsonSchema::check_new(&json!({"$schema": draft}).to_string()).unwrap();
     }
 }
 
 #[test]
 fn a_pattern_for_names_in_any_script_works() {
     let text = json!({"pattern": r"^\p{L}{1,255}$"}).to_string();
-    Schema::check_new(&text).unwrap();
-    let schema = Schema::compile(&text).unwrap();
+    JsonSchema::check_new(&text).unwrap();
+    let schema = JsonSchema::compile(&text).unwrap();
     assert!(fits(&schema, &json!("Zoë語")) && !fits(&schema, &json!("R2")) && !fits(&schema, &json!("é".repeat(256))));
 }
 
 #[test]
 fn a_long_keyword_costs_steps_at_each_visit() {
     let name = "a".repeat(100_000);
-    let value = Node::deserialize(json!({})).unwrap();
+    let value = DocumentNode::deserialize(json!({})).unwrap();
     for schema in [
         json!({"$ref": "#/additionalItems", "additionalItems": {"type": vec!["object"; 1_000]}}),
         json!({"dependentRequired": {name.as_str(): []}}),
         json!({"dependentSchemas": {name.as_str(): true}}),
     ] {
-        let mut budget = Budget::full();
-        Schema::compile(&schema.to_string()).unwrap().check(&value, &mut budget, |_, _| 1).unwrap();
-        assert!(budget.steps() + 100 < Budget::full().steps());
+        let mut budget = ValidationBudget::full();
+        JsonSchema::compile(&schema.to_string()).unwrap().check(&value, &mut budget, |_, _| 1).unwrap();
+        assert!(budget.steps() + 100 < ValidationBudget::full().steps());
     }
 }
 
 #[test]
 fn ignoring_case_in_wide_classes_costs_steps() {
     let compiles = |pattern: &str| {
-        let mut budget = Budget::full();
+        let mut budget = ValidationBudget::full();
         budget.spend(budget.steps() - 1_000).unwrap();
-        compile::compile(&Node::deserialize(json!({"pattern": pattern})).unwrap(), true, &mut budget).is_ok()
+        compile::compile(&DocumentNode::deserialize(json!({"pattern": pattern})).unwrap(), true, &mut budget).is_ok()
     };
     assert!(compiles(r"(?i)^[a-z]\d+$") && compiles(r"^[\p{L}\S]+$"));
     assert!(!compiles(r"(?i)\p{Any}") && !compiles(r"(?i)[\s\S]"));
@@ -149,7 +149,7 @@ fn a_stored_schema_is_not_checked_against_the_standard_again() {
     // That check is charged more memory than there is, and an earlier release has accepted such a schema.
     let names = Vec::from_iter((0..90_000).map(|number| format!("{number:06}")));
     let text = json!({"$ref": "#/other", "other": {"enum": names}}).to_string();
-    assert!(fits(&Schema::compile(&text).unwrap(), &json!("000001")));
+    assert!(fits(&JsonSchema::compile(&text).unwrap(), &json!("000001")));
 }
 
 #[test]
@@ -162,8 +162,11 @@ fn a_schema_is_compiled_once() {
 
 #[test]
 fn the_errors_of_the_standard_take_no_more_than_they_are_charged() {
-    let standard =
-        standard::Standard::compile("https://json-schema.org/draft/2020-12/schema", &mut Budget::full()).unwrap();
+    let standard = standard::StandardMetaSchema::compile(
+        "https://json-schema.org/draft/2020-12/schema",
+        &mut ValidationBudget::full(),
+    )
+    .unwrap();
     let wrong = json!({"type": 1, "minLength": -1.5, "maxLength": -1.5, "minItems": -1.5, "$id": 1, "required": 1});
     for (keyword, item) in [
         ("allOf", json!(1)),
@@ -173,8 +176,8 @@ fn the_errors_of_the_standard_take_no_more_than_they_are_charged() {
         ("type", json!(1)),
         ("required", json!(1)),
     ] {
-        let schema = Node::deserialize(json!({keyword: vec![&item; 260]})).unwrap();
-        let mut budget = Budget::full();
+        let schema = DocumentNode::deserialize(json!({keyword: vec![&item; 260]})).unwrap();
+        let mut budget = ValidationBudget::full();
         let measurement = Measurement::start();
         standard.check(&schema, &mut budget).unwrap_err();
         let peak = measurement.peak();

@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 
 use libyaml_safer::{Error, EventData, Parser, ScalarStyle};
 
-use super::{Builder, Failure};
-use crate::validation::Invalid;
+use super::{YamlFailure, YamlTreeBuilder};
+use crate::validation::InvalidValue;
 use crate::validation::cost::count;
 
 /// The parser looks at most 1,024 bytes ahead, and each can take this much in its queue of tokens.
 const LOOKAHEAD: usize = 1024;
 const LOOKAHEAD_BYTES: usize = 768;
 
-pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Failure> {
+pub(super) fn parse(text: &str, builder: &mut YamlTreeBuilder<'_>) -> Result<(), YamlFailure> {
     builder.budget.allocate(text.len().min(LOOKAHEAD) * LOOKAHEAD_BYTES)?;
     // The parser searches all directives for each tag, and copies the prefix of one.
     let directives = text.split(is_line_break).filter(|line| line.starts_with("%TAG")).map(str::len).sum::<usize>();
@@ -25,9 +25,9 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Failure
     padded.extend((!text.ends_with('\n')).then_some('\n'));
     let mut parser = Parser::new();
     parser.set_input(padded.as_bytes());
-    let mut anchors = Anchors::default();
+    let mut anchors = YamlAnchors::default();
     loop {
-        let event = parser.parse().map_err(|error| Failure::Syntax(malformed(text, &error)))?;
+        let event = parser.parse().map_err(|error| YamlFailure::Syntax(malformed(text, &error)))?;
         let line = event.start_mark.line as usize + 1;
         match event.data {
             EventData::SequenceStart { anchor, .. } | EventData::MappingStart { anchor, .. } => {
@@ -41,7 +41,8 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Failure
                 builder.scalar(line, anchors.define(anchor), &value, is_text)?;
             }
             EventData::Alias { anchor } => {
-                let unknown = || Failure::Syntax(Invalid::new(line, "the alias has no anchor in this document"));
+                let unknown =
+                    || YamlFailure::Syntax(InvalidValue::new(line, "the alias has no anchor in this document"));
                 builder.alias(line, *anchors.numbers.get(&anchor).ok_or_else(unknown)?)?;
             }
             EventData::DocumentEnd { .. } => anchors.numbers.clear(),
@@ -52,12 +53,12 @@ pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Failure
 }
 
 #[derive(Default)]
-struct Anchors {
+struct YamlAnchors {
     numbers: BTreeMap<String, usize>,
     last: usize,
 }
 
-impl Anchors {
+impl YamlAnchors {
     fn define(&mut self, name: Option<String>) -> usize {
         let Some(name) = name else { return 0 };
         self.last += 1;
@@ -87,13 +88,13 @@ fn map_before_commas(text: &str, replace: fn(&str) -> [&str; 2]) -> String {
     mapped
 }
 
-fn malformed(text: &str, error: &Error) -> Invalid {
+fn malformed(text: &str, error: &Error) -> InvalidValue {
     let Some(mark) = error.problem_mark() else {
         let control =
             text.find(|character: char| character.is_control() && character != '\t' && !is_line_break(character));
-        return Invalid::at(text, control.unwrap_or(0), error.problem());
+        return InvalidValue::at(text, control.unwrap_or(0), error.problem());
     };
     let context = error.context().zip(error.context_mark()).filter(|(_, start)| start.line != mark.line);
     let context = context.map(|(context, start)| format!(" {context} from line {}", start.line + 1));
-    Invalid::new(mark.line as usize + 1, format!("{}{}", error.problem(), context.unwrap_or_default()))
+    InvalidValue::new(mark.line as usize + 1, format!("{}{}", error.problem(), context.unwrap_or_default()))
 }

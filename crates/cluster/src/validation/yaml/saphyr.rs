@@ -4,10 +4,10 @@ use std::cell::Cell;
 
 use saphyr_parser::{Event, Parser, ScalarStyle};
 
-use super::{ANCHOR_BYTES, Builder, Failure};
+use super::{ANCHOR_BYTES, YamlFailure, YamlTreeBuilder};
 use crate::limits::MAX_DOCUMENT_DEPTH;
-use crate::validation::Invalid;
-use crate::validation::cost::{Budget, count};
+use crate::validation::InvalidValue;
+use crate::validation::cost::{ValidationBudget, count};
 
 /// What the library takes for a token in its queue, and for the shortest scalar without quotes.
 const TOKEN_BYTES: usize = 104;
@@ -49,7 +49,7 @@ fn has_short_lookahead(text: &str) -> bool {
     true
 }
 
-fn charge_lookahead(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
+fn charge_lookahead(text: &str, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     let worst = lookahead_memory(text);
     let is_short = worst > 2 * SHORT_LOOKAHEAD_BYTES
         && budget.check_room(SHORT_LOOKAHEAD_BYTES + count(text, b"&") * ANCHOR_BYTES).is_ok()
@@ -57,11 +57,11 @@ fn charge_lookahead(text: &str, budget: &mut Budget) -> Result<(), Invalid> {
     budget.allocate(if is_short { SHORT_LOOKAHEAD_BYTES } else { worst })
 }
 
-pub(super) fn parse(text: &str, builder: &mut Builder<'_>) -> Result<(), Failure> {
+pub(super) fn parse(text: &str, builder: &mut YamlTreeBuilder<'_>) -> Result<(), YamlFailure> {
     charge_lookahead(text, builder.budget)?;
     for event in Parser::new_from_str(text) {
         let (event, span) =
-            event.map_err(|error| Failure::Syntax(Invalid::new(error.marker().line(), error.info())))?;
+            event.map_err(|error| YamlFailure::Syntax(InvalidValue::new(error.marker().line(), error.info())))?;
         let line = span.start.line();
         match event {
             Event::SequenceStart(anchor, _) | Event::MappingStart(anchor, _) => builder.start(line, anchor)?,

@@ -34,7 +34,7 @@ use crate::acl::{Authorizer, CatalogVisibility, Permissions};
 use crate::http::server::document::Document;
 use crate::state::catalog::{NodeRow, ServiceRow, in_mesh, watch_key};
 use crate::state::{Catalog, Key, State, Subject};
-use crate::store::Scope;
+use crate::store::WatchScope;
 
 /// The parameters that change no row of a list.
 pub(super) const NOT_SELECTING: &[&str] =
@@ -64,8 +64,11 @@ pub(super) enum Table {
 }
 
 impl Table {
-    pub fn scope(&self) -> Scope {
-        Scope::Prefix(if matches!(self, Table::Nodes(_)) { Subject::Node } else { Subject::Service }, self.prefix())
+    pub fn scope(&self) -> WatchScope {
+        WatchScope::Prefix(
+            if matches!(self, Table::Nodes(_)) { Subject::Node } else { Subject::Service },
+            self.prefix(),
+        )
     }
 
     fn count(&self, catalog: &Catalog) -> usize {

@@ -7,7 +7,7 @@ use http::StatusCode;
 use crate::forward;
 use crate::http::server::reply::Failure;
 use crate::http::{Incoming, Settings};
-use crate::store::Consistency;
+use crate::store::ReadConsistency;
 
 /// Changes the head of a request as the settings say.
 ///
@@ -22,7 +22,7 @@ pub(super) fn apply_settings(config: &Settings, incoming: &mut Incoming) -> Resu
     if let Some(max_stale) = config.discovery_max_stale
         && ["/v1/catalog/", "/v1/health/"].iter().any(|discovery| route.path.starts_with(discovery))
         && route.declares("max_stale")
-        && query.freshness()?.consistency == Consistency::Default
+        && query.freshness()?.consistency == ReadConsistency::Default
         && !query.has("leader")
         && let Some(stale) = forward::with_parameters(head, &format!("max_stale={}ns", max_stale.as_nanos()))
     {

@@ -36,7 +36,7 @@ use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
 use crate::serve::browser::{HostCheck, foreign_page};
-use crate::store::{AuthorizedStore, Caller, Confirm};
+use crate::store::{AuthorizedStore, Caller, ConfirmWithLeader};
 
 /// The header with the client's token.
 pub const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
@@ -104,9 +104,9 @@ pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Res
     let has = |name: &str| route.declares(name) && query.has(name);
     let is_stale = || if has("max_stale") { is_fresh_enough(edge, query) } else { has("stale") };
     let confirm = match route.handler {
-        _ if reads && edge.access.may_be_on() && is_stale() => Confirm::IfPossible,
-        Handler::Node(_) => Confirm::AtStart,
-        Handler::Server(_) | Handler::Primary(..) => Confirm::Always,
+        _ if reads && edge.access.may_be_on() && is_stale() => ConfirmWithLeader::IfPossible,
+        Handler::Node(_) => ConfirmWithLeader::AtStart,
+        Handler::Server(_) | Handler::Primary(..) => ConfirmWithLeader::Always,
     };
     let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);

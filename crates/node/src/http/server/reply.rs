@@ -22,7 +22,7 @@ use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
 use crate::limits;
-use crate::store::{AccessError, Consistency, Forgotten, ReadResponse};
+use crate::store::{AccessError, HistoryCompacted, ReadConsistency, ReadResponse};
 
 pub(crate) use crate::serve::Response;
 
@@ -119,7 +119,7 @@ impl Failure {
     }
 
     /// 410: the requested changes are not stored any more.
-    pub fn gone(Forgotten { oldest }: Forgotten) -> Self {
+    pub fn gone(HistoryCompacted { oldest }: HistoryCompacted) -> Self {
         let text = format!(
             "Gone: the changes since that index are not stored any more, the oldest index is {oldest}. Read the data again, and \
              continue from its index"
@@ -239,11 +239,11 @@ pub fn discovered<T>(response: &ReadResponse<T>) -> HeaderMap {
 }
 
 /// How fresh a response is, in Consul's terms.
-pub fn freshness(consistency: Consistency) -> &'static str {
+pub fn freshness(consistency: ReadConsistency) -> &'static str {
     match consistency {
-        Consistency::Default => "leader",
-        Consistency::Consistent => "consistent",
-        Consistency::Stale => "stale",
+        ReadConsistency::Default => "leader",
+        ReadConsistency::Consistent => "consistent",
+        ReadConsistency::Stale => "stale",
     }
 }
 
@@ -482,7 +482,7 @@ mod tests {
             index: 0,
             known_leader: false,
             last_contact: Duration::from_micros(12_345_678),
-            consistency: Consistency::Default,
+            consistency: ReadConsistency::Default,
             epoch: 0,
         };
         let headers = indexed(&response);
@@ -504,7 +504,7 @@ mod tests {
             index: 7,
             known_leader: false,
             last_contact: Duration::MAX,
-            consistency: Consistency::Stale,
+            consistency: ReadConsistency::Stale,
             epoch: 0,
         };
         let shown = indexed(&response)[LAST_CONTACT].to_str().unwrap().parse::<i64>().unwrap();

@@ -40,7 +40,7 @@ use crate::state::acl::{
 };
 use crate::state::etag::Editable;
 use crate::state::{Acl, Command, Origin, Reply, Response, State, Subject};
-use crate::store::{ReadResult, Scope};
+use crate::store::{ReadResult, WatchScope};
 use crate::world::WallTime;
 use crate::{acl, limits, tokens};
 
@@ -603,8 +603,8 @@ fn is_on(call: &Call) -> Result<(), Failure> {
     Err(Failure::new(StatusCode::UNAUTHORIZED, phrase::ACL_DISABLED))
 }
 
-fn everything() -> Scope {
-    Scope::Prefix(Subject::Acl, "".into())
+fn everything() -> WatchScope {
+    WatchScope::Prefix(Subject::Acl, "".into())
 }
 
 fn may_write(authorizer: &Authorizer) -> bool {

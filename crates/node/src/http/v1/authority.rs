@@ -17,7 +17,7 @@ use crate::http::server_call::Reuse;
 use crate::http::{Outcome, ServerCall};
 use crate::leader::authority;
 use crate::state::{Authority, Command, Reply, RootRow, State, Subject};
-use crate::store::{ReadOptions, Scope};
+use crate::store::{ReadOptions, WatchScope};
 use crate::tls::ca::{Description, colons};
 use crate::tls::issue::Wanted;
 use crate::tls::mesh::ServiceId;
@@ -93,7 +93,7 @@ pub static ROUTES: &[Route] = &[
 async fn roots(call: ServerCall) -> Outcome {
     let world = cluster_world(&call);
     let roots = move |state: &State, _: &Authorizer| Document::value(&to_api(&world, state.authority()));
-    call.respond_with_subject(Scope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
+    call.respond_with_subject(WatchScope::Prefix(Subject::Root, "".into()), Reuse::Never, roots).await
 }
 
 /// `GET /v1/connect/ca/roots`

@@ -26,7 +26,7 @@ use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{NodeRow, ServiceRow, first_id, in_mesh};
 use crate::state::{Catalog, Command, Key, State, Subject};
-use crate::store::Scope;
+use crate::store::WatchScope;
 use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[
@@ -172,7 +172,7 @@ pub async fn services(call: ServerCall) -> Outcome {
         })
     };
     // Checks do not change the list, so they end no wait. They do raise its index.
-    call.respond_with_list((Scope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
+    call.respond_with_list((WatchScope::Prefix(Subject::NodeServices, "".into()), Subject::Service), services).await
 }
 
 /// The name and the tag in one of [`Catalog::offers`].
@@ -286,11 +286,11 @@ fn node_named(call: &Call, route: &str) -> Result<String, Failure> {
 }
 
 /// What a blocking query for a node and its services waits for.
-fn on_node(name: &str) -> Scope {
+fn on_node(name: &str) -> WatchScope {
     match first_id(name) {
         // Another node can get this id, so the query waits for all nodes.
-        Some(_) => Scope::Prefix(Subject::NodeServices, "".into()),
-        None => Scope::Key(Subject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
+        Some(_) => WatchScope::Prefix(Subject::NodeServices, "".into()),
+        None => WatchScope::Key(Subject::NodeServices, Key::from(&*name.to_ascii_lowercase())),
     }
 }
 

@@ -19,7 +19,7 @@ use crate::http::{Outcome, ServerCall, extract};
 use crate::state::config::{self, ConfigChange};
 use crate::state::replica::Dataset;
 use crate::state::{Command, Reply, State, Subject};
-use crate::store::Scope;
+use crate::store::WatchScope;
 
 const CAS: Parameter =
     number("cas", "Check-and-set: the `ModifyIndex` that the entry must have, or 0 if it must not exist.");
@@ -96,7 +96,7 @@ async fn get(call: ServerCall) -> Outcome {
         if let Some(path) = paths.iter().find(|path| !has_field(&kind, path)) {
             return Err(Failure::internal(format!("Invalid filter: entries of the kind {kind} have no field {path}")));
         }
-        let scope = Scope::Prefix(Subject::Config, config::key(&kind, ""));
+        let scope = WatchScope::Prefix(Subject::Config, config::key(&kind, ""));
         let all = move |state: &State, authorizer: &Authorizer| {
             let seen = state.config().of_kind(&kind).filter(|own| authorizer.config_entry(&kind, &own.entry.name));
             let wanted = seen.filter(|own| selected.wants_all() || selected.wants(&own.entry.shown(own.indexes)));
@@ -115,7 +115,7 @@ async fn get(call: ServerCall) -> Outcome {
         Ok(state.config().get(&kind, &name).map(|own| own.entry.shown(own.indexes)))
     };
     let missing = || Failure::new(StatusCode::NOT_FOUND, phrase::no_config_entry(&kind, &name));
-    call.respond_checked(&[Scope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
+    call.respond_checked(&[WatchScope::Key(Subject::Config, config::key(&kind, &name))], one, missing).await
 }
 
 /// `PUT /v1/config`

@@ -19,7 +19,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::state::{Key, State, Subject};
-use crate::store::{ReadResult, Scope};
+use crate::store::{ReadResult, WatchScope};
 use crate::wan::Wan;
 
 pub static ROUTES: &[Route] = &[
@@ -115,7 +115,7 @@ pub async fn nodes(call: ServerCall) -> Outcome {
         let names = all.iter().map(|(node, _)| node.len()).sum();
         Document::list(all, |(node, at)| to_api(node, at)).holding(names)
     };
-    call.respond_with_subject(Scope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
+    call.respond_with_subject(WatchScope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
 }
 
 /// `GET /v1/coordinate/node/:node`
@@ -132,7 +132,7 @@ pub async fn node(call: ServerCall) -> Outcome {
             .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
         Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Place) })
     };
-    let scope = Scope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
+    let scope = WatchScope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
     let response = call.read(&call.query.read_options()?, scope, look).await?;
     let unknown = || Failure::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
     let found = response.value.as_ref().ok_or_else(unknown)?;

@@ -17,7 +17,7 @@ use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::etcd::{self, Change, KeyRange, KeyRow, Query};
 use crate::state::{Command, Key, Reply, State, Subject};
-use crate::store::{ReadResult, Scope};
+use crate::store::{ReadResult, WatchScope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -69,7 +69,7 @@ async fn keys(call: ServerCall) -> Outcome {
         authorizer.permissions().demand_range(&query.range, AccessLevel::Read)?;
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Etcd) })
     };
-    let scope = Scope::Prefix(Subject::Etcd, query.range.common_prefix().into());
+    let scope = WatchScope::Prefix(Subject::Etcd, query.range.common_prefix().into());
     let response = call.read(&call.query.read_options()?, scope, authorized).await?;
     let (headers, is_one) = (reply::indexed(&response), one.is_some());
     let select = move |state: &State, _: &Authorizer| {

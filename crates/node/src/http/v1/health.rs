@@ -19,7 +19,7 @@ use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall};
 use crate::state::catalog::{CheckRow, ServiceRow, Status, watch_node};
 use crate::state::{Catalog, State, Subject};
-use crate::store::Scope;
+use crate::store::WatchScope;
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -91,7 +91,7 @@ const STATE: &str = "/v1/health/state/";
 /// `GET /v1/health/node/:node`
 pub async fn node(call: ServerCall) -> Outcome {
     let name = named(&call, NODE, "Missing node name")?;
-    let (scope, filter) = (Scope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
+    let (scope, filter) = (WatchScope::Prefix(Subject::Check, watch_node(&name)), call.filter::<CheckRow>().await?);
     let checks = move |state: &State, authorizer: &Authorizer| {
         let mut visible = Visible::new(authorizer);
         let checks = state.catalog().checks_on(&name).filter(|row| visible.check(row) && filter.wants(row));
@@ -168,8 +168,8 @@ pub async fn state(call: ServerCall) -> Outcome {
     let status = to_api::status_named(&name);
     let failing = status.filter(|status| *status != Status::Passing);
     let scope = match failing {
-        Some(status) => Scope::Key(Subject::FailingCheck, status.watch_key()),
-        None => Scope::Prefix(Subject::Check, "".into()),
+        Some(status) => WatchScope::Key(Subject::FailingCheck, status.watch_key()),
+        None => WatchScope::Prefix(Subject::Check, "".into()),
     };
     let checks = move |state: &State, authorizer: &Authorizer| {
         let (catalog, mut visible) = (state.catalog(), Visible::new(authorizer));

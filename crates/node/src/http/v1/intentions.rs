@@ -34,7 +34,7 @@ use crate::state::config::{self, ConfigChange, Selector};
 use crate::state::etag::Editable;
 use crate::state::replica::Dataset;
 use crate::state::{AclMode, State, Subject};
-use crate::store::{ReadOptions, ReadResult, Scope};
+use crate::store::{ReadOptions, ReadResult, WatchScope};
 use crate::tls::mesh::ServiceId;
 
 const ALL: &str = "/v1/connect/intentions";
@@ -150,8 +150,8 @@ pub static ROUTES: &[Route] = &[
     },
 ];
 
-fn scope() -> Scope {
-    Scope::Prefix(Subject::Config, config::key(SERVICE_INTENTIONS, ""))
+fn scope() -> WatchScope {
+    WatchScope::Prefix(Subject::Config, config::key(SERVICE_INTENTIONS, ""))
 }
 
 fn respond(call: &Call, body: &impl serde::Serialize) -> Outcome {
@@ -238,7 +238,7 @@ async fn matching(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Give by=source or by=destination, and one name or a few"));
     }
     let is_by_source = by == "source";
-    let of_destination = |name: &str| Scope::Key(Subject::Intention, name.to_ascii_lowercase().as_str().into());
+    let of_destination = |name: &str| WatchScope::Key(Subject::Intention, name.to_ascii_lowercase().as_str().into());
     let scopes = match &names[..] {
         // Every proxy waits like this.
         [name] if !is_by_source => vec![of_destination(service_in(name).unwrap_or(ANY)), of_destination(ANY)],

@@ -19,7 +19,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State, Subject};
-use crate::store::{ReadResponse, ReadResult, Scope};
+use crate::store::{ReadResponse, ReadResult, WatchScope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -152,7 +152,7 @@ async fn one(call: &ServerCall, name: Name) -> Outcome {
         let entry = find(then.value.as_ref().unwrap_or(&KvTable::default()), &authorizer)?;
         then.map(|_| entry)
     } else {
-        let scope = if name.cleaned.is_some() { Scope::Prefix } else { Scope::Key };
+        let scope = if name.cleaned.is_some() { WatchScope::Prefix } else { WatchScope::Key };
         let reading = call.read(&options, scope(Subject::Kv, prefix.clone()), |state, authorizer| {
             let value = find(state.kv(), authorizer)?;
             let index = match value.as_ref().map_or(name.cleaned.is_none(), |(key, _)| *key == name.exact) {
@@ -213,7 +213,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         let listed = then.value.as_ref().map_or(Ok(None), |table| selected(table, &authorizer))?;
         then.map(|_| listed)
     } else {
-        let reading = call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), |state, authorizer| {
+        let reading = call.read(&options, WatchScope::Prefix(Subject::Kv, prefix.clone()), |state, authorizer| {
             let table = state.kv();
             let value = selected(table, authorizer)?;
             let is_exact = value.as_ref().is_some_and(|(_, selection)| selection.prefix == name.exact);

@@ -20,7 +20,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
 use crate::state::{Command, Key, State, Subject};
-use crate::store::{ReadResult, Scope, WriteError};
+use crate::store::{ReadResult, WatchScope, WriteError};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -63,7 +63,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let query = &call.query;
     let key = named(&call)?;
     let options = query.read_options()?;
-    let scope = Scope::Key(Subject::Lock, key.clone());
+    let scope = WatchScope::Key(Subject::Lock, key.clone());
     let look = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Key, key.as_bytes(), AccessLevel::Read)?;
         Ok(ReadResult { value: to_api(state, &key), index: state.index_of(Subject::Lock) })

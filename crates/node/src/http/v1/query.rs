@@ -20,7 +20,7 @@ use crate::http::{Call, Outcome, ServerCall, extract};
 use crate::prepared_query::near::Asking;
 use crate::prepared_query::{self};
 use crate::state::{Command, Key, QueryRow, Reply, State, Subject, catalog};
-use crate::store::{ReadResponse, ReadResult, Scope};
+use crate::store::{ReadResponse, ReadResult, WatchScope};
 use crate::wan::instances::find_instances;
 use crate::wan::query::{fail_over, resolve_token};
 
@@ -119,7 +119,7 @@ pub async fn all(call: ServerCall) -> Outcome {
         let own = authorizer.clone();
         Document::list(rows.map(|(id, row)| (id, row.clone())), move |(id, row)| to_api_for(&own, *id, row))
     };
-    call.respond_with_subject(Scope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
+    call.respond_with_subject(WatchScope::Prefix(Subject::Query, "".into()), Reuse::Watchers, all).await
 }
 
 /// `POST /v1/query`
@@ -143,7 +143,7 @@ pub async fn get(call: ServerCall) -> Outcome {
             index: state.index_of(Subject::Query),
         })
     };
-    let scope = Scope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
+    let scope = WatchScope::Key(Subject::Query, Key::from(&id.as_bytes()[..]));
     let response = call.read(&call.query.read_options()?, scope, one).await?;
     let Some(query) = &response.value else { return Err(unknown()) };
     Ok(reply::json(&call.head.headers, reply::discovered(&response), json::to_vec(query, call.style())))

@@ -21,7 +21,7 @@ use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::Reuse;
 use crate::http::{Call, Outcome, ServerCall};
 use crate::state::{Command, Key, Quota, SessionRow, State, Subject};
-use crate::store::{AccessError, Scope, WriteError};
+use crate::store::{AccessError, WatchScope, WriteError};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -165,7 +165,7 @@ pub async fn renew(call: ServerCall) -> Outcome {
 /// `GET /v1/session/info/:id`
 pub async fn info(call: ServerCall) -> Outcome {
     let id = named(&call, INFO)?.unwrap_or_default();
-    let scope = Scope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
+    let scope = WatchScope::Key(Subject::Session, Key::from(&id.as_bytes()[..]));
     let one =
         move |state: &State, authorizer: &Authorizer| list(authorizer, state.sessions().get(id).map(|row| (id, row)));
     // A session has one owner, so its watchers have nothing to share.
@@ -178,7 +178,7 @@ pub async fn node(call: ServerCall) -> Outcome {
     if node.is_empty() {
         return Err(Failure::bad_request("Missing node name"));
     }
-    let scope = Scope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
+    let scope = WatchScope::Key(Subject::NodeSessions, Key::from(&*node.to_ascii_lowercase()));
     call.respond_with_subject(scope, Reuse::Watchers, move |state, authorizer| {
         list(authorizer, state.sessions().on_node(&node))
     })
@@ -187,7 +187,7 @@ pub async fn node(call: ServerCall) -> Outcome {
 
 /// `GET /v1/session/list`
 pub async fn all(call: ServerCall) -> Outcome {
-    let scope = Scope::Prefix(Subject::Session, "".into());
+    let scope = WatchScope::Prefix(Subject::Session, "".into());
     call.respond_with_subject(scope, Reuse::Watchers, |state, authorizer| list(authorizer, state.sessions().iter()))
         .await
 }

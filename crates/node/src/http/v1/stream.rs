@@ -23,8 +23,8 @@ use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::{Change, Key, KvRow};
-use crate::store::stream::{LongChanges, ScanBudget, Scanned};
-use crate::store::{AuthorizedStream, Event};
+use crate::store::stream::{HistoryScanResult, LongChanges, ScanBudget};
+use crate::store::{AuthorizedStream, KeyStreamEvent};
 
 pub const ROUTE: &str = "/v1/watch";
 
@@ -147,9 +147,9 @@ impl Text {
                     continue;
                 }
                 match self.stream.scan(&mut self.budget) {
-                    Some(Scanned::Event(event)) => self.write_event(event),
-                    Some(Scanned::Long(long)) => Box::pin(self.collect(*long)).await?,
-                    Some(Scanned::Paused) => {
+                    Some(HistoryScanResult::Event(event)) => self.write_event(event),
+                    Some(HistoryScanResult::Long(long)) => Box::pin(self.collect(*long)).await?,
+                    Some(HistoryScanResult::Paused) => {
                         tokio::task::yield_now().await;
                         self.budget.refill();
                     }
@@ -181,7 +181,7 @@ impl Text {
         let changes = self.offload.run_eventually(move || long.collect()).await?;
         if !changes.is_empty() {
             self.permit = permit;
-            self.write_event(Event::Changes { revision, changes });
+            self.write_event(KeyStreamEvent::Changes { revision, changes });
         }
         Some(())
     }
@@ -201,25 +201,25 @@ impl Text {
     }
 
     /// Writes a record, or begins it if it has changes.
-    fn write_event(&mut self, event: Event) {
+    fn write_event(&mut self, event: KeyStreamEvent) {
         match event {
-            Event::Changes { revision, changes } => {
+            KeyStreamEvent::Changes { revision, changes } => {
                 self.begin("changes", revision);
                 self.writer.field("Changes");
                 self.writer.begin(b'[');
                 self.record = Some(changes.into_iter());
             }
-            Event::Bookmark(revision) => {
+            KeyStreamEvent::Bookmark(revision) => {
                 self.begin("bookmark", revision);
                 self.end();
             }
-            Event::Gone { after, forgotten } => {
+            KeyStreamEvent::Gone { after, forgotten } => {
                 self.begin("gone", after);
                 self.writer.field("Oldest");
                 self.writer.number(forgotten.oldest);
                 self.end();
             }
-            Event::Restored { after, forgotten, epoch } => {
+            KeyStreamEvent::Restored { after, forgotten, epoch } => {
                 self.begin("epoch", after);
                 self.writer.field("Oldest");
                 self.writer.number(forgotten.oldest);

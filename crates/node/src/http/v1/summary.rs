@@ -33,7 +33,7 @@ use crate::limits;
 use crate::state::catalog::{NodeRow, Status};
 use crate::state::folder::Content;
 use crate::state::{Key, KvRow, State, Subject};
-use crate::store::{ReadResponse, ReadResult, Scope};
+use crate::store::{ReadResponse, ReadResult, WatchScope};
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
@@ -214,7 +214,7 @@ pub async fn keys(call: ServerCall) -> Outcome {
             }
         })
     };
-    Box::pin(look(&call, &[Scope::Prefix(Subject::Kv, prefix)], Reuse::Watchers, keys)).await
+    Box::pin(look(&call, &[WatchScope::Prefix(Subject::Kv, prefix)], Reuse::Watchers, keys)).await
 }
 
 /// `GET /v1/summary/locks`
@@ -311,7 +311,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
     if key.as_bytes().is_empty() {
         return Err(Failure::bad_request("Missing key name"));
     }
-    let scope = Scope::Key(Subject::Kv, key.clone());
+    let scope = WatchScope::Key(Subject::Kv, key.clone());
     let (edge, now) = (call.edge.clone(), call.edge.world.clock.wall().0);
     let versions = move |state: &State, authorizer: &Authorizer| {
         if !authorizer.key(key.as_bytes()) {
@@ -375,22 +375,22 @@ fn remembered(state: &State, key: &Key) -> Vec<api::Version> {
 /// Reads a state, after a wait if the client asks for one, and evaluates it on another thread.
 async fn look(
     call: &ServerCall,
-    scopes: &[Scope],
+    scopes: &[WatchScope],
     reuse: Reuse,
     look: impl Fn(&State, &Authorizer) -> Result<Document, Failure> + Send + Sync + 'static,
 ) -> Outcome {
     call.show(wait(call, scopes).await?, true, reuse, look).await
 }
 
-async fn wait(call: &ServerCall, scopes: &[Scope]) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
+async fn wait(call: &ServerCall, scopes: &[WatchScope]) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
     let options = call.query.read_options()?;
-    let index = |state: &State, scope: &Scope| match scope {
-        Scope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
-        Scope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
+    let index = |state: &State, scope: &WatchScope| match scope {
+        WatchScope::Prefix(Subject::Kv, prefix) => state.kv().prefix_index(prefix.as_bytes()),
+        WatchScope::Key(Subject::Kv, key) => state.kv().key_index(key.as_bytes()),
         other => state.index_of(other.subject()),
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
-        if let [Scope::Prefix(Subject::Kv, prefix)] = scopes {
+        if let [WatchScope::Prefix(Subject::Kv, prefix)] = scopes {
             call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
         }
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);

@@ -33,7 +33,7 @@ use crate::state::refusal::{FailedOperation, Refusal};
 use crate::state::txn::{self, CatalogVerb, KvVerb, Operation, OperationResult};
 use crate::state::{Command, Key, KvRow, KvTable, Reply, State};
 use crate::store::authorized::DenialReporter;
-use crate::store::{AccessError, Consistency, ReadOptions, WriteError};
+use crate::store::{AccessError, ReadConsistency, ReadOptions, WriteError};
 
 pub static ROUTES: &[Route] = &[Route {
     method: Method::PUT,
@@ -104,7 +104,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         }
         return Ok(response);
     }
-    let here = ReadOptions { consistency: Consistency::Stale, ..ReadOptions::default() };
+    let here = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
     let look = |state: &State, authorizer: &Authorizer| {
         let plan = plan(&call, state, authorizer, &operations);
         Ok((plan.is_long().then(|| seen(state, authorizer)), plan))

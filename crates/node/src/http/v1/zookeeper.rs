@@ -19,7 +19,7 @@ use crate::limits;
 use crate::state::zookeeper::{self, Acl, Change, Credentials, Grant, Identity, Kind, Znode, path};
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::zookeeper::Permissions;
-use crate::store::{ReadResult, Scope};
+use crate::store::{ReadResult, WatchScope};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -63,7 +63,8 @@ async fn nodes(call: ServerCall) -> Outcome {
         readable(state, authorizer, &path)?;
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Znode) })
     };
-    let response = call.read(&call.query.read_options()?, Scope::Key(Subject::Znode, "".into()), authorized).await?;
+    let response =
+        call.read(&call.query.read_options()?, WatchScope::Key(Subject::Znode, "".into()), authorized).await?;
     let (headers, account) = (reply::indexed(&response), call.account.clone());
     let select = move |state: &State, authorizer: &Authorizer| {
         let namespace = state.zookeeper();

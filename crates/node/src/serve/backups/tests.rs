@@ -11,7 +11,7 @@ use crate::archive::{self, BackupOrigin, BackupReadPurpose};
 use crate::backup::AsyncBackupDecoder;
 use crate::serve::testing::{HandClock, test_world};
 use crate::state::State;
-use crate::store::Backup;
+use crate::store::BackupSource;
 use crate::world::{Abort, BoxTask, Spawn};
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ fn world() -> (World, Arc<HandClock>) {
 
 fn encoder(world: &World) -> AsyncBackupEncoder {
     let origin = BackupOrigin { cluster: Uuid::from_u128(7), index: 1, term: 1, servers: Vec::new() };
-    AsyncBackupEncoder::new(world, Box::new(Backup { state: State::default(), origin }), || {})
+    AsyncBackupEncoder::new(world, Box::new(BackupSource { state: State::default(), origin }), || {})
         .now_or_never()
         .unwrap()
         .unwrap()

@@ -18,7 +18,7 @@ use crate::limits;
 use crate::state::etag::Editable;
 use crate::state::folder::{Draft, Rule, RuleExtension, Rules, Stamp};
 use crate::state::{Key, KvRow, State, Subject};
-use crate::store::{Consistency, ReadOptions, ReadResponse, ReadResult, Scope};
+use crate::store::{ReadConsistency, ReadOptions, ReadResponse, ReadResult, WatchScope};
 
 /// What a read of a folder waits for, beside its keys.
 #[derive(Clone, Copy)]
@@ -42,9 +42,9 @@ pub(super) async fn respond(
 async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(ReadResponse<Seen>, HeaderMap), Failure> {
     let options = call.query.read_options()?;
     let other = match also {
-        Also::RulesAndDrafts => Scope::Prefix(Subject::Folder, prefix.clone()),
-        Also::Reports => Scope::Key(Subject::Report, prefix.clone()),
-        Also::Rollouts => Scope::Prefix(Subject::Report, prefix.clone()),
+        Also::RulesAndDrafts => WatchScope::Prefix(Subject::Folder, prefix.clone()),
+        Also::Reports => WatchScope::Key(Subject::Report, prefix.clone()),
+        Also::Rollouts => WatchScope::Prefix(Subject::Report, prefix.clone()),
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
         call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
@@ -53,9 +53,9 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(ReadRe
         let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
         Ok(ReadResult { value: Some(seen(state, authorizer)), index })
     };
-    let keys = Box::pin(call.read(&options, Scope::Prefix(Subject::Kv, prefix.clone()), &evaluate));
+    let keys = Box::pin(call.read(&options, WatchScope::Prefix(Subject::Kv, prefix.clone()), &evaluate));
     let drafts =
-        async { Box::pin(call.read(&options, Scope::Prefix(Subject::Folder, prefix.clone()), &evaluate)).await };
+        async { Box::pin(call.read(&options, WatchScope::Prefix(Subject::Folder, prefix.clone()), &evaluate)).await };
     Ok(with_headers(tokio::select! {
         biased;
         respond = keys => respond?,
@@ -136,7 +136,8 @@ async fn wait_for_rules(call: &ServerCall) -> Result<(ReadResponse<Seen>, Header
     let evaluate = |state: &State, authorizer: &Authorizer| {
         Ok(ReadResult { value: Some(seen(state, authorizer)), index: state.index_of(Subject::Folder) })
     };
-    let response = call.read(&call.query.read_options()?, Scope::Prefix(Subject::Folder, "".into()), evaluate).await?;
+    let response =
+        call.read(&call.query.read_options()?, WatchScope::Prefix(Subject::Folder, "".into()), evaluate).await?;
     Ok(with_headers(response))
 }
 
@@ -187,7 +188,7 @@ pub async fn content(call: ServerCall) -> Outcome {
     // Without this, a server that lags would call a new revision unknown.
     let store = call.store.unchecked();
     if selection.at.is_some_and(|at| store.here(|state| state.revision() < at)) {
-        store.glance(&ReadOptions { consistency: Consistency::Default, ..ReadOptions::default() }, |_| ()).await?;
+        store.glance(&ReadOptions { consistency: ReadConsistency::Default, ..ReadOptions::default() }, |_| ()).await?;
     }
     let (response, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
     // Only now, so that a waiting query does not hold it.

@@ -24,7 +24,7 @@ use crate::http::{Outcome, ServerCall};
 use crate::import::{DecodedBackup, ImportNote};
 use crate::limits;
 use crate::serve::backups::{self, Permits};
-use crate::store::restore::{Restorer, restore_as};
+use crate::store::restore::{RestoreCaller, restore_as};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -94,7 +94,7 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let (keep_token, has_report) = (call.query.switch("keep-token")?, call.query.switch("report")?);
     let accessor = call.store.authorizer_here(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
     let (overwrite, undo_revocations) = (call.query.has("overwrite"), call.query.has("undo-revocations"));
-    let restorer = Restorer { accessor, keep_token, overwrite, undo_revocations };
+    let restorer = RestoreCaller { accessor, keep_token, overwrite, undo_revocations };
     let declared = body.size_hint().lower();
     let admitted = async {
         let permit = call.edge.backups.restore.acquire(world).await?;
