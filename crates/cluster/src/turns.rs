@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::budget::Client;
+use crate::budget::BudgetClient;
 use crate::sync::{Mutex, MutexExt};
 
 pub struct Turns {
@@ -20,7 +20,7 @@ pub struct Turns {
 #[derive(Default)]
 struct Clients {
     /// The clients that have a turn or wait for one, and some that did. Those without a valid token count as one.
-    own: BTreeMap<Option<Client>, Weak<Semaphore>>,
+    own: BTreeMap<Option<BudgetClient>, Weak<Semaphore>>,
     /// How many were left when the idle ones were last removed.
     active: usize,
 }
@@ -37,7 +37,7 @@ impl Turns {
     }
 
     /// Waits for a turn. `timeout` ends only the wait behind the client's own turns.
-    pub async fn take(&self, client: Client, timeout: impl Future<Output = ()>) -> Option<Turn> {
+    pub async fn take(&self, client: BudgetClient, timeout: impl Future<Output = ()>) -> Option<Turn> {
         let own = tokio::select! {
             biased;
             own = self.of(client).acquire_owned() => own.ok()?,
@@ -46,8 +46,8 @@ impl Turns {
         Some(Turn { _permits: [own, self.all.clone().acquire_owned().await.ok()?] })
     }
 
-    fn of(&self, client: Client) -> Arc<Semaphore> {
-        let client = Some(client).filter(|client| !matches!(client, Client::Anonymous(_)));
+    fn of(&self, client: BudgetClient) -> Arc<Semaphore> {
+        let client = Some(client).filter(|client| !matches!(client, BudgetClient::Anonymous(_)));
         let mut clients = self.clients.locked();
         clients.own.get(&client).and_then(Weak::upgrade).unwrap_or_else(|| {
             if clients.own.len() > 2 * clients.active {
@@ -74,7 +74,7 @@ mod tests {
     #[test]
     fn only_its_own_queue_makes_a_client_time_out() {
         let turns = Turns::new(2, 1);
-        let take = |id| Box::pin(turns.take(Client::Token(Uuid::from_u128(id)), ready(())));
+        let take = |id| Box::pin(turns.take(BudgetClient::Token(Uuid::from_u128(id)), ready(())));
         let running = [1, 2].map(|id| take(id).now_or_never().unwrap().unwrap());
         assert!(take(1).now_or_never().unwrap().is_none());
         let mut third = take(3);
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn a_client_with_a_queue_leaves_a_turn_to_the_others() {
-        let (turns, [busy, other]) = (Turns::new(2, 1), [1, 2].map(|id| Client::Token(Uuid::from_u128(id))));
+        let (turns, [busy, other]) = (Turns::new(2, 1), [1, 2].map(|id| BudgetClient::Token(Uuid::from_u128(id))));
         let first = turns.take(busy, pending()).now_or_never().unwrap();
         let mut queue = Vec::from_iter((0..10).map(|_| Box::pin(turns.take(busy, pending()))));
         assert!(queue.iter_mut().all(|waiting| waiting.now_or_never().is_none()));

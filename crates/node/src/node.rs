@@ -44,10 +44,10 @@ use crate::enrollment::Host;
 use crate::error::{Error, Result};
 use crate::forward::witness::Witness;
 use crate::forward::{Data, Forwarder};
-use crate::gossip::{self, Gossip, Keyring};
+use crate::gossip::{self, Gossip, GossipKeyring};
 use crate::http::ui::Ui;
 use crate::identity::{Identity, VERSION};
-use crate::leader::Nodes;
+use crate::leader::DatacenterMembers;
 use crate::raft::{Cluster, Member, Observer};
 use crate::serve::Protocol;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
@@ -260,7 +260,8 @@ async fn launch(
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
     let in_wan = rpc::RpcIdentity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
     gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
-    let nodes = gossip.as_ref().map(|gossip| Nodes { members: gossip.follow(), dismissals: gossip.dismissals() });
+    let nodes =
+        gossip.as_ref().map(|gossip| DatacenterMembers { members: gossip.follow(), dismissals: gossip.dismissals() });
     let data = (&*dir, wal, copied);
     let server = Box::pin(bound.start(&world, &config, &identity, nodes, data, (open_checkpoint, observers))).await?;
     // Raft publishes only the views after its first.
@@ -316,11 +317,11 @@ async fn gossip(
     world: &World,
     config: &Config,
     identity: &Identity,
-    (known_as, keyring): (&rpc::RpcIdentity, Keyring),
+    (known_as, keyring): (&rpc::RpcIdentity, GossipKeyring),
 ) -> Result<Option<Gossip>> {
     let Some(port) = config.ports.serf_lan else { return Ok(None) };
     let join = &config.join;
-    let settings = gossip::Settings {
+    let settings = gossip::GossipSettings {
         listen: SocketAddr::new(server::listen(config), port),
         advertise: identity.advertise,
         join: join.retry_join.iter().chain(&join.start_join).cloned().collect(),

@@ -10,12 +10,12 @@ use regex::Regex;
 use tokio::sync::watch;
 
 use super::Inner;
-use crate::gossip::{Event, Recent};
+use crate::gossip::{GossipUserEvent, RecentUserEvents};
 use crate::limits;
 use crate::opaque::Opaque;
 
 /// The events for this node, oldest first.
-pub type Events = Arc<VecDeque<Arc<Event>>>;
+pub type Events = Arc<VecDeque<Arc<GossipUserEvent>>>;
 
 /// Compiles a pattern of an event.
 ///
@@ -26,10 +26,10 @@ pub fn pattern(text: &str) -> Result<Regex, regex::Error> {
 }
 
 /// Selects the events as they arrive. An event from before a service was registered is not for this service.
-pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<Recent>) {
+pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<RecentUserEvents>) {
     let mut count = 0;
     loop {
-        let new: Vec<Arc<Event>> = {
+        let new: Vec<Arc<GossipUserEvent>> = {
             let recent = recent.borrow_and_update();
             let new = usize::try_from(recent.count - count).unwrap_or(usize::MAX).min(recent.events.len());
             count = recent.count;
@@ -53,7 +53,7 @@ pub(super) async fn hear(agent: Opaque<Inner>, mut recent: watch::Receiver<Recen
 type Tagged = (String, Vec<String>);
 
 /// Patterns can take long, so they run on another thread, and without the lock of the services.
-async fn select(agent: &Inner, mut events: Vec<Arc<Event>>) -> Vec<Arc<Event>> {
+async fn select(agent: &Inner, mut events: Vec<Arc<GossipUserEvent>>) -> Vec<Arc<GossipUserEvent>> {
     let needs_services = events.iter().any(|event| !event.service.is_empty());
     if !needs_services && events.iter().all(|event| event.node.is_empty()) {
         return events;
@@ -75,7 +75,7 @@ async fn select(agent: &Inner, mut events: Vec<Arc<Event>>) -> Vec<Arc<Event>> {
     agent.world.blocking(select).await.unwrap_or_default()
 }
 
-fn is_meant(node: &str, services: &[Tagged], event: &Event) -> bool {
+fn is_meant(node: &str, services: &[Tagged], event: &GossipUserEvent) -> bool {
     // An empty pattern matches everything, and an invalid one nothing.
     let [Ok(nodes), Ok(names), Ok(tags)] = [&event.node, &event.service, &event.tag].map(|text| metered_pattern(text))
     else {

@@ -42,7 +42,7 @@ use tokio::sync::{Mutex as AsyncMutex, watch};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::api::sidecar::Registration;
 use crate::backoff::Backoff;
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::config::CheckRules;
 use crate::error::{Error, Result};
 use crate::gossip::Gossip;
@@ -201,7 +201,7 @@ impl Agent {
         let now = world.clock.now();
         let mut local = Local::new(node.name.clone(), defined.rules).with_sidecar_ports(sidecar_ports);
         let [on_server, on_client] = limits::REGISTRATION_MEMORY_DIVISORS;
-        local.limit_memory(Memory::of(world).bytes() / if server { on_server } else { on_client });
+        local.limit_memory(NodeMemory::of(world).bytes() / if server { on_server } else { on_client });
         let (mut stored, mut states) = (Vec::new(), files::States::new());
         let files = match dir {
             None => None,

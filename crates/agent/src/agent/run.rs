@@ -7,7 +7,7 @@ use tokio::sync::Semaphore;
 
 use super::local::{Due, Item, Local, What};
 use super::{Inner, aliased_nodes, judge, probe};
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::catalog::Status;
@@ -17,7 +17,8 @@ use crate::state::catalog::Status;
 pub(super) async fn run(agent: Opaque<Inner>) {
     // Each running check needs an open file. The listeners may use all files that they are allowed, and the log must
     // still be able to open its next one.
-    let nodes = affordable(agent.world.disk.open_files(), Memory::of(&agent.world).connections(), limits::RPC_FILES);
+    let nodes =
+        affordable(agent.world.disk.open_files(), NodeMemory::of(&agent.world).connections(), limits::RPC_FILES);
     let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * nodes;
     let files = agent.world.disk.open_files().saturating_sub(ports + limits::FILES_KEPT);
     let most = limits::PROBES.min(files).max(limits::COMMANDS);

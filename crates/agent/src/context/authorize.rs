@@ -4,7 +4,7 @@
 
 use super::{Backend, Context, remote_permissions};
 use crate::acl::{AgentTokenPurpose, Authorizer, PermissionDenied, Permissions, TokenBearer};
-use crate::budget::{Client, Host};
+use crate::budget::{BudgetClient, ClientHost};
 use crate::forward::Forwarder;
 use crate::secret::Secret;
 use crate::store::{AccessError, Caller};
@@ -42,14 +42,14 @@ impl Context {
     }
 
     /// Who pays for the requests of a caller. A client agent knows only the tokens that it has resolved.
-    pub fn client(&self, caller: &Caller) -> Client {
-        let host = || Host::new(caller.address(), caller.agent());
+    pub fn client(&self, caller: &Caller) -> BudgetClient {
+        let host = || ClientHost::new(caller.address(), caller.agent());
         match &self.backend {
             Backend::Server(store) => store.client(caller),
-            Backend::Client(_) if self.enforces_tokens() != Some(true) => Client::Host(host()),
+            Backend::Client(_) if self.enforces_tokens() != Some(true) => BudgetClient::Host(host()),
             Backend::Client(_) => match self.token_cache.bearer(caller.token()) {
-                Some(TokenBearer::Token(accessor)) => Client::Token(accessor),
-                _ => Client::Anonymous(host()),
+                Some(TokenBearer::Token(accessor)) => BudgetClient::Token(accessor),
+                _ => BudgetClient::Anonymous(host()),
             },
         }
     }

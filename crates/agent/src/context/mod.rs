@@ -22,7 +22,7 @@ pub use self::audit::Audited;
 use self::enforcement::Enforcement;
 use self::token_cache::TokenCache;
 use crate::acl::{AccessControl, AgentTokenPurpose, DownPolicy};
-use crate::budget::Budgets;
+use crate::budget::ClientBudgets;
 use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder, Relay};
 use crate::identity::Identity;
@@ -67,7 +67,7 @@ pub struct Context {
     pub access: Arc<AccessControl>,
     /// The tokens that the agent itself uses.
     pub tokens: Arc<Tokens>,
-    pub budgets: Arc<Budgets>,
+    pub budgets: Arc<ClientBudgets>,
     pub metrics: Registry,
     /// The name and the datacenter of this node, which its callers share.
     pub names: (Arc<str>, Arc<str>),
@@ -108,7 +108,7 @@ impl Context {
             Data::Elsewhere(forwarder) => Backend::Client(forwarder),
         };
         let context = Arc::new(Context {
-            budgets: Budgets::new(&world),
+            budgets: ClientBudgets::new(&world),
             relay: backend.store().map(|store| Relay::new(&world, store)),
             metrics: Registry::default(),
             names: (identity.name.as_str().into(), identity.datacenter.as_str().into()),

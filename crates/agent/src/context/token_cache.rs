@@ -14,7 +14,7 @@ use quorate_base::probe::expensive_check;
 use tokio::sync::watch;
 
 use crate::acl::{AccessLevel, AclRules, DownPolicy, Permissions, TokenBearer, TokenResolution, UnknownToken};
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::store::AccessError;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -205,7 +205,7 @@ impl TokenCache {
             let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
             let resolved = cache.world.fault_point(FaultPoint::TokenResolution).await.and(resolved);
-            let room = Memory::of(&cache.world).bytes() / limits::PERMISSIONS_MEMORY_DIVISOR;
+            let room = NodeMemory::of(&cache.world).bytes() / limits::PERMISSIONS_MEMORY_DIVISOR;
             cache.tables().finish(secret, started, &resolved, room as usize);
             done.send_replace(Some(resolved));
         });

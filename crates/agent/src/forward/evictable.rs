@@ -1,7 +1,7 @@
 //! Lets a server take back a response that the client behind an agent does not read.
 //!
-//! Each forwarded request is a [`Connection`] to the budgets. All clients of an agent share its real connection, so an eviction
-//! ends only the task of one stream. HTTP/2 then resets the stream, and frees what it has queued.
+//! Each forwarded request is a [`BudgetConnection`] to the budgets. All clients of an agent share its real connection,
+//! so an eviction ends only the task of one stream. HTTP/2 then resets the stream, and frees what it has queued.
 
 use std::cell::OnceCell;
 use std::future::poll_fn;
@@ -15,14 +15,14 @@ use http::Response;
 use hyper::body::{Frame, SizeHint};
 use hyper::rt::Executor;
 
-use crate::budget::Connection;
-use crate::budget::backlog::{Unsent, drained};
+use crate::budget::BudgetConnection;
+use crate::budget::backlog::{UnsentChunk, drained};
 use crate::budget::eviction::evicted;
 use crate::world::World;
 
 tokio::task_local! {
     /// Set when the stream of this task has a response that can stall.
-    static CONNECTION: OnceCell<Connection>;
+    static CONNECTION: OnceCell<BudgetConnection>;
 }
 
 /// Runs each stream in a task that ends at its eviction.
@@ -42,9 +42,9 @@ impl<F: Future + Send + 'static> Executor<F> for Evictable {
     }
 }
 
-/// Counts the unsent pieces of a response, if its extensions have its [`Connection`].
+/// Counts the unsent pieces of a response, if its extensions have its [`BudgetConnection`].
 pub(super) fn tracked(mut response: Response<Body>) -> Response<Tracked> {
-    let connection = response.extensions_mut().remove::<Connection>();
+    let connection = response.extensions_mut().remove::<BudgetConnection>();
     if let Some(connection) = &connection {
         CONNECTION.with(|own| drop(own.set(connection.clone())));
     }
@@ -53,13 +53,13 @@ pub(super) fn tracked(mut response: Response<Body>) -> Response<Tracked> {
 
 pub(super) struct Tracked {
     body: Body,
-    connection: Option<Connection>,
+    connection: Option<BudgetConnection>,
     has_ended: bool,
 }
 
 pub(super) enum Piece {
     Plain(Bytes),
-    Tracked(Unsent),
+    Tracked(UnsentChunk),
 }
 
 impl hyper::body::Body for Tracked {
@@ -70,7 +70,7 @@ impl hyper::body::Body for Tracked {
         let Tracked { body, connection, has_ended } = &mut *self;
         if !*has_ended && let Some(frame) = ready!(Pin::new(body).poll_frame(cx)) {
             let piece = |bytes| match connection {
-                Some(connection) => Piece::Tracked(Unsent::new(connection, bytes)),
+                Some(connection) => Piece::Tracked(UnsentChunk::new(connection, bytes)),
                 None => Piece::Plain(bytes),
             };
             return Poll::Ready(Some(frame.map(|frame| frame.map_data(piece))));

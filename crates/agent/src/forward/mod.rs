@@ -59,7 +59,7 @@ use twox_hash::XxHash3_128;
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
-use crate::gossip::{Gossip, Members};
+use crate::gossip::{Gossip, GossipMembers};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::rpc::table::StreamType;
@@ -134,7 +134,7 @@ type Server = (SocketAddr, Uuid);
 /// Who knows the servers.
 #[derive(Clone)]
 enum Servers {
-    Gossip(watch::Receiver<Members>),
+    Gossip(watch::Receiver<GossipMembers>),
     /// This node is one of them, and needs the others only while it lags.
     Raft(Store),
 }
@@ -278,12 +278,13 @@ impl Forwarder {
 
     /// Sends a request to a server and returns its response. Tries other servers if nothing was done, or if a second
     /// copy does no harm: of a read, of a renewal, or of a write with a request id of this agent. A
-    /// [`Client`](crate::budget::Client) in the extensions of the head is charged for the queue of another datacenter.
+    /// [`BudgetClient`](crate::budget::Client) in the extensions of the head is charged for the queue of another
+    /// datacenter.
     ///
     /// # Errors
     /// [`Error::Retry`] if no server took the request. [`Error::Unknown`] if a server may have executed it.
     pub async fn send(&self, mut head: Parts, mut content: Content) -> Result<Response<Body>> {
-        let client = head.extensions.get::<crate::budget::Client>().copied();
+        let client = head.extensions.get::<crate::budget::BudgetClient>().copied();
         let _queued = self.inner.remote.as_ref().map(|remote| remote.reserve(client, &content)).transpose()?;
         head.headers.entry(AGENT).or_insert_with(|| self.inner.name.clone());
         let harmless = [Method::GET, Method::HEAD, Method::OPTIONS].contains(&head.method);

@@ -10,9 +10,9 @@ use quorate_base::probe::expensive_check;
 use super::health::Status;
 use super::witness::Witness;
 use super::{Content, Forwarder, Inner, Servers};
-use crate::budget::Client;
+use crate::budget::BudgetClient;
 use crate::error::{Error, Result};
-use crate::gossip::Datacenter;
+use crate::gossip::RemoteDatacenter;
 use crate::rpc::table::StreamType;
 use crate::rpc::{StreamReceiver, StreamSender};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -30,13 +30,13 @@ pub(super) struct Remote {
 struct Queued {
     all: usize,
     /// `None` is this server itself.
-    by_client: BTreeMap<Option<Client>, usize>,
+    by_client: BTreeMap<Option<BudgetClient>, usize>,
 }
 
 /// The place of a request in the queue of its datacenter.
 pub(super) struct Reservation<'a> {
     remote: &'a Remote,
-    client: Option<Client>,
+    client: Option<BudgetClient>,
     bytes: usize,
 }
 
@@ -50,7 +50,7 @@ impl Remote {
     }
 
     /// A client may take three quarters of what the others have left.
-    pub fn reserve(&self, client: Option<Client>, content: &Content) -> Result<Reservation<'_>> {
+    pub fn reserve(&self, client: Option<BudgetClient>, content: &Content) -> Result<Reservation<'_>> {
         let body = match content {
             Content::Whole(bytes) => bytes.len(),
             Content::Once(_) => limits::CARRIED_WINDOW as usize,
@@ -106,7 +106,7 @@ impl Inner {
 
 impl Forwarder {
     /// Creates the way from this server, which has this name, to another datacenter.
-    pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &Datacenter) -> Forwarder {
+    pub(crate) fn to_datacenter(world: &World, name: &str, datacenter: &RemoteDatacenter) -> Forwarder {
         let remote = Remote::new(&datacenter.name);
         Forwarder::start(
             world,
@@ -119,7 +119,7 @@ impl Forwarder {
     }
 
     /// Whether it leads to the datacenter as gossip knows it now. One that has left and returned needs a new forwarder.
-    pub(crate) fn leads_to(&self, datacenter: &Datacenter) -> bool {
+    pub(crate) fn leads_to(&self, datacenter: &RemoteDatacenter) -> bool {
         matches!(&self.inner.members, Servers::Gossip(members) if members.same_channel(&datacenter.servers))
     }
 
@@ -148,7 +148,7 @@ mod tests {
     fn a_client_leaves_the_others_a_part_of_the_queue() {
         let (remote, content) = (Remote::new("dc2"), Content::nothing());
         let fill = |token| {
-            let client = Some(Client::Token(uuid::Uuid::from_u128(token)));
+            let client = Some(BudgetClient::Token(uuid::Uuid::from_u128(token)));
             Vec::from_iter(std::iter::from_fn(|| remote.reserve(client, &content).ok()))
         };
         let (first, second) = (fill(1), fill(2));

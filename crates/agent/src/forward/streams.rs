@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::evictable::{Evictable, tracked};
 use super::pipe;
-use crate::budget::{Memory, Resource};
+use crate::budget::{BudgetResource, NodeMemory};
 use crate::limits;
 use crate::rpc::{self, StreamReceiver, StreamSender};
 use crate::world::World;
@@ -37,7 +37,7 @@ impl Streams {
             handler(request.map(Body::new)).map(|response| Ok::<_, Infallible>(tracked(response)))
         });
         // The budget of waits must end first, so that waits never fill the connection.
-        let waits = Memory::of(world).capacity(Resource::Waits);
+        let waits = NodeMemory::of(world).capacity(BudgetResource::Waits);
         let streams = limits::CARRIED_AT_ONCE.max(waits as u32);
         {
             let served = http2::Builder::new(Evictable(world.clone()))

@@ -11,7 +11,7 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::*;
 use crate::codec::stored;
-use crate::gossip::{Life, Member};
+use crate::gossip::{GossipMember, MemberStatus};
 use crate::rpc::call::TypedCall;
 use crate::rpc::table::CallType;
 use crate::rpc::{RpcPeer, StreamReceiver, StreamSender};
@@ -47,15 +47,15 @@ impl rpc::RpcService for Counting {
     }
 }
 
-fn member(id: Uuid, server: &rpc::RpcServer) -> Member {
-    Member {
+fn member(id: Uuid, server: &rpc::RpcServer) -> GossipMember {
+    GossipMember {
         id,
         name: id.to_string(),
         address: server.addr,
         server_port: Some(server.addr.port()),
         datacenter: "dc1".into(),
         version: String::new(),
-        life: Life::Alive,
+        life: MemberStatus::Alive,
     }
 }
 
@@ -72,7 +72,7 @@ fn a_write_is_done_once_although_its_server_stops() {
                 rpc::serve(&world, listen, &rpc::RpcIdentity::new(id), Arc::new(counting.clone())).await.unwrap();
             servers.insert(id, (server, counting.streams));
         }
-        let members: Members = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
+        let members: GossipMembers = Arc::new(servers.iter().map(|(id, (server, _))| member(*id, server)).collect());
         let identity = rpc::RpcIdentity::new(Uuid::from_u128(9));
         let forwarder =
             Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);
@@ -191,7 +191,7 @@ fn with_servers<const N: usize>(omits_entries: bool, test: impl AsyncFnOnce(&For
             let server = rpc::serve(&world, listen, &rpc::RpcIdentity::new(id), Arc::new(service)).await.unwrap();
             scripts.insert(id, Script { has_leader, probes, requests, server });
         }
-        let members: Members = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
+        let members: GossipMembers = Arc::new(scripts.iter().map(|(id, script)| member(*id, &script.server)).collect());
         let identity = rpc::RpcIdentity::new(Uuid::from_u128(9));
         let forwarder =
             Forwarder::start(&world, &identity, "agent", Servers::Gossip(watch::channel(members).1), None, None);

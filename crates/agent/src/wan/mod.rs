@@ -21,7 +21,7 @@ use uuid::Uuid;
 use crate::acl::AccessControl;
 use crate::error::{Error, Result};
 use crate::forward::Forwarder;
-use crate::gossip::{self, Datacenter, Gossip, GossipLan, Keyring, Life};
+use crate::gossip::{self, Gossip, GossipKeyring, GossipLan, MemberStatus, RemoteDatacenter};
 use crate::opaque::{Opaque, WeakOpaque};
 use crate::store::Store;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -35,8 +35,8 @@ pub const NO_PATH: &str = crate::api::datacenter::NO_PATH;
 pub struct Setup {
     /// With the guard for the port.
     pub identity: rpc::RpcIdentity,
-    pub keyring: Keyring,
-    pub settings: gossip::Settings,
+    pub keyring: GossipKeyring,
+    pub settings: gossip::GossipSettings,
     pub timing: GossipLan,
     /// Serves other datacenters.
     pub service: Arc<dyn rpc::RpcService>,
@@ -120,7 +120,7 @@ impl Wan {
         }
         let (world, own) = (self.0.store.world(), self.0.store.identity());
         let start = |port: u16| {
-            let settings = gossip::Settings { listen: (settings.listen.ip(), port).into(), ..settings.clone() };
+            let settings = gossip::GossipSettings { listen: (settings.listen.ip(), port).into(), ..settings.clone() };
             Gossip::start_wan(world, own, identity, keyring.clone(), (settings, *timing), service.clone())
         };
         let pool = match start(settings.listen.port()).await {
@@ -144,7 +144,7 @@ impl Wan {
     }
 
     /// The other datacenters, the nearest first.
-    pub fn datacenters(&self) -> Vec<Datacenter> {
+    pub fn datacenters(&self) -> Vec<RemoteDatacenter> {
         self.state().as_ref().map(|open| open.pool.datacenters()).unwrap_or_default()
     }
 
@@ -184,7 +184,7 @@ impl Wan {
 
     /// The links to all other datacenters, the nearest first.
     pub fn status(&self) -> Vec<LinkStatus> {
-        let status = |Datacenter { name, servers, round_trip, .. }: Datacenter| {
+        let status = |RemoteDatacenter { name, servers, round_trip, .. }: RemoteDatacenter| {
             let (link, servers) = (self.known_link(&name)?, servers.borrow().clone());
             let (alive, reachable, queued) = (link.servers(), !link.is_cut_off(), link.queued());
             Some(LinkStatus { datacenter: name, servers: servers.len(), alive, reachable, round_trip, queued })
@@ -231,7 +231,7 @@ async fn maintain(wan: WeakWan) {
         tried.retain(|_, at| now.since(*at) < limits::WAN_FLOOD_PAUSE);
         let mut missing = store.servers(true).await.unwrap_or_default();
         missing.retain(|server| {
-            let is_there = members.iter().any(|member| member.id == server.id && member.life == Life::Alive);
+            let is_there = members.iter().any(|member| member.id == server.id && member.life == MemberStatus::Alive);
             !is_there && *tried.entry(server.id).or_insert(now) == now
         });
         let addresses: Vec<[String; 1]> = missing.into_iter().map(|server| [server.member.address]).collect();

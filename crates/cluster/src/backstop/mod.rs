@@ -1,11 +1,11 @@
 //! Reads the real use of memory, and frees some before the system ends the process.
 //!
 //! The budgets and the quota predict the use, and their sum exceeds the memory, because few nodes fill all of them at
-//! once. A prediction can also be wrong. As the use rises through the levels of `Pressure`, the backstop drops caches,
-//! evicts the client that holds most, and then closes connections whatever they are charged. Budgets, ports, the leader and
-//! snapshots look at its `Gauge` themselves.
+//! once. A prediction can also be wrong. As the use rises through the levels of `MemoryPressure`, the backstop drops
+//! caches, evicts the client that holds most, and then closes connections whatever they are charged. Budgets, ports,
+//! the leader and snapshots look at its `Gauge` themselves.
 //!
-//! It decides no result of an entry. `Policy` decides, and [`run`] acts.
+//! It decides no result of an entry. `BackstopPolicy` decides, and [`run`] acts.
 
 mod policy;
 
@@ -14,9 +14,9 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 use quorate_base::probe;
 
-use self::policy::Policy;
-use crate::budget::Budgets;
-use crate::budget::gauge::Pressure;
+use self::policy::BackstopPolicy;
+use crate::budget::ClientBudgets;
+use crate::budget::gauge::MemoryPressure;
 use crate::limits;
 use crate::store::{AuthorizedStore, Store};
 use crate::sync::Notify;
@@ -27,9 +27,9 @@ const MIB: u64 = limits::MIB as u64;
 /// Keeps the process below the memory limit of its world. It ends at once if the world does not know what is used.
 ///
 /// Run it beside Raft, where no load of clients delays it.
-pub fn run(world: World, budgets: Arc<Budgets>, store: Option<AuthorizedStore>) -> BoxFuture<'static, ()> {
+pub fn run(world: World, budgets: Arc<ClientBudgets>, store: Option<AuthorizedStore>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
-        let backstop = Backstop { world, budgets, authorized: store, relocation: Notify::new() };
+        let backstop = MemoryBackstop { world, budgets, authorized: store, relocation: Notify::new() };
         tokio::select! {
             biased;
             () = backstop.watch() => {}
@@ -38,15 +38,15 @@ pub fn run(world: World, budgets: Arc<Budgets>, store: Option<AuthorizedStore>) 
     })
 }
 
-struct Backstop {
+struct MemoryBackstop {
     world: World,
-    budgets: Arc<Budgets>,
+    budgets: Arc<ClientBudgets>,
     /// `None` on a client agent.
     authorized: Option<AuthorizedStore>,
     relocation: Notify,
 }
 
-impl Backstop {
+impl MemoryBackstop {
     fn store(&self) -> Option<&Store> {
         self.authorized.as_ref().map(AuthorizedStore::unchecked)
     }
@@ -59,22 +59,22 @@ impl Backstop {
     }
 
     async fn watch(&self) {
-        let Backstop { world, budgets, .. } = self;
-        let mut policy = Policy::new(self.limit(), world.entropy.portion(limits::NEGLIGIBLE_HOLDING) as u64);
+        let MemoryBackstop { world, budgets, .. } = self;
+        let mut policy = BackstopPolicy::new(self.limit(), world.entropy.portion(limits::NEGLIGIBLE_HOLDING) as u64);
         if world.spawn.memory_used(policy.limit).is_none() {
             return;
         }
         if let Some(store) = self.store() {
             store.raft().attach_gauge(budgets.gauge.clone());
         }
-        let mut before = self.store().map(Progress::of).unwrap_or_default();
+        let mut before = self.store().map(StateProgress::of).unwrap_or_default();
         loop {
             let now = world.clock.now();
             policy.limit = self.limit();
             // A failed reading changes nothing.
             let used = world.spawn.memory_used(policy.limit).unwrap_or_else(|| budgets.gauge.reading().0);
             budgets.set_memory_used(used, policy.limit);
-            let progress = self.store().map(Progress::of).unwrap_or_default();
+            let progress = self.store().map(StateProgress::of).unwrap_or_default();
             let (state, freed) = (progress.footprint, progress.replaced_since(before));
             budgets.count_replaced(freed);
             before = progress;
@@ -103,7 +103,7 @@ impl Backstop {
 
     fn drop_caches(&self) {
         probe!("the backstop drops the caches");
-        debug_assert!(self.budgets.gauge.pressure() >= Pressure::Caches, "caches are dropped without pressure");
+        debug_assert!(self.budgets.gauge.pressure() >= MemoryPressure::Caches, "caches are dropped without pressure");
         if let Some(store) = self.store() {
             store.raft().request_checkpoint();
         }
@@ -119,8 +119,8 @@ impl Backstop {
         );
     }
 
-    async fn evict(&self, policy: Policy, used: u64, state: u64) {
-        debug_assert!(self.budgets.gauge.pressure() >= Pressure::Clients, "clients are evicted without pressure");
+    async fn evict(&self, policy: BackstopPolicy, used: u64, state: u64) {
+        debug_assert!(self.budgets.gauge.pressure() >= MemoryPressure::Clients, "clients are evicted without pressure");
         let budgets = self.budgets.clone();
         for cause in self.world.blocking(move || policy.evict(&budgets, used, state)).await.unwrap_or_default() {
             probe!("the backstop evicts a client");
@@ -165,20 +165,20 @@ impl Backstop {
 
 /// How far a server's state has come.
 #[derive(Debug, Clone, Copy, Default)]
-struct Progress {
+struct StateProgress {
     log_bytes: u64,
     footprint: u64,
     replacements: u64,
 }
 
-impl Progress {
-    fn of(store: &Store) -> Progress {
+impl StateProgress {
+    fn of(store: &Store) -> StateProgress {
         let (raft, footprint) = (store.raft(), store.here(|state| state.memory()));
-        Progress { log_bytes: raft.appended_bytes(), footprint, replacements: raft.replacements() }
+        StateProgress { log_bytes: raft.appended_bytes(), footprint, replacements: raft.replacements() }
     }
 
     /// About how many bytes of rows have left the state: what was written, less what the state has grown.
-    fn replaced_since(self, before: Progress) -> u64 {
+    fn replaced_since(self, before: StateProgress) -> u64 {
         if self.replacements != before.replacements {
             return before.footprint;
         }

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use quorate_base::probe::expensive_check;
 
-use crate::budget::Budgets;
-use crate::budget::gauge::Pressure;
+use crate::budget::ClientBudgets;
+use crate::budget::gauge::MemoryPressure;
 use crate::limits;
 use crate::state::memory_plan::MemoryPlan;
 use crate::world::Instant;
 
 #[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Policy {
+pub(super) struct BackstopPolicy {
     pub limit: u64,
     /// See [`limits::NEGLIGIBLE_HOLDING`].
     negligible: u64,
@@ -20,14 +20,14 @@ pub(super) struct Policy {
     /// With the use at that time.
     evicted: Option<(Instant, u64)>,
     /// `None` below the level that closes connections.
-    rise: Option<Rise>,
+    rise: Option<MemoryHighWaterMark>,
     /// The bytes of the rows that were freed since the values last moved.
     freed: u64,
 }
 
 /// The highest use for which connections were closed, or the first one at that level.
 #[derive(Debug, Clone, Copy)]
-struct Rise {
+struct MemoryHighWaterMark {
     used: u64,
     /// The size of the state at that time.
     state: u64,
@@ -35,19 +35,19 @@ struct Rise {
     divisor: usize,
 }
 
-impl Policy {
-    pub fn new(limit: u64, negligible: u64) -> Policy {
-        Policy { limit, negligible, ..Policy::default() }
+impl BackstopPolicy {
+    pub fn new(limit: u64, negligible: u64) -> BackstopPolicy {
+        BackstopPolicy { limit, negligible, ..BackstopPolicy::default() }
     }
 
-    /// The limit divided by a number. A simulator that scales [`Policy::negligible`] down scales this too.
+    /// The limit divided by a number. A simulator that scales [`BackstopPolicy::negligible`] down scales this too.
     fn part(&self, divisor: u64) -> u64 {
         self.limit / divisor / limits::NEGLIGIBLE_HOLDING as u64 * self.negligible
     }
 
     /// Whether idle threads must return their free memory, because the state and the charges leave much unexplained.
     pub fn trims(&mut self, used: u64, explained: u64, now: Instant) -> bool {
-        let is_pressed = Pressure::of(used, self.limit) >= Pressure::Caches;
+        let is_pressed = MemoryPressure::of(used, self.limit) >= MemoryPressure::Caches;
         let pause = if is_pressed { limits::BACKSTOP_PAUSE } else { limits::TRIM_PAUSE };
         let is_due = self.trimmed.is_none_or(|last| now.since(last) >= pause);
         let trims = is_due && used.saturating_sub(explained) >= limits::WORTH_TRIMMING;
@@ -73,37 +73,37 @@ impl Policy {
     ///
     /// Nobody knows what they hold, and the allocator may keep what they free. So only a further rise shows that closing has
     /// not been enough. Closing does not help against a state that grows.
-    pub fn closes_connections(&mut self, level: Pressure, used: u64, state: u64) -> Option<usize> {
-        if Pressure::of(used, self.limit) < level {
+    pub fn closes_connections(&mut self, level: MemoryPressure, used: u64, state: u64) -> Option<usize> {
+        if MemoryPressure::of(used, self.limit) < level {
             self.rise = None;
             return None;
         }
         // A higher level leaves room for fewer steps.
-        let divisor = if level > Pressure::Growth { 2 } else { limits::FIRST_CLOSED_DIVISOR };
-        let last = *self.rise.get_or_insert(Rise { used, state, divisor });
+        let divisor = if level > MemoryPressure::Growth { 2 } else { limits::FIRST_CLOSED_DIVISOR };
+        let last = *self.rise.get_or_insert(MemoryHighWaterMark { used, state, divisor });
         let percent = used.saturating_sub(last.used + state.saturating_sub(last.state)) / (self.limit / 100).max(1);
         let divisor = last.divisor.unbounded_shr(u32::try_from(percent.checked_sub(1)?).ok()?).max(1);
-        self.rise = Some(Rise { used, state, divisor: (divisor / 2).max(1) });
+        self.rise = Some(MemoryHighWaterMark { used, state, divisor: (divisor / 2).max(1) });
         Some(divisor)
     }
 
     /// The next reading comes before the fastest growth can reach the first level.
     pub fn pause(&self, used: u64) -> Duration {
-        let free = Pressure::Caches.threshold(self.limit).saturating_sub(used);
+        let free = MemoryPressure::Caches.threshold(self.limit).saturating_sub(used);
         let (least, most) = limits::BACKSTOP_POLL.into_inner();
         Duration::from_millis(free / (limits::FASTEST_GROWTH / 1000)).clamp(least, most)
     }
 
     pub fn drops_caches(&mut self, used: u64, now: Instant) -> bool {
         let is_due = self.dropped_caches.is_none_or(|last| now.since(last) >= limits::BACKSTOP_PAUSE);
-        let drops = is_due && Pressure::of(used, self.limit) >= Pressure::Caches;
+        let drops = is_due && MemoryPressure::of(used, self.limit) >= MemoryPressure::Caches;
         self.dropped_caches = if drops { Some(now) } else { self.dropped_caches };
         drops
     }
 
     /// The allocator takes a while to return what was freed. Meanwhile the next client is spared, unless the use rises.
     pub fn may_evict(&self, used: u64, now: Instant) -> bool {
-        Pressure::of(used, self.limit) >= Pressure::Clients
+        MemoryPressure::of(used, self.limit) >= MemoryPressure::Clients
             && self
                 .evicted
                 .is_none_or(|(last, then)| used >= then + self.negligible || now.since(last) >= limits::BACKSTOP_PAUSE)
@@ -118,8 +118,8 @@ impl Policy {
     ///
     /// While a restore or a snapshot takes its planned memory, the clients keep half of their own part. They lose that too
     /// before the leader refuses writes for long.
-    pub fn evict(&self, budgets: &Budgets, used: u64, state: u64) -> Vec<String> {
-        let is_critical = Pressure::of(used, self.limit) >= Pressure::Growth;
+    pub fn evict(&self, budgets: &ClientBudgets, used: u64, state: u64) -> Vec<String> {
+        let is_critical = MemoryPressure::of(used, self.limit) >= MemoryPressure::Growth;
         let mut evicted = Vec::new();
         let stalled = if is_critical { budgets.close_stalled(limits::CRITICAL_STALL_TIME) } else { 0 };
         evicted.extend((stalled > 0).then(|| format!("closed {stalled} connections that read nothing")));
@@ -132,7 +132,8 @@ impl Policy {
         if held < self.part(limits::WORTHWHILE_DIVISOR) {
             return evicted;
         }
-        let mut needed = used.saturating_sub(Pressure::Caches.threshold(self.limit)).min(held.saturating_sub(spared));
+        let mut needed =
+            used.saturating_sub(MemoryPressure::Caches.threshold(self.limit)).min(held.saturating_sub(spared));
         for holder in holders {
             let (client, bytes) = (holder.client, holder.bytes());
             if needed == 0 || bytes < self.negligible {
@@ -160,31 +161,31 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
-    use crate::budget::Resource::{Responses, Waits};
+    use crate::budget::BudgetResource::{Responses, Waits};
     use crate::budget::eviction::{KeptView, evicted};
-    use crate::budget::{Account, Client, Connection};
+    use crate::budget::{BudgetAccount, BudgetClient, BudgetConnection};
     use crate::world::real::block_on;
 
     const MIB: u64 = limits::MIB as u64;
     const LIMIT: u64 = 1000 * MIB;
 
-    fn policy() -> Policy {
-        Policy::new(LIMIT, limits::NEGLIGIBLE_HOLDING as u64)
+    fn policy() -> BackstopPolicy {
+        BackstopPolicy::new(LIMIT, limits::NEGLIGIBLE_HOLDING as u64)
     }
 
-    fn connect(budgets: &Arc<Budgets>, token: u128) -> (Connection, Account) {
+    fn connect(budgets: &Arc<ClientBudgets>, token: u128) -> (BudgetConnection, BudgetAccount) {
         let connection = budgets.connection();
-        (connection.clone(), connection.account(Client::Token(Uuid::from_u128(token))))
+        (connection.clone(), connection.account(BudgetClient::Token(Uuid::from_u128(token))))
     }
 
-    fn is_evicted(connection: &Connection) -> bool {
+    fn is_evicted(connection: &BudgetConnection) -> bool {
         evicted(connection).now_or_never().is_some()
     }
 
     #[test]
     fn the_largest_client_loses_its_largest_connections_and_the_others_nothing() {
         block_on(async |world| {
-            let budgets = Budgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
+            let budgets = ClientBudgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
             let held = [(1, 50), (1, 30), (1, 1), (2, 45)].map(|(token, mib)| {
                 let (connection, account) = connect(&budgets, token);
                 (connection, account.charge(Responses, mib * limits::MIB))
@@ -198,7 +199,7 @@ mod tests {
     #[test]
     fn a_procedure_leaves_clients_their_part_until_writes_are_refused() {
         block_on(async |world| {
-            let budgets = Budgets::new(&world.with_memory_limit(LIMIT));
+            let budgets = ClientBudgets::new(&world.with_memory_limit(LIMIT));
             let (watcher, account) = connect(&budgets, 1);
             let _watches = account.charge(Waits, 2_500);
             let (renewer, account) = connect(&budgets, 2);
@@ -213,7 +214,7 @@ mod tests {
     #[test]
     fn nobody_is_evicted_if_that_would_not_help() {
         block_on(async |world| {
-            let budgets = Budgets::new(&world.with_memory_limit(LIMIT));
+            let budgets = ClientBudgets::new(&world.with_memory_limit(LIMIT));
             let (watcher, account) = connect(&budgets, 1);
             let _watches = account.charge(Waits, 200);
             assert!(policy().evict(&budgets, 950 * MIB, 0).is_empty() && !is_evicted(&watcher));
@@ -238,14 +239,19 @@ mod tests {
             (900, 0, None),
             (990, 0, None),
         ] {
-            assert_eq!(policy.closes_connections(Pressure::Growth, used * MIB, state * MIB), divisor, "at {used} MiB");
+            assert_eq!(
+                policy.closes_connections(MemoryPressure::Growth, used * MIB, state * MIB),
+                divisor,
+                "at {used} MiB"
+            );
         }
     }
 
     #[test]
     fn during_a_restore_all_connections_are_closed_before_the_memory_is_full() {
         let mut policy = policy();
-        let divisors = [950, 960, 970, 980].map(|used| policy.closes_connections(Pressure::Procedures, used * MIB, 0));
+        let divisors =
+            [950, 960, 970, 980].map(|used| policy.closes_connections(MemoryPressure::Procedures, used * MIB, 0));
         assert_eq!(divisors, [None, None, Some(2), Some(1)]);
     }
 
@@ -280,7 +286,7 @@ mod tests {
     #[test]
     fn a_view_counts_the_rows_that_were_replaced_since_it_was_taken() {
         block_on(async |world| {
-            let budgets = Budgets::new(&world.with_memory_limit(LIMIT));
+            let budgets = ClientBudgets::new(&world.with_memory_limit(LIMIT));
             let read = |token| {
                 let ((_, account), has_ended) = (connect(&budgets, token), Arc::new(AtomicBool::new(false)));
                 let flag = has_ended.clone();
@@ -308,9 +314,9 @@ mod tests {
     #[test]
     fn large_charges_wait_for_real_memory_and_small_ones_never() {
         block_on(async |world| {
-            let budgets = Budgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
+            let budgets = ClientBudgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
             let take = |token, bytes| connect(&budgets, token).1.try_acquire(Responses, bytes);
-            budgets.gauge.set(Pressure::Growth.threshold(LIMIT) - 30 * MIB, LIMIT);
+            budgets.gauge.set(MemoryPressure::Growth.threshold(LIMIT) - 30 * MIB, LIMIT);
             let first = take(1, 20 * limits::MIB);
             assert!(first.is_some() && take(2, 20 * limits::MIB).is_none());
             drop(first);

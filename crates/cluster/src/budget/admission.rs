@@ -8,23 +8,23 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
 
-use super::gauge::Pressure;
-use super::{Account, Budgets, Connection, Memory, Open, Resource};
+use super::gauge::MemoryPressure;
+use super::{BudgetAccount, BudgetConnection, BudgetResource, ClientBudgets, NodeMemory, Open};
 use crate::error::Error;
 use crate::{busy, limits};
 
 /// The refusal of new work. Nothing was done, and another node may have room.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct NearlyFull(Error);
+pub struct MemoryNearlyFull(Error);
 
-impl fmt::Display for NearlyFull {
+impl fmt::Display for MemoryNearlyFull {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-impl From<NearlyFull> for Error {
-    fn from(NearlyFull(error): NearlyFull) -> Error {
+impl From<MemoryNearlyFull> for Error {
+    fn from(MemoryNearlyFull(error): MemoryNearlyFull) -> Error {
         error
     }
 }
@@ -42,7 +42,7 @@ impl Default for OpenWaits {
     }
 }
 
-impl Budgets {
+impl ClientBudgets {
     /// Takes a reading of the backstop.
     pub(crate) fn set_memory_used(&self, used: u64, limit: u64) {
         self.gauge.set(used, limit);
@@ -54,8 +54,8 @@ impl Budgets {
     }
 
     /// The level from which a rise of the use closes connections.
-    pub(crate) fn closing_level(&self) -> Pressure {
-        if self.restores.load(Relaxed) == 0 { Pressure::Growth } else { Pressure::Procedures }
+    pub(crate) fn closing_level(&self) -> MemoryPressure {
+        if self.restores.load(Relaxed) == 0 { MemoryPressure::Growth } else { MemoryPressure::Procedures }
     }
 
     /// Allows no more waits than there are now, until the node has room again.
@@ -64,33 +64,33 @@ impl Budgets {
     }
 }
 
-pub fn is_nearly_full(budgets: &Budgets) -> bool {
-    budgets.gauge.pressure() >= Pressure::Work
+pub fn is_nearly_full(budgets: &ClientBudgets) -> bool {
+    budgets.gauge.pressure() >= MemoryPressure::Work
 }
 
 /// Admits work that stays in memory, such as a registration. `what` names it for the client and the operator.
 ///
 /// # Errors
 /// The node is nearly full.
-pub fn admit_work(budgets: &Budgets, what: &str) -> Result<(), NearlyFull> {
-    admit_below(Pressure::Work, budgets, what)
+pub fn admit_work(budgets: &ClientBudgets, what: &str) -> Result<(), MemoryNearlyFull> {
+    admit_below(MemoryPressure::Work, budgets, what)
 }
 
-fn admit_below(level: Pressure, budgets: &Budgets, what: &str) -> Result<(), NearlyFull> {
+fn admit_below(level: MemoryPressure, budgets: &ClientBudgets, what: &str) -> Result<(), MemoryNearlyFull> {
     if budgets.gauge.pressure() < level {
         return Ok(());
     }
     let cause = format!("refused {what}: this node {}", budgets.gauge.describe());
     let message = format!("{cause}. Try another node, repeat the request later, or give this node more memory");
-    Err(NearlyFull(busy::limit_reached(&budgets.world, format_args!("memory for {what}"), cause, message)))
+    Err(MemoryNearlyFull(busy::limit_reached(&budgets.world, format_args!("memory for {what}"), cause, message)))
 }
 
 /// A restore that this server receives. It fills the memory that is planned for it, so the backstop closes no connection
 /// for that rise.
-pub struct RunningRestore(Arc<Budgets>);
+pub struct RunningRestore(Arc<ClientBudgets>);
 
 impl RunningRestore {
-    pub fn new(budgets: &Arc<Budgets>) -> RunningRestore {
+    pub fn new(budgets: &Arc<ClientBudgets>) -> RunningRestore {
         budgets.restores.fetch_add(1, Relaxed);
         RunningRestore(budgets.clone())
     }
@@ -99,8 +99,8 @@ impl RunningRestore {
     ///
     /// # Errors
     /// The memory is too full even for a restore.
-    pub fn admit_piece(&self) -> Result<(), NearlyFull> {
-        admit_below(Pressure::Procedures, &self.0, "a restore")
+    pub fn admit_piece(&self) -> Result<(), MemoryNearlyFull> {
+        admit_below(MemoryPressure::Procedures, &self.0, "a restore")
     }
 }
 
@@ -111,31 +111,31 @@ impl Drop for RunningRestore {
 }
 
 /// Marks a connection that has come while the node was nearly full. It gets no wait.
-pub fn mark_late(connection: &Connection) {
+pub fn mark_late(connection: &BudgetConnection) {
     connection.0.is_late.store(true, Relaxed);
 }
 
 /// Whether a connection has come late, and the node has had no room since the last call.
-pub fn is_still_late(connection: &Connection) -> bool {
+pub fn is_still_late(connection: &BudgetConnection) -> bool {
     let is_full = is_nearly_full(&connection.0.budgets);
     connection.0.is_late.fetch_and(is_full, Relaxed) && is_full
 }
 
 /// The connections that one port accepts while its node is nearly full.
-pub fn late_connections(memory: Memory) -> usize {
+pub fn late_connections(memory: NodeMemory) -> usize {
     usize::try_from(memory.bytes() / limits::LATE_CONNECTION_MEMORY).unwrap_or(usize::MAX)
 }
 
-impl Account {
+impl BudgetAccount {
     /// Admits a blocking query, a watch or a stream by the measured memory. Call it before the wait is charged.
     ///
     /// # Errors
     /// The node is nearly full.
-    pub fn admit_wait(&self) -> Result<(), NearlyFull> {
+    pub fn admit_wait(&self) -> Result<(), MemoryNearlyFull> {
         let (budgets, waits) = (&self.connection.budgets, &self.connection.budgets.waits);
         let Open { is_late, has_waited, allowed, .. } = &*self.connection;
         // Another client could take the place between two queries.
-        let repeats = has_waited.load(Relaxed) && allowed[Resource::Waits as usize].load(Relaxed) == 0;
+        let repeats = has_waited.load(Relaxed) && allowed[BudgetResource::Waits as usize].load(Relaxed) == 0;
         if !repeats && (is_late.load(Relaxed) || waits.count.load(Relaxed) >= waits.most.load(Relaxed)) {
             admit_work(budgets, "a watch or a blocking query")?;
         }

@@ -1,6 +1,6 @@
 //! Tells which connections have *stalled*: they have responses to send, and their client reads nothing.
 //!
-//! Only the code that writes to a socket knows that. It keeps an [`Unsent`] for whatever has to wait.
+//! Only the code that writes to a socket knows that. It keeps an [`UnsentChunk`] for whatever has to wait.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -11,13 +11,13 @@ use bytes::{Buf, Bytes};
 use futures_util::task::AtomicWaker;
 use quorate_base::probe;
 
-use super::{Account, Connection, Open, Resource};
+use super::{BudgetAccount, BudgetConnection, BudgetResource, Open};
 use crate::limits;
 use crate::world::{Instant, ProblemKind};
 
 /// What one connection has not sent yet.
 #[derive(Default)]
-pub(super) struct Backlog {
+pub(super) struct SendBacklog {
     bytes: AtomicUsize,
     /// When the backlog began, or when some of it last left. The nanoseconds of an [`Instant`].
     moved: AtomicU64,
@@ -25,26 +25,26 @@ pub(super) struct Backlog {
 }
 
 /// A piece of a response. It is a part of its connection's backlog until it is dropped.
-pub struct Unsent {
+pub struct UnsentChunk {
     connection: Arc<Open>,
     bytes: Bytes,
     counted: usize,
 }
 
-impl Unsent {
+impl UnsentChunk {
     /// Without bytes, it stands for a write that the socket has no room for.
-    pub fn new(connection: &Connection, bytes: Bytes) -> Unsent {
+    pub fn new(connection: &BudgetConnection, bytes: Bytes) -> UnsentChunk {
         let (connection, counted) = (connection.0.clone(), bytes.len() + limits::UNSENT_OVERHEAD);
         if !connection.has_backlog() {
             connection.note_progress();
         }
         connection.backlog.bytes.fetch_add(counted, Relaxed);
         connection.enlist();
-        Unsent { connection, bytes, counted }
+        UnsentChunk { connection, bytes, counted }
     }
 }
 
-impl Buf for Unsent {
+impl Buf for UnsentChunk {
     fn remaining(&self) -> usize {
         self.bytes.len()
     }
@@ -61,7 +61,7 @@ impl Buf for Unsent {
     }
 }
 
-impl Drop for Unsent {
+impl Drop for UnsentChunk {
     fn drop(&mut self) {
         if self.connection.backlog.bytes.fetch_sub(self.counted, Relaxed) == self.counted {
             self.connection.backlog.drained.wake();
@@ -70,12 +70,12 @@ impl Drop for Unsent {
 }
 
 /// For how long the connection has sent nothing of its backlog. `None` if it has none.
-pub fn stalled_for(connection: &Connection) -> Option<Duration> {
+pub fn stalled_for(connection: &BudgetConnection) -> Option<Duration> {
     connection.0.stalled_for()
 }
 
 /// Waits until the connection has no backlog. Only one task may wait for that.
-pub async fn drained(connection: &Connection) {
+pub async fn drained(connection: &BudgetConnection) {
     std::future::poll_fn(|cx| {
         connection.0.backlog.drained.register(cx.waker());
         if connection.0.has_backlog() { std::task::Poll::Pending } else { std::task::Poll::Ready(()) }
@@ -101,9 +101,9 @@ impl Open {
     }
 }
 
-impl Account {
+impl BudgetAccount {
     /// Closes the stalled connections that hold some of a resource, because this one lacks it.
-    pub(super) fn close_stalled_holders(&self, resource: Resource) {
+    pub(super) fn close_stalled_holders(&self, resource: BudgetResource) {
         let (budget, world) = (self.budget(resource), &self.connection.budgets.world);
         // A connection with a backlog waits for its own client.
         if self.connection.has_backlog() {

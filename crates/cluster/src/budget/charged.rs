@@ -4,7 +4,7 @@
 
 use std::cell::Cell;
 
-use super::Resource;
+use super::BudgetResource;
 
 thread_local! {
     static CHARGED: Cell<usize> = const { Cell::new(0) };
@@ -12,7 +12,7 @@ thread_local! {
 
 /// `apply` wraps around, because another thread may have taken the permit that this one drops.
 #[inline]
-pub(super) fn record(resource: Resource, amount: usize, apply: fn(usize, usize) -> usize) {
+pub(super) fn record(resource: BudgetResource, amount: usize, apply: fn(usize, usize) -> usize) {
     if cfg!(debug_assertions) && resource.is_memory() {
         CHARGED.set(apply(CHARGED.get(), amount));
     }

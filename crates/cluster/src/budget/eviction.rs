@@ -12,17 +12,17 @@ use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
 
-use super::{Account, Budgets, Client, Connection, Open, Resource};
+use super::{BudgetAccount, BudgetClient, BudgetConnection, BudgetResource, ClientBudgets, Open};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 
-type Callback = Arc<dyn Fn() + Send + Sync>;
+type EvictionCallback = Arc<dyn Fn() + Send + Sync>;
 
 /// What the backstop can free besides the charges of clients.
 #[derive(Default)]
-pub(super) struct Reclaimable {
-    caches: Mutex<Vec<Callback>>,
-    views: Mutex<BTreeMap<u64, View>>,
+pub(super) struct ReclaimableMemory {
+    caches: Mutex<Vec<EvictionCallback>>,
+    views: Mutex<BTreeMap<u64, PinnedView>>,
     /// By their ids, so the newest comes last.
     connections: Mutex<BTreeMap<u64, Weak<Open>>>,
     tickets: AtomicU64,
@@ -30,16 +30,16 @@ pub(super) struct Reclaimable {
     replaced: AtomicU64,
 }
 
-struct View {
-    client: Client,
+struct PinnedView {
+    client: BudgetClient,
     connection: Weak<Open>,
     replaced: u64,
-    end: Callback,
+    end: EvictionCallback,
 }
 
 /// Tells one connection that it must end.
 #[derive(Default)]
-pub(super) struct Signal {
+pub(super) struct EvictionSignal {
     is_evicted: AtomicBool,
     is_enlisted: AtomicBool,
     task: AtomicWaker,
@@ -70,7 +70,7 @@ impl Drop for Open {
 }
 
 /// Waits until the backstop wants this connection closed. Only one task may wait for that.
-pub fn evicted(connection: &Connection) -> impl Future<Output = ()> + Send + use<> {
+pub fn evicted(connection: &BudgetConnection) -> impl Future<Output = ()> + Send + use<> {
     let open = connection.0.clone();
     poll_fn(move |cx| {
         open.eviction.task.register(cx.waker());
@@ -79,23 +79,24 @@ pub fn evicted(connection: &Connection) -> impl Future<Output = ()> + Send + use
 }
 
 /// Adds a function that empties a cache when memory is short. It must not keep the cache alive.
-pub fn on_pressure(budgets: &Budgets, drop_cache: impl Fn() + Send + Sync + 'static) {
+pub fn on_pressure(budgets: &ClientBudgets, drop_cache: impl Fn() + Send + Sync + 'static) {
     budgets.reclaimable.caches.locked().push(Arc::new(drop_cache));
 }
 
 /// Counts an old state against the client whose response is made from it, until this is dropped.
 pub struct KeptView {
-    budgets: Arc<Budgets>,
+    budgets: Arc<ClientBudgets>,
     ticket: u64,
 }
 
 impl KeptView {
     /// An eviction calls `end`, which drops the state unless closing the connection does that.
-    pub fn new(account: &Account, end: impl Fn() + Send + Sync + 'static) -> KeptView {
+    pub fn new(account: &BudgetAccount, end: impl Fn() + Send + Sync + 'static) -> KeptView {
         let budgets = account.connection.budgets.clone();
-        let Reclaimable { views, tickets, replaced, .. } = &budgets.reclaimable;
+        let ReclaimableMemory { views, tickets, replaced, .. } = &budgets.reclaimable;
         let (ticket, connection) = (tickets.fetch_add(1, Relaxed), Arc::downgrade(&account.connection));
-        let view = View { client: account.client, connection, replaced: replaced.load(Relaxed), end: Arc::new(end) };
+        let view =
+            PinnedView { client: account.client, connection, replaced: replaced.load(Relaxed), end: Arc::new(end) };
         views.locked().insert(ticket, view);
         KeptView { budgets, ticket }
     }
@@ -110,21 +111,21 @@ impl Drop for KeptView {
 }
 
 /// What one client holds.
-pub(crate) struct Holder {
-    pub client: Client,
-    connections: BTreeMap<u64, Holding>,
+pub(crate) struct ClientMemoryUse {
+    pub client: BudgetClient,
+    connections: BTreeMap<u64, ConnectionMemoryUse>,
 }
 
 /// What it holds on one connection.
-struct Holding {
+struct ConnectionMemoryUse {
     connection: Arc<Open>,
     charged: u64,
     /// By its oldest view. Views share the rows that they keep.
     kept: u64,
-    views: Vec<Callback>,
+    views: Vec<EvictionCallback>,
 }
 
-impl Holder {
+impl ClientMemoryUse {
     pub fn bytes(&self) -> u64 {
         let holdings = || self.connections.values();
         holdings().map(|it| it.charged).sum::<u64>() + holdings().map(|it| it.kept).max().unwrap_or(0)
@@ -141,7 +142,7 @@ impl Holder {
             freed += if ends { it.charged } else { 0 };
             ends
         });
-        for Holding { connection, views, .. } in &holdings {
+        for ConnectionMemoryUse { connection, views, .. } in &holdings {
             connection.evict();
             views.iter().for_each(|end| end());
         }
@@ -149,7 +150,7 @@ impl Holder {
     }
 }
 
-impl Budgets {
+impl ClientBudgets {
     pub(crate) fn drop_caches(&self) {
         let caches = self.reclaimable.caches.locked().clone();
         caches.iter().for_each(|drop_cache| drop_cache());
@@ -161,8 +162,9 @@ impl Budgets {
 
     /// The memory that all clients are charged for.
     pub(crate) fn charged(&self) -> u64 {
-        let used = |resource: Resource| self.budgets[resource as usize].used.load(Relaxed) as u64 * resource.unit();
-        Resource::ALL.into_iter().map(used).sum()
+        let used =
+            |resource: BudgetResource| self.budgets[resource as usize].used.load(Relaxed) as u64 * resource.unit();
+        BudgetResource::ALL.into_iter().map(used).sum()
     }
 
     /// Closes the connections that have stalled for this time, and returns their number.
@@ -186,20 +188,20 @@ impl Budgets {
     }
 
     /// All clients that hold something, the largest first. A view keeps at most `state` bytes.
-    pub(crate) fn holders(&self, state: u64) -> Vec<Holder> {
-        let mut clients = BTreeMap::<Client, BTreeMap<u64, Holding>>::new();
-        let mut add = |client: Client, connection: &Weak<Open>, change: &dyn Fn(&mut Holding)| {
+    pub(crate) fn holders(&self, state: u64) -> Vec<ClientMemoryUse> {
+        let mut clients = BTreeMap::<BudgetClient, BTreeMap<u64, ConnectionMemoryUse>>::new();
+        let mut add = |client: BudgetClient, connection: &Weak<Open>, change: &dyn Fn(&mut ConnectionMemoryUse)| {
             let Some(connection) = connection.upgrade() else { return };
             let holding = clients.entry(client).or_default().entry(connection.id);
-            change(holding.or_insert(Holding { connection, charged: 0, kept: 0, views: Vec::new() }));
+            change(holding.or_insert(ConnectionMemoryUse { connection, charged: 0, kept: 0, views: Vec::new() }));
         };
-        for resource in Resource::ALL {
+        for resource in BudgetResource::ALL {
             let ledger = self.budgets[resource as usize].lock();
             for ((client, _), held) in &ledger.connections {
                 add(*client, &held.connection, &|it| it.charged += held.whole as u64 * resource.unit());
             }
             // The connection has buffered a part of each body that waits for its turn.
-            for waiter in ledger.waiters.values().filter(|_| resource == Resource::Requests) {
+            for waiter in ledger.waiters.values().filter(|_| resource == BudgetResource::Requests) {
                 let unread = waiter.amount.min(limits::UNREAD_BODY) as u64;
                 add(waiter.account.client, &Arc::downgrade(&waiter.account.connection), &|it| it.charged += unread);
             }
@@ -213,7 +215,7 @@ impl Budgets {
         }
         let mut holders = Vec::from_iter(clients.into_iter().map(|(client, mut connections)| {
             connections.retain(|_, it| !it.connection.eviction.is_evicted.load(SeqCst));
-            Holder { client, connections }
+            ClientMemoryUse { client, connections }
         }));
         holders.sort_by_cached_key(|holder| std::cmp::Reverse(holder.bytes()));
         holders

@@ -6,7 +6,7 @@ use crate::limits;
 
 /// How full the memory is. Each level includes those before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Pressure {
+pub(crate) enum MemoryPressure {
     None,
     /// Caches are dropped.
     Caches,
@@ -20,45 +20,51 @@ pub(crate) enum Pressure {
     Procedures,
 }
 
-impl Pressure {
-    pub fn of(used: u64, limit: u64) -> Pressure {
-        let levels = [Pressure::Procedures, Pressure::Growth, Pressure::Work, Pressure::Clients, Pressure::Caches];
-        levels.into_iter().find(|level| used >= level.threshold(limit)).unwrap_or(Pressure::None)
+impl MemoryPressure {
+    pub fn of(used: u64, limit: u64) -> MemoryPressure {
+        let levels = [
+            MemoryPressure::Procedures,
+            MemoryPressure::Growth,
+            MemoryPressure::Work,
+            MemoryPressure::Clients,
+            MemoryPressure::Caches,
+        ];
+        levels.into_iter().find(|level| used >= level.threshold(limit)).unwrap_or(MemoryPressure::None)
     }
 
     /// The bytes at which the level begins.
     pub fn threshold(self, limit: u64) -> u64 {
         limit / 100
             * match self {
-                Pressure::None => 0,
-                Pressure::Caches => limits::DROP_CACHES_PERCENT,
-                Pressure::Clients => limits::EVICT_CLIENTS_PERCENT,
-                Pressure::Work => limits::REFUSE_WORK_PERCENT,
-                Pressure::Growth => limits::REFUSE_GROWTH_PERCENT,
-                Pressure::Procedures => limits::END_PROCEDURES_PERCENT,
+                MemoryPressure::None => 0,
+                MemoryPressure::Caches => limits::DROP_CACHES_PERCENT,
+                MemoryPressure::Clients => limits::EVICT_CLIENTS_PERCENT,
+                MemoryPressure::Work => limits::REFUSE_WORK_PERCENT,
+                MemoryPressure::Growth => limits::REFUSE_GROWTH_PERCENT,
+                MemoryPressure::Procedures => limits::END_PROCEDURES_PERCENT,
             }
     }
 }
 
 /// Before the first reading, there is no pressure and room for everything.
-pub(crate) struct Gauge {
+pub(crate) struct MemoryGauge {
     used: AtomicU64,
     limit: AtomicU64,
-    /// What was free below [`Pressure::Growth`] at the reading, less what has been charged since.
+    /// What was free below [`MemoryPressure::Growth`] at the reading, less what has been charged since.
     headroom: AtomicI64,
 }
 
-impl Default for Gauge {
-    fn default() -> Gauge {
-        Gauge { used: 0.into(), limit: u64::MAX.into(), headroom: (i64::MAX / 2).into() }
+impl Default for MemoryGauge {
+    fn default() -> MemoryGauge {
+        MemoryGauge { used: 0.into(), limit: u64::MAX.into(), headroom: (i64::MAX / 2).into() }
     }
 }
 
-impl Gauge {
+impl MemoryGauge {
     pub fn set(&self, used: u64, limit: u64) {
         self.used.store(used, Relaxed);
         self.limit.store(limit, Relaxed);
-        self.headroom.store(signed(Pressure::Growth.threshold(limit)) - signed(used), Relaxed);
+        self.headroom.store(signed(MemoryPressure::Growth.threshold(limit)) - signed(used), Relaxed);
     }
 
     /// The used bytes, and the limit.
@@ -81,9 +87,9 @@ impl Gauge {
         limit.saturating_sub(used)
     }
 
-    pub fn pressure(&self) -> Pressure {
+    pub fn pressure(&self) -> MemoryPressure {
         let (used, limit) = self.reading();
-        Pressure::of(used, limit)
+        MemoryPressure::of(used, limit)
     }
 
     pub fn has_room(&self, bytes: usize) -> bool {

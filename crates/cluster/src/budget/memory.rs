@@ -1,27 +1,27 @@
 //! How a node divides its memory (`limits.memory`).
 
-use super::Resource;
+use super::BudgetResource;
 use crate::limits;
 use crate::world::World;
 
 /// The memory of a node. Every bound that grows with the machine follows from it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Memory(u64);
+pub struct NodeMemory(u64);
 
-impl Default for Memory {
+impl Default for NodeMemory {
     /// For a world that knows no limit.
-    fn default() -> Memory {
-        Memory(limits::REFERENCE_MEMORY)
+    fn default() -> NodeMemory {
+        NodeMemory(limits::REFERENCE_MEMORY)
     }
 }
 
-impl Memory {
-    pub fn of(world: &World) -> Memory {
-        world.spawn.memory_limit().map_or_else(Memory::default, Memory::new)
+impl NodeMemory {
+    pub fn of(world: &World) -> NodeMemory {
+        world.spawn.memory_limit().map_or_else(NodeMemory::default, NodeMemory::new)
     }
 
-    pub(crate) fn new(bytes: u64) -> Memory {
-        Memory(bytes.max(limits::MIN_MEMORY))
+    pub(crate) fn new(bytes: u64) -> NodeMemory {
+        NodeMemory(bytes.max(limits::MIN_MEMORY))
     }
 
     pub fn bytes(self) -> u64 {
@@ -29,14 +29,16 @@ impl Memory {
     }
 
     /// What all clients share of a resource.
-    pub fn capacity(self, resource: Resource) -> usize {
+    pub fn capacity(self, resource: BudgetResource) -> usize {
         match resource {
-            Resource::Streams | Resource::Waits => self.scale(limits::MAX_WAITS).min(limits::MAX_STORE_WAITS / 2),
+            BudgetResource::Streams | BudgetResource::Waits => {
+                self.scale(limits::MAX_WAITS).min(limits::MAX_STORE_WAITS / 2)
+            }
             // More requests would only wait longer for the log.
-            Resource::Requests => self.scale(limits::REQUEST_BYTES).min(limits::REQUEST_BYTES),
-            Resource::Decoded => self.scale(limits::DECODED_BYTES),
-            Resource::Responses => self.scale(limits::RESPONSE_BYTES),
-            Resource::Watches => self.scale(limits::WATCH_BYTES),
+            BudgetResource::Requests => self.scale(limits::REQUEST_BYTES).min(limits::REQUEST_BYTES),
+            BudgetResource::Decoded => self.scale(limits::DECODED_BYTES),
+            BudgetResource::Responses => self.scale(limits::RESPONSE_BYTES),
+            BudgetResource::Watches => self.scale(limits::WATCH_BYTES),
         }
     }
 

@@ -1,7 +1,8 @@
 //! Shares the memory, the streams and the waits of a node between its clients. It knows no protocol.
 //!
-//! Each [`Resource`] has a capacity, which follows from the node's [`Memory`]. A protocol takes a [`Permit`] from the
-//! [`Account`] of a request before it allocates, and dropping the permit gives the amount back.
+//! Each [`BudgetResource`] has a capacity, which follows from the node's [`NodeMemory`]. A protocol takes a
+//! [`BudgetPermit`] from the [`BudgetAccount`] of a request before it allocates, and dropping the permit gives the
+//! amount back.
 //!
 //! The shares are dynamic thresholds, as in the buffers of a switch: a holder may take more only while all that it holds
 //! stays within a multiple of what would be left for the others. So one client can use much but never all. The rule
@@ -14,7 +15,7 @@
 //! really used (`gauge.rs`, `admission.rs`), and the backstop can close any connection (`eviction.rs`, `pace.rs`). A holder that has
 //! stopped reading loses its part to whoever waits for it (`backlog.rs`).
 //!
-//! Start with [`Account::acquire`] and `Ledger::available`.
+//! Start with [`BudgetAccount::acquire`] and `BudgetLedger::available`.
 
 pub mod admission;
 pub mod backlog;
@@ -38,20 +39,20 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 use self::admission::OpenWaits;
-use self::backlog::Backlog;
-use self::eviction::{Reclaimable, Signal};
-use self::gauge::Gauge;
-use self::pace::Pace;
+use self::backlog::SendBacklog;
+use self::eviction::{EvictionSignal, ReclaimableMemory};
+use self::gauge::MemoryGauge;
+use self::pace::WorkPacer;
 use crate::error::{Error, Result};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{FaultPoint, Instant, World};
 use crate::{busy, limits};
 
-pub use self::memory::Memory;
+pub use self::memory::NodeMemory;
 
 /// What clients compete for. Whoever holds a permit waits only for a later resource, so no waits form a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Resource {
+pub enum BudgetResource {
     /// Open requests of connections that can have thousands of them.
     Streams,
     /// Blocking queries, event streams and watches.
@@ -66,16 +67,16 @@ pub enum Resource {
     Watches,
 }
 
-const RESOURCES: usize = Resource::ALL.len();
+const RESOURCES: usize = BudgetResource::ALL.len();
 
-impl Resource {
-    pub const ALL: [Resource; 6] = [
-        Resource::Streams,
-        Resource::Waits,
-        Resource::Requests,
-        Resource::Decoded,
-        Resource::Responses,
-        Resource::Watches,
+impl BudgetResource {
+    pub const ALL: [BudgetResource; 6] = [
+        BudgetResource::Streams,
+        BudgetResource::Waits,
+        BudgetResource::Requests,
+        BudgetResource::Decoded,
+        BudgetResource::Responses,
+        BudgetResource::Watches,
     ];
 
     /// The label in metrics.
@@ -84,7 +85,7 @@ impl Resource {
     }
 
     fn is_memory(self) -> bool {
-        !matches!(self, Resource::Streams | Resource::Waits)
+        !matches!(self, BudgetResource::Streams | BudgetResource::Waits)
     }
 
     /// The bytes of memory for an amount of 1.
@@ -95,57 +96,58 @@ impl Resource {
 
 /// Who is charged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Client {
+pub enum BudgetClient {
     /// A valid token, by its accessor.
     Token(Uuid),
     /// A client that needs no token, such as any while access control is off.
-    Host(Host),
+    Host(ClientHost),
     /// A client without a valid token while access control is on. All of these share a part of each capacity.
-    Anonymous(Host),
+    Anonymous(ClientHost),
 }
 
-impl Client {
+impl BudgetClient {
     /// For an operator.
     pub(crate) fn describe(self) -> String {
         match self {
-            Client::Token(accessor) => format!("the token with the accessor {accessor}"),
-            Client::Host(Host(Some(address), _)) | Client::Anonymous(Host(Some(address), _)) => address.to_string(),
-            Client::Host(_) | Client::Anonymous(_) => "an agent".into(),
+            BudgetClient::Token(accessor) => format!("the token with the accessor {accessor}"),
+            BudgetClient::Host(ClientHost(Some(address), _))
+            | BudgetClient::Anonymous(ClientHost(Some(address), _)) => address.to_string(),
+            BudgetClient::Host(_) | BudgetClient::Anonymous(_) => "an agent".into(),
         }
     }
 }
 
 /// An address, as one agent sees it. Every host has its own loopback address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Host(Option<IpAddr>, u64);
+pub struct ClientHost(Option<IpAddr>, u64);
 
-impl Host {
-    pub fn new(address: Option<IpAddr>, agent: &str) -> Host {
+impl ClientHost {
+    pub fn new(address: Option<IpAddr>, agent: &str) -> ClientHost {
         // FNV-1a. Agents whose names collide only share a budget.
         let mix = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-        Host(address.map(|address| address.to_canonical()), agent.bytes().fold(0xcbf2_9ce4_8422_2325, mix))
+        ClientHost(address.map(|address| address.to_canonical()), agent.bytes().fold(0xcbf2_9ce4_8422_2325, mix))
     }
 }
 
 /// The budgets of one node, for all its protocols.
-pub struct Budgets {
+pub struct ClientBudgets {
     world: World,
     /// That of the start, from which the capacities follow.
-    memory: Memory,
-    budgets: [Budget; RESOURCES],
+    memory: NodeMemory,
+    budgets: [ResourceBudget; RESOURCES],
     connections: AtomicU64,
-    pub(crate) gauge: Arc<Gauge>,
+    pub(crate) gauge: Arc<MemoryGauge>,
     waits: OpenWaits,
     restores: AtomicUsize,
-    pub(crate) pace: Pace,
-    reclaimable: Reclaimable,
+    pub(crate) pace: WorkPacer,
+    reclaimable: ReclaimableMemory,
 }
 
 #[derive(Default)]
-struct Budget {
+struct ResourceBudget {
     capacity: usize,
-    ledger: Mutex<Ledger>,
-    /// A copy of [`Ledger::used`] that needs no lock.
+    ledger: Mutex<BudgetLedger>,
+    /// A copy of [`BudgetLedger::used`] that needs no lock.
     used: AtomicUsize,
     refusals: AtomicU64,
 }
@@ -153,18 +155,19 @@ struct Budget {
 /// The metrics of one resource. Allowances are not in them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct Usage {
+pub struct BudgetUsage {
     pub used: usize,
     pub waiting: usize,
     pub refusals: u64,
 }
 
-impl Budgets {
-    pub fn new(world: &World) -> Arc<Budgets> {
-        let memory = Memory::of(world);
-        let budgets = Resource::ALL.map(|resource| Budget { capacity: memory.capacity(resource), ..Budget::default() });
+impl ClientBudgets {
+    pub fn new(world: &World) -> Arc<ClientBudgets> {
+        let memory = NodeMemory::of(world);
+        let budgets = BudgetResource::ALL
+            .map(|resource| ResourceBudget { capacity: memory.capacity(resource), ..ResourceBudget::default() });
         let (gauge, waits, pace, reclaimable) = Default::default();
-        Arc::new(Budgets {
+        Arc::new(ClientBudgets {
             world: world.clone(),
             memory,
             budgets,
@@ -177,26 +180,26 @@ impl Budgets {
         })
     }
 
-    pub fn memory(&self) -> Memory {
+    pub fn memory(&self) -> NodeMemory {
         self.memory
     }
 
     /// For a connection that a port has accepted.
-    pub fn connection(self: &Arc<Self>) -> Connection {
+    pub fn connection(self: &Arc<Self>) -> BudgetConnection {
         let connection = self.open(false);
         connection.0.enlist();
         connection
     }
 
     /// For one request that another node has forwarded. Nothing here bounds their number, so each of their waits counts.
-    pub fn forwarded(self: &Arc<Self>) -> Connection {
+    pub fn forwarded(self: &Arc<Self>) -> BudgetConnection {
         self.open(true)
     }
 
-    fn open(self: &Arc<Self>, is_forwarded: bool) -> Connection {
+    fn open(self: &Arc<Self>, is_forwarded: bool) -> BudgetConnection {
         let (budgets, id) = (self.clone(), self.connections.fetch_add(1, Relaxed));
         let (is_late, has_waited, allowed, queued, backlog, eviction) = Default::default();
-        Connection(Arc::new(Open {
+        BudgetConnection(Arc::new(Open {
             budgets,
             id,
             is_forwarded,
@@ -209,26 +212,26 @@ impl Budgets {
         }))
     }
 
-    pub fn usage(&self, resource: Resource) -> Usage {
+    pub fn usage(&self, resource: BudgetResource) -> BudgetUsage {
         let budget = &self.budgets[resource as usize];
         let ledger = budget.lock();
         let used = ledger.used + ledger.overdrawn.iter().flat_map(BTreeMap::values).sum::<usize>();
-        Usage { used, waiting: ledger.waiters.len(), refusals: budget.refusals.load(Relaxed) }
+        BudgetUsage { used, waiting: ledger.waiters.len(), refusals: budget.refusals.load(Relaxed) }
     }
 }
 
-impl Budget {
-    fn lock(&self) -> MutexGuard<'_, Ledger> {
+impl ResourceBudget {
+    fn lock(&self) -> MutexGuard<'_, BudgetLedger> {
         self.ledger.locked()
     }
 }
 
 /// One connection. Clones share it.
 #[derive(Clone)]
-pub struct Connection(Arc<Open>);
+pub struct BudgetConnection(Arc<Open>);
 
 struct Open {
-    budgets: Arc<Budgets>,
+    budgets: Arc<ClientBudgets>,
     id: u64,
     is_forwarded: bool,
     /// See [`admission::mark_late`].
@@ -236,39 +239,39 @@ struct Open {
     has_waited: AtomicBool,
     /// The used part of each allowance.
     allowed: [AtomicUsize; RESOURCES],
-    /// The requests in [`Account::acquire_queued`].
+    /// The requests in [`BudgetAccount::acquire_queued`].
     queued: AtomicUsize,
-    backlog: Backlog,
-    eviction: Signal,
+    backlog: SendBacklog,
+    eviction: EvictionSignal,
 }
 
-impl Connection {
+impl BudgetConnection {
     /// Requests of several clients can come over one connection.
-    pub fn account(self, client: Client) -> Account {
-        Account { connection: self.0, client }
+    pub fn account(self, client: BudgetClient) -> BudgetAccount {
+        BudgetAccount { connection: self.0, client }
     }
 }
 
 /// A client on a connection.
 #[derive(Clone)]
-pub struct Account {
+pub struct BudgetAccount {
     connection: Arc<Open>,
-    client: Client,
+    client: BudgetClient,
 }
 
 /// An amount of a resource. Dropping it gives the amount back. The default has nothing.
 #[derive(Default)]
-pub struct Permit(Option<(Account, Resource, Charge)>);
+pub struct BudgetPermit(Option<(BudgetAccount, BudgetResource, PermitCharge)>);
 
 #[derive(Clone, Copy)]
-enum Charge {
+enum PermitCharge {
     Allowance(usize),
     Ledger(usize),
 }
 
-impl Account {
+impl BudgetAccount {
     /// Takes an amount if the share has room for it now.
-    pub fn try_acquire(&self, resource: Resource, amount: usize) -> Option<Permit> {
+    pub fn try_acquire(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         if self.connection.budgets.world.entropy.fault_at(FaultPoint::Budget).is_some() {
             return None;
         }
@@ -280,7 +283,7 @@ impl Account {
     ///
     /// # Errors
     /// [`Error::Busy`] if the share has no room.
-    pub fn acquire_now(&self, resource: Resource, amount: usize) -> Result<Permit> {
+    pub fn acquire_now(&self, resource: BudgetResource, amount: usize) -> Result<BudgetPermit> {
         self.try_acquire(resource, amount).ok_or_else(|| self.refuse(resource))
     }
 
@@ -288,7 +291,7 @@ impl Account {
     ///
     /// # Errors
     /// [`Error::Busy`] after [`limits::BUDGET_WAIT`].
-    pub async fn acquire(&self, resource: Resource, amount: usize) -> Result<Permit> {
+    pub async fn acquire(&self, resource: BudgetResource, amount: usize) -> Result<BudgetPermit> {
         if let Some(permit) = self.try_acquire(resource, amount) {
             return Ok(permit);
         }
@@ -296,11 +299,12 @@ impl Account {
         Box::pin(waiting).await.ok_or_else(|| self.refuse(resource))
     }
 
-    /// [`Account::acquire`] for a request that holds something while it waits, such as unread bytes of its connection.
+    /// [`BudgetAccount::acquire`] for a request that holds something while it waits, such as unread bytes of its
+    /// connection.
     ///
     /// # Errors
     /// Also at once, if [`limits::CONNECTION_QUEUE`] such requests of the connection are waiting.
-    pub async fn acquire_queued(&self, resource: Resource, amount: usize) -> Result<Permit> {
+    pub async fn acquire_queued(&self, resource: BudgetResource, amount: usize) -> Result<BudgetPermit> {
         struct Queued<'a>(&'a AtomicUsize);
         impl Drop for Queued<'_> {
             fn drop(&mut self) {
@@ -318,53 +322,56 @@ impl Account {
         Box::pin(self.acquire(resource, amount)).await
     }
 
-    /// [`Account::acquire`] for a stream, which cannot be refused. It waits for its own client as long as that takes, but
-    /// for other clients only [`limits::BUDGET_WAIT`]. Then it overdraws the budget, or its connection is closed.
-    pub async fn acquire_eventually(&self, resource: Resource, amount: usize) -> Permit {
+    /// [`BudgetAccount::acquire`] for a stream, which cannot be refused. It waits for its own client as long as that
+    /// takes, but for other clients only [`limits::BUDGET_WAIT`]. Then it overdraws the budget, or its connection is
+    /// closed.
+    pub async fn acquire_eventually(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
         match self.try_acquire(resource, amount) {
             Some(permit) => permit,
             None => Box::pin(self.wait_or_overdraw(resource, amount)).await,
         }
     }
 
-    /// Counts memory that exists already, whatever the share is. Ask [`Account::has_room`] before making it.
-    pub fn charge(&self, resource: Resource, amount: usize) -> Permit {
+    /// Counts memory that exists already, whatever the share is. Ask [`BudgetAccount::has_room`] before making it.
+    pub fn charge(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
         let charged = || self.enter(&mut self.budget(resource).lock(), resource, amount);
         self.within_allowance(resource, amount).unwrap_or_else(charged)
     }
 
     /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
-    pub fn has_room(&self, resource: Resource) -> bool {
+    pub fn has_room(&self, resource: BudgetResource) -> bool {
         let budget = self.budget(resource);
         budget.used.load(Relaxed) < self.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR
             || budget.lock().admits(self, resource, 0)
     }
 
-    /// Waits until [`Account::has_room`].
-    pub async fn room(&self, resource: Resource) {
+    /// Waits until [`BudgetAccount::has_room`].
+    pub async fn room(&self, resource: BudgetResource) {
         if !self.has_room(resource) {
             Box::pin(self.wait(resource, 0)).await;
         }
     }
 
     /// The largest amount that the share has room for now.
-    pub fn available(&self, resource: Resource) -> usize {
+    pub fn available(&self, resource: BudgetResource) -> usize {
         self.budget(resource).lock().available(self, resource)
     }
 
     /// Counts and logs a refusal, and returns its error.
-    pub fn refuse(&self, resource: Resource) -> Error {
+    pub fn refuse(&self, resource: BudgetResource) -> Error {
         let budget = self.budget(resource);
         budget.refusals.fetch_add(1, Relaxed);
         self.close_stalled_holders(resource);
         let client = self.client.describe();
         let cause = format!("{client} has used up its share of a budget of {}; see limits.memory", budget.capacity);
         let (what, cure) = match resource {
-            Resource::Streams => ("open requests", "end some of them"),
-            Resource::Waits => ("blocking queries and watches", "end some of them"),
-            Resource::Requests | Resource::Decoded => ("memory for requests", "send fewer large ones at once"),
-            Resource::Responses => ("memory for answers", "read the earlier ones"),
-            Resource::Watches => ("memory for watches", "remove some of them"),
+            BudgetResource::Streams => ("open requests", "end some of them"),
+            BudgetResource::Waits => ("blocking queries and watches", "end some of them"),
+            BudgetResource::Requests | BudgetResource::Decoded => {
+                ("memory for requests", "send fewer large ones at once")
+            }
+            BudgetResource::Responses => ("memory for answers", "read the earlier ones"),
+            BudgetResource::Watches => ("memory for watches", "remove some of them"),
         };
         let message = format!(
             "This client has used up its share of this node's {what} (limits.memory): {cure}, or repeat the request \
@@ -373,70 +380,70 @@ impl Account {
         busy::limit_reached(&self.connection.budgets.world, resource.name(), cause, message)
     }
 
-    pub fn memory(&self) -> Memory {
+    pub fn memory(&self) -> NodeMemory {
         self.connection.budgets.memory()
     }
 
-    fn capacity(&self, resource: Resource) -> usize {
+    fn capacity(&self, resource: BudgetResource) -> usize {
         self.budget(resource).capacity
     }
 
-    fn budget(&self, resource: Resource) -> &Budget {
+    fn budget(&self, resource: BudgetResource) -> &ResourceBudget {
         &self.connection.budgets.budgets[resource as usize]
     }
 
-    fn gauge(&self) -> &Gauge {
+    fn gauge(&self) -> &MemoryGauge {
         &self.connection.budgets.gauge
     }
 
     fn is_anonymous(&self) -> bool {
-        matches!(self.client, Client::Anonymous(_))
+        matches!(self.client, BudgetClient::Anonymous(_))
     }
 
-    fn within_allowance(&self, resource: Resource, amount: usize) -> Option<Permit> {
+    fn within_allowance(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         let allowance = match resource {
-            Resource::Streams | Resource::Waits if self.connection.is_forwarded => 0,
-            Resource::Streams => limits::ALLOWED_STREAMS,
-            Resource::Waits => limits::ALLOWED_WAITS,
-            _ if amount <= limits::UNCOUNTED_BYTES => return Some(Permit::default()),
+            BudgetResource::Streams | BudgetResource::Waits if self.connection.is_forwarded => 0,
+            BudgetResource::Streams => limits::ALLOWED_STREAMS,
+            BudgetResource::Waits => limits::ALLOWED_WAITS,
+            _ if amount <= limits::UNCOUNTED_BYTES => return Some(BudgetPermit::default()),
             _ => limits::CONNECTION_ALLOWANCE_BYTES,
         };
         let add = |used: usize| used.checked_add(amount).filter(|sum| *sum <= allowance);
         self.connection.allowed[resource as usize].try_update(Relaxed, Relaxed, add).ok()?;
-        Some(self.permit(resource, Charge::Allowance(amount)))
+        Some(self.permit(resource, PermitCharge::Allowance(amount)))
     }
 
-    fn permit(&self, resource: Resource, charge: Charge) -> Permit {
-        if resource == Resource::Waits {
+    fn permit(&self, resource: BudgetResource, charge: PermitCharge) -> BudgetPermit {
+        if resource == BudgetResource::Waits {
             self.connection.budgets.waits.count.fetch_add(1, Relaxed);
         }
-        Permit(Some((self.clone(), resource, charge)))
+        BudgetPermit(Some((self.clone(), resource, charge)))
     }
 
-    fn take(&self, ledger: &mut Ledger, resource: Resource, amount: usize) -> Option<Permit> {
+    fn take(&self, ledger: &mut BudgetLedger, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         ledger.admits(self, resource, amount).then(|| self.enter(ledger, resource, amount))
     }
 
-    fn enter(&self, ledger: &mut Ledger, resource: Resource, amount: usize) -> Permit {
+    fn enter(&self, ledger: &mut BudgetLedger, resource: BudgetResource, amount: usize) -> BudgetPermit {
         if amount == 0 {
-            return Permit::default();
+            return BudgetPermit::default();
         }
         ledger.post(self, resource, amount, |held, amount| held + amount);
         charged::record(resource, amount, usize::wrapping_add);
         if resource.is_memory() {
             self.gauge().take(amount);
         }
-        self.permit(resource, Charge::Ledger(amount))
+        self.permit(resource, PermitCharge::Ledger(amount))
     }
 
     /// Splits an amount into what counts against the share, and the rest. Otherwise the largest would never fit.
     /// The first part fits beside a client that has used up its share.
-    fn split(&self, resource: Resource, amount: usize) -> (usize, usize) {
+    fn split(&self, resource: BudgetResource, amount: usize) -> (usize, usize) {
         let shared = amount.min(self.capacity(resource) / if self.is_anonymous() { 64 } else { 32 });
         (shared, amount - shared)
     }
 
-    async fn wait_or_overdraw(&self, resource: Resource, amount: usize) -> Permit {
+    async fn wait_or_overdraw(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
         let mut waiting = pin!(self.wait(resource, amount));
         loop {
             if let Some(permit) = self.connection.budgets.world.timeout(limits::BUDGET_WAIT, &mut waiting).await {
@@ -452,8 +459,8 @@ impl Account {
         }
     }
 
-    async fn wait(&self, resource: Resource, amount: usize) -> Permit {
-        struct Leave<'a>(&'a Budget, u64);
+    async fn wait(&self, resource: BudgetResource, amount: usize) -> BudgetPermit {
+        struct Leave<'a>(&'a ResourceBudget, u64);
         impl Drop for Leave<'_> {
             fn drop(&mut self) {
                 self.0.lock().waiters.remove(&self.1);
@@ -468,7 +475,7 @@ impl Account {
             ledger.tickets += 1;
             let ticket = ledger.tickets;
             debug_assert!(!ledger.waiters.contains_key(&ticket), "two waiters have one ticket");
-            ledger.waiters.insert(ticket, Waiter { account: self.clone(), amount, grant });
+            ledger.waiters.insert(ticket, BudgetWaiter { account: self.clone(), amount, grant });
             Leave(budget, ticket)
         };
         // A release looks only at the first waiters, and those may belong to clients that never give anything back.
@@ -489,7 +496,7 @@ impl Account {
         }
     }
 
-    fn release(&self, resource: Resource, amount: usize) {
+    fn release(&self, resource: BudgetResource, amount: usize) {
         let mut ledger = self.budget(resource).lock();
         debug_assert!(
             ledger.connections.get(&(self.client, self.connection.id)).is_some_and(|held| held.whole >= amount),
@@ -507,7 +514,7 @@ impl Account {
             next = ticket + 1;
             if !ledger.admits(&waiter.account, resource, waiter.amount) {
                 passed += 1;
-            } else if let Some(Waiter { account, amount, grant }) = ledger.waiters.remove(&ticket) {
+            } else if let Some(BudgetWaiter { account, amount, grant }) = ledger.waiters.remove(&ticket) {
                 granted.push((grant, account.enter(&mut ledger, resource, amount)));
             }
         }
@@ -519,12 +526,12 @@ impl Account {
     }
 }
 
-impl Permit {
+impl BudgetPermit {
     /// Gives back all but this much memory. What has counted against the share still does, unless it is now negligible.
-    pub fn shrink(self, bytes: usize) -> Permit {
+    pub fn shrink(self, bytes: usize) -> BudgetPermit {
         match &self.0 {
-            _ if bytes <= limits::UNCOUNTED_BYTES => Permit::default(),
-            Some((account, resource, Charge::Ledger(held))) if bytes < *held => {
+            _ if bytes <= limits::UNCOUNTED_BYTES => BudgetPermit::default(),
+            Some((account, resource, PermitCharge::Ledger(held))) if bytes < *held => {
                 let mut ledger = account.budget(*resource).lock();
                 account.enter(&mut ledger, *resource, bytes)
             }
@@ -533,15 +540,15 @@ impl Permit {
     }
 }
 
-impl Drop for Permit {
+impl Drop for BudgetPermit {
     fn drop(&mut self) {
         let Some((account, resource, charge)) = self.0.take() else { return };
-        if resource == Resource::Waits {
+        if resource == BudgetResource::Waits {
             account.connection.budgets.waits.count.fetch_sub(1, Relaxed);
         }
         match charge {
-            Charge::Ledger(amount) => account.release(resource, amount),
-            Charge::Allowance(amount) => {
+            PermitCharge::Ledger(amount) => account.release(resource, amount),
+            PermitCharge::Allowance(amount) => {
                 debug_assert!(
                     account.connection.allowed[resource as usize].load(Relaxed) >= amount,
                     "more of an allowance is given back than was taken"
@@ -554,39 +561,40 @@ impl Drop for Permit {
 
 /// Who holds how much of one resource.
 #[derive(Default)]
-struct Ledger {
+struct BudgetLedger {
     used: usize,
     anonymous: usize,
-    clients: BTreeMap<Client, usize>,
-    connections: BTreeMap<(Client, u64), Held>,
-    /// The parts of very large amounts beyond [`Account::split`]: of the other clients, and of the anonymous ones.
-    overdrawn: [BTreeMap<Client, usize>; 2],
+    clients: BTreeMap<BudgetClient, usize>,
+    connections: BTreeMap<(BudgetClient, u64), ConnectionHoldings>,
+    /// The parts of very large amounts beyond [`BudgetAccount::split`]: of the other clients, and of the anonymous
+    /// ones.
+    overdrawn: [BTreeMap<BudgetClient, usize>; 2],
     /// By their tickets, so the oldest comes first.
-    waiters: BTreeMap<u64, Waiter>,
+    waiters: BTreeMap<u64, BudgetWaiter>,
     tickets: u64,
     /// When somebody has last looked for stalled holders.
     searched: Option<Instant>,
 }
 
 /// What a client has on one connection.
-struct Held {
-    /// See [`Account::split`].
+struct ConnectionHoldings {
+    /// See [`BudgetAccount::split`].
     shared: usize,
     whole: usize,
     connection: Weak<Open>,
 }
 
-struct Waiter {
-    account: Account,
-    /// 0 for [`Account::room`].
+struct BudgetWaiter {
+    account: BudgetAccount,
+    /// 0 for [`BudgetAccount::room`].
     amount: usize,
-    grant: oneshot::Sender<Permit>,
+    grant: oneshot::Sender<BudgetPermit>,
 }
 
-impl Ledger {
+impl BudgetLedger {
     /// On an idle node, a client can get three quarters, and a connection half of that. The anonymous clients get half
     /// of these amounts.
-    fn available(&self, account: &Account, resource: Resource) -> usize {
+    fn available(&self, account: &BudgetAccount, resource: BudgetResource) -> usize {
         // The largest n with held + n <= factor * (free - n).
         let share = |free: usize, held: usize, factor: usize| (free * factor).saturating_sub(held) / (factor + 1);
         let free = account.capacity(resource).saturating_sub(self.used);
@@ -595,11 +603,11 @@ impl Ledger {
         share(free, self.held_by_connection(account), 1)
     }
 
-    fn held_by_connection(&self, account: &Account) -> usize {
+    fn held_by_connection(&self, account: &BudgetAccount) -> usize {
         self.connections.get(&(account.client, account.connection.id)).map_or(0, |held| held.shared)
     }
 
-    fn admits(&self, account: &Account, resource: Resource, amount: usize) -> bool {
+    fn admits(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         // A small part of each budget is in the plan of the memory, so some large requests always go on.
         let is_planned = self.used.saturating_add(amount) <= account.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR;
         let has_memory = !resource.is_memory() || is_planned || account.gauge().has_room(amount);
@@ -612,7 +620,7 @@ impl Ledger {
             && shared <= self.available(account, resource)
     }
 
-    fn may_overdraw(&self, account: &Account, resource: Resource, amount: usize) -> bool {
+    fn may_overdraw(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         let overdrawn = &self.overdrawn[usize::from(account.is_anonymous())];
         let (all, own) = (overdrawn.values().sum::<usize>(), overdrawn.get(&account.client).copied().unwrap_or(0));
         // One amount of any size passes, so that all data can be read in one response. With a token, also beside a
@@ -622,7 +630,13 @@ impl Ledger {
     }
 
     /// Adds an amount to all sums, or takes it off.
-    fn post(&mut self, account: &Account, resource: Resource, amount: usize, apply: fn(usize, usize) -> usize) {
+    fn post(
+        &mut self,
+        account: &BudgetAccount,
+        resource: BudgetResource,
+        amount: usize,
+        apply: fn(usize, usize) -> usize,
+    ) {
         fn update<K: Ord + Copy>(sums: &mut BTreeMap<K, usize>, key: K, new: impl Fn(usize) -> usize) {
             let sum = sums.entry(key).or_default();
             *sum = new(*sum);
@@ -638,7 +652,7 @@ impl Ledger {
         }
         update(&mut self.clients, account.client, |held| apply(held, shared));
         let key = (account.client, account.connection.id);
-        let new = || Held { shared: 0, whole: 0, connection: Arc::downgrade(&account.connection) };
+        let new = || ConnectionHoldings { shared: 0, whole: 0, connection: Arc::downgrade(&account.connection) };
         let held = self.connections.entry(key).or_insert_with(new);
         (held.shared, held.whole) = (apply(held.shared, shared), apply(held.whole, amount));
         if held.whole == 0 {
@@ -649,11 +663,11 @@ impl Ledger {
     }
 
     /// Every sum equals a recount of what the connections hold.
-    fn assert_balanced(&self, budget: &Budget) {
-        let mut recount = Ledger::default();
+    fn assert_balanced(&self, budget: &ResourceBudget) {
+        let mut recount = BudgetLedger::default();
         for ((client, _), held) in &self.connections {
             assert!(held.whole > 0, "a connection that holds nothing stays in the ledger");
-            let class = usize::from(matches!(client, Client::Anonymous(_)));
+            let class = usize::from(matches!(client, BudgetClient::Anonymous(_)));
             recount.used += held.shared;
             recount.anonymous += held.shared * class;
             if held.shared > 0 {
@@ -670,9 +684,9 @@ impl Ledger {
     }
 }
 
-impl Account {
+impl BudgetAccount {
     /// Who is charged.
-    pub fn client(&self) -> Client {
+    pub fn client(&self) -> BudgetClient {
         self.client
     }
 
@@ -684,7 +698,7 @@ impl Account {
     }
 }
 
-impl Permit {
+impl BudgetPermit {
     /// Whether dropping it gives nothing back.
     pub fn is_free(&self) -> bool {
         self.0.is_none()
@@ -692,11 +706,11 @@ impl Permit {
 }
 
 /// The connections of clients that one port may have.
-pub fn client_connections(memory: Memory) -> usize {
+pub fn client_connections(memory: NodeMemory) -> usize {
     usize::try_from(memory.bytes() / limits::CONNECTION_MEMORY).unwrap_or(usize::MAX)
 }
 
-impl Host {
+impl ClientHost {
     /// A short form for other servers. Hosts whose ids collide only share their turns.
     pub(crate) fn id(self) -> u64 {
         let address = match self.0 {

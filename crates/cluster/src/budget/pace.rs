@@ -14,12 +14,12 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use quorate_base::probe;
 
-use super::gauge::Pressure;
-use super::{Budgets, Connection};
+use super::gauge::MemoryPressure;
+use super::{BudgetConnection, ClientBudgets};
 use crate::limits;
 use crate::sync::Notify;
 
-pub(crate) struct Pace {
+pub(crate) struct WorkPacer {
     /// The steps until the next reading. Threads can miss a few of each other's. Without a backstop, they never run out.
     steps: AtomicU64,
     /// The use at which the connections pause.
@@ -30,17 +30,17 @@ pub(crate) struct Pace {
     resumed: Notify,
 }
 
-impl Default for Pace {
-    fn default() -> Pace {
+impl Default for WorkPacer {
+    fn default() -> WorkPacer {
         let (is_paused, paused, resumed) = Default::default();
-        Pace { steps: u64::MAX.into(), most: u64::MAX.into(), is_paused, paused, resumed }
+        WorkPacer { steps: u64::MAX.into(), most: u64::MAX.into(), is_paused, paused, resumed }
     }
 }
 
-impl Pace {
+impl WorkPacer {
     /// Lets the connections go on, after the backstop has acted on this reading.
     pub fn resume(&self, used: u64, limit: u64) {
-        let most = Pressure::Growth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
+        let most = MemoryPressure::Growth.threshold(limit).max(used + limit / limits::PACE_DIVISOR);
         self.most.store(most, Relaxed);
         self.steps.store((most - used) / limits::STEP_MEMORY, Relaxed);
         if self.is_paused.swap(false, Relaxed) {
@@ -49,10 +49,10 @@ impl Pace {
     }
 }
 
-impl Budgets {
+impl ClientBudgets {
     /// Counts a step, and says whether it must wait.
     fn must_pause(&self) -> bool {
-        let Pace { steps, most, is_paused, paused, .. } = &self.pace;
+        let WorkPacer { steps, most, is_paused, paused, .. } = &self.pace;
         if is_paused.load(Relaxed) {
             return true;
         }
@@ -74,13 +74,13 @@ impl Budgets {
 }
 
 /// Counts a step within one poll of [`paced`] work, and says whether that work must yield first.
-pub fn must_pause(connection: &Connection) -> bool {
+pub fn must_pause(connection: &BudgetConnection) -> bool {
     connection.0.budgets.must_pause()
 }
 
 /// Runs the work of a connection. Each poll is a step.
 pub fn paced<'a, F: Future + ?Sized>(
-    connection: &'a Connection,
+    connection: &'a BudgetConnection,
     mut work: Pin<&'a mut F>,
 ) -> impl Future<Output = F::Output> + use<'a, F> {
     let (budgets, mut pause) = (&connection.0.budgets, None::<BoxFuture<'a, ()>>);

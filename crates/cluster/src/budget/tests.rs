@@ -2,30 +2,30 @@
 
 use futures_util::FutureExt;
 
-use super::Resource::{Requests, Responses, Waits};
+use super::BudgetResource::{Requests, Responses, Waits};
 use super::*;
 use crate::limits::MIB;
 use crate::world::real::block_on;
 
-fn host(last: u8) -> Host {
-    Host::new(Some([10, 0, 0, last].into()), "agent")
+fn host(last: u8) -> ClientHost {
+    ClientHost::new(Some([10, 0, 0, last].into()), "agent")
 }
 
-fn token(number: u128) -> Client {
-    Client::Token(Uuid::from_u128(number))
+fn token(number: u128) -> BudgetClient {
+    BudgetClient::Token(Uuid::from_u128(number))
 }
 
 /// Takes pieces until the share is used up.
-fn fill(account: &Account, resource: Resource, piece: usize) -> Vec<Permit> {
+fn fill(account: &BudgetAccount, resource: BudgetResource, piece: usize) -> Vec<BudgetPermit> {
     std::iter::from_fn(|| account.try_acquire(resource, piece)).collect()
 }
 
-fn with_budgets(test: impl AsyncFnOnce(&Arc<Budgets>) + 'static) {
+fn with_budgets(test: impl AsyncFnOnce(&Arc<ClientBudgets>) + 'static) {
     block_on(async |world| {
-        let budgets = Budgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
+        let budgets = ClientBudgets::new(&world.with_memory_limit(limits::REFERENCE_MEMORY));
         test(&budgets).await;
         for budget in &budgets.budgets {
-            let Ledger { used, anonymous, clients, connections, overdrawn, waiters, .. } = &*budget.lock();
+            let BudgetLedger { used, anonymous, clients, connections, overdrawn, waiters, .. } = &*budget.lock();
             assert_eq!([*used, *anonymous, overdrawn[0].len(), overdrawn[1].len()], [0; 4]);
             assert!(clients.is_empty() && connections.is_empty() && waiters.is_empty());
         }
@@ -43,14 +43,14 @@ fn a_connection_leaves_room_for_its_client_and_a_client_for_the_others() {
         assert_eq!(first.len() + more.len(), 191);
         assert_eq!(fill(&connect(token(2)), Responses, MIB).len(), 24);
         let small = connect(token(1)).try_acquire(Responses, limits::CONNECTION_ALLOWANCE_BYTES);
-        assert!(matches!(small, Some(Permit(Some((_, _, Charge::Allowance(_)))))));
+        assert!(matches!(small, Some(BudgetPermit(Some((_, _, PermitCharge::Allowance(_)))))));
     });
 }
 
 #[test]
 fn all_clients_without_a_token_together_leave_half() {
     with_budgets(async |budgets| {
-        let anonymous = |last| budgets.forwarded().account(Client::Anonymous(host(last)));
+        let anonymous = |last| budgets.forwarded().account(BudgetClient::Anonymous(host(last)));
         let taken = Vec::from_iter((0..=255).flat_map(|last| fill(&anonymous(last), Waits, 10)));
         assert!((4_990..=5_000).contains(&taken.len()), "{}", taken.len());
         let owner = budgets.forwarded().account(token(1));
@@ -65,12 +65,12 @@ fn few_amounts_beyond_the_capacity_pass_at_a_time_and_leave_room() {
     with_budgets(async |budgets| {
         let connect = |client| budgets.connection().account(client);
         let huge = 2 * limits::RESPONSE_BYTES;
-        let _anonymous = connect(Client::Anonymous(host(1))).try_acquire(Responses, huge).unwrap();
+        let _anonymous = connect(BudgetClient::Anonymous(host(1))).try_acquire(Responses, huge).unwrap();
         let _first = connect(token(1)).try_acquire(Responses, huge).unwrap();
         assert!(connect(token(1)).try_acquire(Responses, huge).is_none());
         let _second = connect(token(2)).try_acquire(Responses, huge).unwrap();
         assert!(connect(token(3)).try_acquire(Responses, huge).is_none());
-        assert!(connect(Client::Anonymous(host(2))).try_acquire(Responses, huge).is_none());
+        assert!(connect(BudgetClient::Anonymous(host(2))).try_acquire(Responses, huge).is_none());
         assert!(connect(token(3)).try_acquire(Responses, 8 * MIB).is_some());
         assert_eq!(budgets.usage(Responses).used, 3 * huge);
     });
@@ -81,7 +81,7 @@ fn an_amount_of_any_size_fits_beside_clients_that_have_used_up_their_shares() {
     with_budgets(async |budgets| {
         let connect = |client| budgets.connection().account(client);
         let mut held = Vec::new();
-        for (client, piece) in [(Client::Anonymous(host(1)), MIB), (token(1), 20 * MIB), (token(1), MIB)] {
+        for (client, piece) in [(BudgetClient::Anonymous(host(1)), MIB), (token(1), 20 * MIB), (token(1), MIB)] {
             held.extend((0..50).flat_map(|_| fill(&connect(client), Responses, piece)));
         }
         for size in [8, 25, 100, 1_000] {
@@ -113,7 +113,7 @@ fn a_waiter_gets_what_is_given_back_also_behind_those_of_a_stalled_client() {
 #[test]
 fn only_a_few_requests_of_a_connection_wait_unread() {
     with_budgets(async |budgets| {
-        let account = budgets.connection().account(Client::Host(host(1)));
+        let account = budgets.connection().account(BudgetClient::Host(host(1)));
         let _held = fill(&account, Requests, MIB);
         let wait = || account.acquire_queued(Requests, MIB).boxed();
         let mut queued = Vec::from_iter((0..limits::CONNECTION_QUEUE).map(|_| wait()));
@@ -139,7 +139,7 @@ fn a_connection_beyond_its_share_makes_no_further_piece() {
 #[test]
 fn the_bounds_follow_the_memory() {
     block_on(async |world| {
-        let account = |gib: u64| Budgets::new(&world.with_memory_limit(gib << 30)).forwarded().account(token(1));
+        let account = |gib: u64| ClientBudgets::new(&world.with_memory_limit(gib << 30)).forwarded().account(token(1));
         assert_eq!(fill(&account(1), Responses, MIB).len(), 24);
         assert_eq!(account(16).available(Waits), 150_000);
         assert!(account(1).memory().members() > 66_000);
@@ -156,7 +156,7 @@ fn small_events_are_charged_only_while_their_connection_is_behind() {
         let account = connection.clone().account(token(1));
         let charged = || account.charge(Responses, account.event_charge(10));
         assert!(charged().is_free());
-        let queued = Vec::from_iter((0..300).map(|_| backlog::Unsent::new(&connection, "an event".into())));
+        let queued = Vec::from_iter((0..300).map(|_| backlog::UnsentChunk::new(&connection, "an event".into())));
         assert!(!charged().is_free());
         drop(queued);
         assert!(charged().is_free() && backlog::stalled_for(&connection).is_none());

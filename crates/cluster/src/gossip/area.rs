@@ -2,27 +2,27 @@
 
 use std::sync::Arc;
 
-use super::datacenters::Directory;
+use super::datacenters::DatacenterDirectory;
 use crate::limits;
 use crate::rpc;
 
 /// What the WAN pool adds to the numbers of gossip's calls.
 const WAN_CALLS: u8 = 32;
 
-pub(super) enum Area {
+pub(super) enum GossipPool {
     /// All agents of one datacenter.
     Lan,
     /// The servers of all datacenters.
     Wan {
         /// Handles the other calls and the streams on its port.
         service: Arc<dyn rpc::RpcService>,
-        directory: Directory,
+        directory: DatacenterDirectory,
     },
 }
 
-impl Area {
+impl GossipPool {
     pub(super) fn is_wan(&self) -> bool {
-        matches!(self, Area::Wan { .. })
+        matches!(self, GossipPool::Wan { .. })
     }
 
     /// As in the names of settings: `serf_lan`.
@@ -39,7 +39,7 @@ impl Area {
         if self.is_wan() { call + WAN_CALLS } else { call }
     }
 
-    /// The inverse of [`Area::number`].
+    /// The inverse of [`GossipPool::number`].
     pub(super) fn call(&self, number: u8) -> Option<u8> {
         if self.is_wan() { number.checked_sub(WAN_CALLS).filter(|call| *call < WAN_CALLS) } else { Some(number) }
     }

@@ -10,8 +10,8 @@ use serde::{Deserialize, Serialize};
 
 use super::member_info::MemberInfo;
 use super::probe::{Outcome, ProbeRequest};
-use super::swim::{Known, SwimOutput};
-use super::{Core, Inner};
+use super::swim::{SwimMember, SwimOutput};
+use super::{GossipInner, SwimCore};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::RpcError;
@@ -58,7 +58,7 @@ fn conflict(first: &MemberInfo, second: &MemberInfo) -> Error {
     ))
 }
 
-impl Core {
+impl SwimCore {
     pub(super) fn claim(&self) -> Claim {
         Claim { info: self.swim.identity().clone(), rank: self.rank }
     }
@@ -80,7 +80,7 @@ impl Core {
     }
 }
 
-impl Inner {
+impl GossipInner {
     pub(super) async fn handle_probe(&self, ProbeRequest { sender, challenger }: ProbeRequest) -> Claim {
         let own = self.core().claim();
         if sender.info.id == own.info.id && sender.info.run_id != own.info.run_id {
@@ -96,7 +96,7 @@ impl Inner {
     pub(super) async fn admit(&self, peer: &MemberInfo) -> Result<()> {
         let contested = self.update(|core, _, _| {
             let incumbent = core.incumbent(peer)?.clone();
-            Some((incumbent, core.challenge(Known::alive(peer.clone()))))
+            Some((incumbent, core.challenge(SwimMember::alive(peer.clone()))))
         });
         match contested.await {
             Some((incumbent, open)) if !open || self.probe_incumbent(&incumbent, peer).await => {
@@ -107,8 +107,8 @@ impl Inner {
     }
 
     /// Before this node joins some members: fails if one of them has its id.
-    pub(super) async fn check_id(&self, members: &[Known]) -> Result<()> {
-        let twin = members.iter().find(|member| self.core().is_twin(member)).map(Known::id);
+    pub(super) async fn check_id(&self, members: &[SwimMember]) -> Result<()> {
+        let twin = members.iter().find(|member| self.core().is_twin(member)).map(SwimMember::id);
         if let Some(twin) = twin {
             self.probe_twin(twin).await;
         }

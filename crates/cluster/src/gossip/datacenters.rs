@@ -14,9 +14,9 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::area::Area;
+use super::area::GossipPool;
 use super::exchange::{DESCRIBE, read};
-use super::{Gossip, Inner, Life, Member, Members};
+use super::{Gossip, GossipInner, GossipMember, GossipMembers, MemberStatus};
 use crate::coordinate::Coordinate;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -25,10 +25,10 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Another datacenter.
 #[derive(Clone)]
-pub struct Datacenter {
+pub struct RemoteDatacenter {
     pub name: String,
-    /// Its servers that have not left. [`Member::server`] is the address where they take requests from here.
-    pub servers: watch::Receiver<Members>,
+    /// Its servers that have not left. [`GossipMember::server`] is the address where they take requests from here.
+    pub servers: watch::Receiver<GossipMembers>,
     /// For connections to them.
     pub identity: rpc::RpcIdentity,
     /// The round-trip time to the nearest of them that has responded.
@@ -43,17 +43,17 @@ pub(super) struct DescribeResponse {
 }
 
 #[derive(Default)]
-pub(super) struct Directory(Mutex<Known>);
+pub(super) struct DatacenterDirectory(Mutex<KnownDatacenters>);
 
 #[derive(Default)]
-struct Known {
-    datacenters: BTreeMap<String, Entry>,
+struct KnownDatacenters {
+    datacenters: BTreeMap<String, DatacenterEntry>,
     /// The last response of each live server, and the time that it took.
     described: BTreeMap<Uuid, (DescribeResponse, Duration)>,
 }
 
-struct Entry {
-    servers: watch::Sender<Members>,
+struct DatacenterEntry {
+    servers: watch::Sender<GossipMembers>,
     identity: rpc::RpcIdentity,
     /// The servers that were last seen in the chosen cluster.
     chosen: BTreeSet<Uuid>,
@@ -61,23 +61,25 @@ struct Entry {
     reported: BTreeSet<Uuid>,
 }
 
-impl Directory {
-    fn known(&self) -> MutexGuard<'_, Known> {
+impl DatacenterDirectory {
+    fn known(&self) -> MutexGuard<'_, KnownDatacenters> {
         self.0.locked()
     }
 
     /// Follows a change of the members.
-    pub(super) fn regroup(&self, members: &[Member], own: &str, identity: &rpc::RpcIdentity) {
-        let mut groups: BTreeMap<&str, Vec<Member>> = BTreeMap::new();
-        for member in members.iter().filter(|member| member.datacenter != own && member.life != Life::Left) {
-            let server = Member { server_port: Some(member.address.port()), ..member.clone() };
+    pub(super) fn regroup(&self, members: &[GossipMember], own: &str, identity: &rpc::RpcIdentity) {
+        let mut groups: BTreeMap<&str, Vec<GossipMember>> = BTreeMap::new();
+        for member in members.iter().filter(|member| member.datacenter != own && member.life != MemberStatus::Left) {
+            let server = GossipMember { server_port: Some(member.address.port()), ..member.clone() };
             groups.entry(&member.datacenter).or_default().push(server);
         }
         let mut known = self.known();
         known.datacenters.retain(|name, _| groups.contains_key(name.as_str()));
-        known.described.retain(|id, _| members.iter().any(|member| member.id == *id && member.life == Life::Alive));
+        known
+            .described
+            .retain(|id, _| members.iter().any(|member| member.id == *id && member.life == MemberStatus::Alive));
         for (name, servers) in groups {
-            let new = || Entry {
+            let new = || DatacenterEntry {
                 servers: watch::Sender::default(),
                 identity: identity.in_cluster(None).with_admission(PeerAdmission::default()),
                 chosen: BTreeSet::new(),
@@ -106,7 +108,7 @@ impl Directory {
 
     /// With a roll, only the clusters that the state has accepted describe themselves, and an operator can go back to an original.
     fn note(&self, responses: Vec<(Uuid, DescribeResponse, Duration)>, has_roll: bool) {
-        let Known { datacenters, described } = &mut *self.known();
+        let KnownDatacenters { datacenters, described } = &mut *self.known();
         for (id, description, took) in responses {
             // One slow response must not change the order of the datacenters.
             let took = described.get(&id).map_or(took, |(_, before)| took.min(*before + *before / 4));
@@ -149,20 +151,24 @@ fn choose(current: Option<Uuid>, live: &BTreeSet<Uuid>) -> Option<Uuid> {
 
 /// Asks all servers of the WAN pool for their [`DescribeResponse`], at once when they are new, and then from time to
 /// time.
-pub(super) async fn survey(inner: Opaque<Inner>) {
-    let Area::Wan { directory, .. } = &inner.area else { return };
+pub(super) async fn survey(inner: Opaque<GossipInner>) {
+    let GossipPool::Wan { directory, .. } = &inner.area else { return };
     let (pool, mut members) = (RpcClientPool::new(&inner.world, &inner.identity), inner.members.subscribe());
     loop {
         let all = members.borrow_and_update().clone();
-        let others = all.iter().filter(|member| member.life == Life::Alive && member.id != inner.identity.node);
+        let others = all.iter().filter(|member| member.life == MemberStatus::Alive && member.id != inner.identity.node);
         let asked: Vec<_> = others.map(|member| inner.describe(&pool, member)).collect();
         directory.note(join_all(asked).await.into_iter().flatten().collect(), inner.has_roll());
         inner.world.timeout(limits::SURVEY_PERIOD, members.changed()).await;
     }
 }
 
-impl Inner {
-    async fn describe(&self, pool: &RpcClientPool, member: &Member) -> Option<(Uuid, DescribeResponse, Duration)> {
+impl GossipInner {
+    async fn describe(
+        &self,
+        pool: &RpcClientPool,
+        member: &GossipMember,
+    ) -> Option<(Uuid, DescribeResponse, Duration)> {
         let (client, kind) = (pool.get(member.address, Some(member.id)), self.area.number(DESCRIBE));
         // The first call may have to connect.
         client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
@@ -179,8 +185,8 @@ impl Inner {
 
 impl Gossip {
     /// The other datacenters that have a server which has not left, the nearest first. Empty for a LAN pool.
-    pub fn datacenters(&self) -> Vec<Datacenter> {
-        let Area::Wan { directory, .. } = &self.inner.area else { return Vec::new() };
+    pub fn datacenters(&self) -> Vec<RemoteDatacenter> {
+        let GossipPool::Wan { directory, .. } = &self.inner.area else { return Vec::new() };
         let known = directory.known();
         let mut all: Vec<_> = known.datacenters.iter().map(|(name, entry)| known.datacenter(name, entry)).collect();
         all.sort_by_key(|datacenter| datacenter.round_trip.unwrap_or(Duration::MAX));
@@ -188,32 +194,32 @@ impl Gossip {
     }
 
     /// One of [`Gossip::datacenters`].
-    pub fn datacenter(&self, name: &str) -> Option<Datacenter> {
-        let Area::Wan { directory, .. } = &self.inner.area else { return None };
+    pub fn datacenter(&self, name: &str) -> Option<RemoteDatacenter> {
+        let GossipPool::Wan { directory, .. } = &self.inner.area else { return None };
         let known = directory.known();
         Some(known.datacenter(name, known.datacenters.get(name)?))
     }
 
     /// Whether there are any [`Gossip::datacenters`].
     pub fn has_datacenters(&self) -> bool {
-        matches!(&self.inner.area, Area::Wan { directory, .. } if !directory.known().datacenters.is_empty())
+        matches!(&self.inner.area, GossipPool::Wan { directory, .. } if !directory.known().datacenters.is_empty())
     }
 
     /// The coordinate of a server of the WAN pool. `None` until it has one and has told it.
     pub fn coordinate_of(&self, id: Uuid) -> Option<Coordinate> {
         match &self.inner.area {
             _ if id == self.inner.identity.node => self.coordinate(),
-            Area::Wan { directory, .. } => directory.known().described.get(&id)?.0.coordinate,
-            Area::Lan => None,
+            GossipPool::Wan { directory, .. } => directory.known().described.get(&id)?.0.coordinate,
+            GossipPool::Lan => None,
         }
     }
 }
 
-impl Known {
-    fn datacenter(&self, name: &str, entry: &Entry) -> Datacenter {
+impl KnownDatacenters {
+    fn datacenter(&self, name: &str, entry: &DatacenterEntry) -> RemoteDatacenter {
         let round_trip =
             entry.servers.borrow().iter().filter_map(|server| Some(self.described.get(&server.id)?.1)).min();
-        Datacenter {
+        RemoteDatacenter {
             name: name.into(),
             servers: entry.servers.subscribe(),
             identity: entry.identity.clone(),

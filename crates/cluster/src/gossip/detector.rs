@@ -1,10 +1,10 @@
 //! Decides which members have failed. No other node can decide this for us.
 //!
-//! In foca, `Down` is final, and any peer can say it. So every update passes [`Core::screen`] first, which turns `Down`
-//! into a suspicion. foca's own timer for suspects is replaced, too. A suspect fails here when it has not refuted
-//! within the suspicion timeout, and then does not respond to a probe over TCP.
+//! In foca, `Down` is final, and any peer can say it. So every update passes [`SwimCore::screen`] first, which turns
+//! `Down` into a suspicion. foca's own timer for suspects is replaced, too. A suspect fails here when it has not
+//! refuted within the suspicion timeout, and then does not respond to a probe over TCP.
 //!
-//! This file does no I/O. [`Core::due`] returns the probes to make, and `probe.rs` makes them.
+//! This file does no I/O. [`SwimCore::due`] returns the probes to make, and `probe.rs` makes them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,20 +13,20 @@ use foca::{Header, Identity as _, Message, State, Timer};
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::Core;
-use super::member_info::{Gone, MemberInfo};
-use super::swim::{self, Known, SwimOutput};
+use super::SwimCore;
+use super::member_info::{LeaveStatus, MemberInfo};
+use super::swim::{self, SwimMember, SwimOutput};
 use crate::limits;
 use crate::world::Instant;
 
 /// What this node knows about the health of members, beyond foca's states.
 #[derive(Default)]
-pub(super) struct Detector {
-    suspects: BTreeMap<Uuid, Suspicion>,
+pub(super) struct FailureDetector {
+    suspects: BTreeMap<Uuid, SuspectedMember>,
     /// The members that have failed or left. A record outlasts its member, so that no peer can bring the member back.
-    departures: BTreeMap<Uuid, Departure>,
+    departures: BTreeMap<Uuid, DepartedMember>,
     /// Member infos with the id of a live member and another address. The member has moved, or two hosts have one id.
-    challengers: BTreeMap<Uuid, Challenger>,
+    challengers: BTreeMap<Uuid, NodeIdChallenger>,
     /// The same for the id of this node.
     twin: Option<MemberInfo>,
     /// A node to exchange with, such as an unknown one that looks for an earlier run of this one.
@@ -37,12 +37,12 @@ pub(super) struct Detector {
     acked: Option<Instant>,
     /// A bit for each of the last acknowledged probes, which is set if only TCP has responded.
     tcp_only: u32,
-    /// Whether [`Core::due`] may have something new to do.
+    /// Whether [`SwimCore::due`] may have something new to do.
     pub(super) changed: bool,
 }
 
-struct Suspicion {
-    member: Known,
+struct SuspectedMember {
+    member: SwimMember,
     since: Instant,
     /// Whether to probe at once, and not only after the timeout.
     urgent: bool,
@@ -50,7 +50,7 @@ struct Suspicion {
     age: Duration,
 }
 
-struct Departure {
+struct DepartedMember {
     info: MemberInfo,
     noted: Instant,
     /// Its age when it was noted. The clock of this machine may be younger than that.
@@ -59,43 +59,43 @@ struct Departure {
     probed: Option<Instant>,
 }
 
-impl Departure {
+impl DepartedMember {
     fn age(&self, now: Instant) -> Duration {
         self.age.saturating_add(now.since(self.noted))
     }
 }
 
-struct Challenger {
-    member: Known,
+struct NodeIdChallenger {
+    member: SwimMember,
     rejected: bool,
 }
 
 /// A probe over TCP.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Probe {
+pub(super) enum TcpProbe {
     /// Of a member that has missed a ping. Silence changes nothing.
-    Fallback(Known),
+    Fallback(SwimMember),
     /// Of a suspect whose time is over. Silence fails it.
-    Final(Known),
+    Final(SwimMember),
     /// Of a member whose id appears at another address. Silence gives the id to the challenger.
-    Incumbent { incumbent: MemberInfo, challenger: Known },
+    Incumbent { incumbent: MemberInfo, challenger: SwimMember },
     /// Of another address with the id of this node.
     Twin(MemberInfo),
     /// An exchange with a node that looks for this one.
     Caller(MemberInfo),
 }
 
-impl Probe {
+impl TcpProbe {
     pub(super) fn id(&self) -> Uuid {
         match self {
-            Probe::Fallback(member) | Probe::Final(member) => member.id().id,
-            Probe::Incumbent { incumbent: info, .. } | Probe::Twin(info) | Probe::Caller(info) => info.id,
+            TcpProbe::Fallback(member) | TcpProbe::Final(member) => member.id().id,
+            TcpProbe::Incumbent { incumbent: info, .. } | TcpProbe::Twin(info) | TcpProbe::Caller(info) => info.id,
         }
     }
 }
 
 /// Whether a suspicion still stands, given what foca has for its id.
-fn stands(suspect: &Known, held: Option<&Known>) -> bool {
+fn stands(suspect: &SwimMember, held: Option<&SwimMember>) -> bool {
     held.is_none_or(|held| match held.state() {
         State::Alive => false,
         State::Suspect => held.id() == suspect.id() && held.incarnation() == suspect.incarnation(),
@@ -103,8 +103,8 @@ fn stands(suspect: &Known, held: Option<&Known>) -> bool {
     })
 }
 
-impl Core {
-    pub(super) fn held(&self, id: Uuid) -> Option<&Known> {
+impl SwimCore {
+    pub(super) fn held(&self, id: Uuid) -> Option<&SwimMember> {
         self.swim.iter_membership_state().find(|known| known.id().id == id)
     }
 
@@ -115,7 +115,7 @@ impl Core {
         now: Instant,
         output: &mut SwimOutput,
     ) -> Result<(), foca::Error> {
-        let mut datagram = swim::Datagram::decode(datagram).ok_or(foca::Error::MalformedPacket)?;
+        let mut datagram = swim::SwimDatagram::decode(datagram).ok_or(foca::Error::MalformedPacket)?;
         let Header { src, src_incarnation, dst, message } = &datagram.header;
         // A datagram names no cluster. But a peer only knows this run if an exchange has let this node in.
         if dst.run_id != self.swim.identity().run_id {
@@ -128,7 +128,7 @@ impl Core {
             self.detector.acked = Some(now);
             self.detector.tcp_only <<= 1;
         }
-        let sender = Known::new(src.clone(), *src_incarnation, State::Alive);
+        let sender = SwimMember::new(src.clone(), *src_incarnation, State::Alive);
         let Some(sender) = self.screen(sender, Duration::ZERO, now, output) else { return Ok(()) };
         // foca would discard the updates for an earlier generation of this node, but screening has effects.
         if dst != self.swim.identity() && *message != Message::Announce {
@@ -142,11 +142,11 @@ impl Core {
     /// What foca may see of a peer's update. `age` says for how long the peer has listed the member as down.
     pub(super) fn screen(
         &mut self,
-        update: Known,
+        update: SwimMember,
         age: Duration,
         now: Instant,
         output: &mut SwimOutput,
-    ) -> Option<Known> {
+    ) -> Option<SwimMember> {
         let (info, own) = (update.id(), self.swim.identity());
         if info == own {
             return Some(update);
@@ -166,8 +166,8 @@ impl Core {
             // foca ignores an outdated generation, and tells its sender to announce a new one.
             return Some(update);
         }
-        let accused = update.state() == State::Down && info.gone == Gone::No;
-        let suspect = Known::new(info.clone(), update.incarnation(), State::Suspect);
+        let accused = update.state() == State::Down && info.gone == LeaveStatus::No;
+        let suspect = SwimMember::new(info.clone(), update.incarnation(), State::Suspect);
         if self.incumbent(info).is_some() {
             self.challenge(if accused { suspect } else { update });
             return None;
@@ -184,7 +184,7 @@ impl Core {
                 Some(suspect)
             }
             Some(held) if held.id() == info => {
-                if update.state() == State::Alive && info.gone == Gone::No {
+                if update.state() == State::Alive && info.gone == LeaveStatus::No {
                     match update.incarnation() > held.incarnation() {
                         // Only the member itself raises its incarnation, so this is a late refutation.
                         true => self.revive(update.clone(), output),
@@ -198,7 +198,13 @@ impl Core {
     }
 
     /// Screens member info that this node does not have, with an id that no live member has.
-    fn screen_new(&mut self, update: Known, age: Duration, now: Instant, output: &mut SwimOutput) -> Option<Known> {
+    fn screen_new(
+        &mut self,
+        update: SwimMember,
+        age: Duration,
+        now: Instant,
+        output: &mut SwimOutput,
+    ) -> Option<SwimMember> {
         let info = update.id();
         let reaped = self.detector.departures.get(&info.id).is_some_and(|old| !info.win_addr_conflict(&old.info));
         match update.state() {
@@ -206,7 +212,7 @@ impl Core {
             _ if reaped || age >= self.reconnect => return None,
             State::Suspect => self.suspect(update.clone(), age, false, now),
             // It is listed neither as alive nor as failed until this node has probed it.
-            State::Down if info.gone == Gone::No => {
+            State::Down if info.gone == LeaveStatus::No => {
                 self.suspect(update, age, false, now);
                 return None;
             }
@@ -218,28 +224,28 @@ impl Core {
         Some(update)
     }
 
-    fn suspect(&mut self, member: Known, age: Duration, urgent: bool, now: Instant) {
+    fn suspect(&mut self, member: SwimMember, age: Duration, urgent: bool, now: Instant) {
         let suspects = &mut self.detector.suspects;
-        let member = Known::new(member.id().clone(), member.incarnation(), State::Suspect);
+        let member = SwimMember::new(member.id().clone(), member.incarnation(), State::Suspect);
         let full = suspects.len() >= limits::MAX_MEMBERS;
         match suspects.get_mut(&member.id().id) {
             Some(open) if open.member == member => open.urgent |= urgent,
             None if full => {}
-            _ => drop(suspects.insert(member.id().id, Suspicion { member, since: now, urgent, age })),
+            _ => drop(suspects.insert(member.id().id, SuspectedMember { member, since: now, urgent, age })),
         }
         debug_assert!(suspects.len() <= limits::MAX_MEMBERS);
         self.detector.changed = true;
     }
 
     /// A member has responded to neither a ping of this node nor those of its helpers.
-    pub(super) fn missed_ping(&mut self, member: Known, now: Instant) {
+    pub(super) fn missed_ping(&mut self, member: SwimMember, now: Instant) {
         if stands(&member, self.held(member.id().id)) {
             self.suspect(member, Duration::ZERO, true, now);
         }
     }
 
     /// A suspect has responded over TCP.
-    pub(super) fn acquit(&mut self, member: &Known) {
+    pub(super) fn acquit(&mut self, member: &SwimMember) {
         self.detector.suspects.remove(&member.id().id);
     }
 
@@ -250,11 +256,12 @@ impl Core {
     }
 
     /// A suspect has not responded to the final probe, which began at `probed`.
-    pub(super) fn convict(&mut self, member: &Known, probed: Instant, now: Instant, output: &mut SwimOutput) {
+    pub(super) fn convict(&mut self, member: &SwimMember, probed: Instant, now: Instant, output: &mut SwimOutput) {
         let info = member.id();
         let moving = self.detector.challengers.get(&info.id).is_some_and(|challenger| !challenger.rejected);
         let open = self.detector.suspects.get(&info.id).filter(|open| open.member == *member);
-        let Some(&Suspicion { since, age, .. }) = open.filter(|_| !moving && stands(member, self.held(info.id))) else {
+        let Some(&SuspectedMember { since, age, .. }) = open.filter(|_| !moving && stands(member, self.held(info.id)))
+        else {
             return;
         };
         self.detector.suspects.remove(&info.id);
@@ -264,7 +271,7 @@ impl Core {
         self.depart(info, age, now).probed = Some(probed);
         probe!(spread, "a node tells the others that a member has failed");
         probe!(!connected, "a node that may be cut off keeps a failure to itself");
-        self.apply(Known::new(info.clone(), member.incarnation(), State::Down), spread, output);
+        self.apply(SwimMember::new(info.clone(), member.incarnation(), State::Down), spread, output);
     }
 
     /// Whether this node has found a member silent at or after `since`. If not, it probes the member again.
@@ -280,13 +287,13 @@ impl Core {
         confirmed
     }
 
-    fn revive(&mut self, member: Known, output: &mut SwimOutput) {
+    fn revive(&mut self, member: SwimMember, output: &mut SwimOutput) {
         probe!("a failed member refutes its failure late");
         self.remove(member.id().clone(), output);
         self.apply(member, true, output);
     }
 
-    fn apply(&mut self, member: Known, spread: bool, output: &mut SwimOutput) {
+    fn apply(&mut self, member: SwimMember, spread: bool, output: &mut SwimOutput) {
         // A suspicion or a challenge can be older than the revocation.
         if self.revoked.contains(&member.id().id) {
             return;
@@ -307,14 +314,14 @@ impl Core {
     }
 
     /// The record of a member that is down. An existing record keeps its age.
-    fn depart(&mut self, info: &MemberInfo, age: Duration, now: Instant) -> &mut Departure {
+    fn depart(&mut self, info: &MemberInfo, age: Duration, now: Instant) -> &mut DepartedMember {
         let departures = &mut self.detector.departures;
         if departures.len() >= limits::GOSSIP_DEPARTURES && !departures.contains_key(&info.id) {
             let oldest = departures.iter().max_by_key(|(_, departure)| departure.age(now)).map(|(id, _)| *id);
             oldest.and_then(|id| departures.remove(&id));
         }
         debug_assert!(departures.len() <= limits::GOSSIP_DEPARTURES);
-        let new = || Departure { info: info.clone(), noted: now, age, probed: None };
+        let new = || DepartedMember { info: info.clone(), noted: now, age, probed: None };
         let departure = departures.entry(info.id).or_insert_with(new);
         if departure.info != *info {
             *departure = new();
@@ -334,7 +341,7 @@ impl Core {
     }
 
     /// The members that have failed or left, and how long ago.
-    pub(super) fn departed(&self, now: Instant) -> Vec<(Known, Duration)> {
+    pub(super) fn departed(&self, now: Instant) -> Vec<(SwimMember, Duration)> {
         let age = |id| self.detector.departures.get(&id).map_or(Duration::ZERO, |departure| departure.age(now));
         let down = self.swim.iter_membership_state().filter(|member| member.state() == State::Down);
         down.map(|member| (member.clone(), age(member.id().id))).collect()
@@ -342,17 +349,17 @@ impl Core {
 
     /// The live member that has the id of this info at another address.
     pub(super) fn incumbent(&self, info: &MemberInfo) -> Option<&MemberInfo> {
-        self.held(info.id).filter(|held| swim::lives(held) && held.id().address != info.address).map(Known::id)
+        self.held(info.id).filter(|held| swim::lives(held) && held.id().address != info.address).map(SwimMember::id)
     }
 
     /// Holds a member's info back until its incumbent has been probed. Returns false if the incumbent has responded
     /// already.
-    pub(super) fn challenge(&mut self, member: Known) -> bool {
+    pub(super) fn challenge(&mut self, member: SwimMember) -> bool {
         let id = member.id().id;
         if let Some(known) = self.detector.challengers.get(&id).filter(|known| known.member.id() == member.id()) {
             return !known.rejected;
         }
-        self.detector.challengers.insert(id, Challenger { member, rejected: false });
+        self.detector.challengers.insert(id, NodeIdChallenger { member, rejected: false });
         self.detector.changed = true;
         true
     }
@@ -363,13 +370,13 @@ impl Core {
         let Some(open) = challengers.get_mut(&info.id).filter(|open| open.member.id() == info) else { return };
         if holds {
             open.rejected = true;
-        } else if let Some(Challenger { member, .. }) = challengers.remove(&info.id) {
+        } else if let Some(NodeIdChallenger { member, .. }) = challengers.remove(&info.id) {
             self.apply(member, true, output);
         }
     }
 
     /// Whether this is a live member with the id of this node at another address.
-    pub(super) fn is_twin(&self, member: &Known) -> bool {
+    pub(super) fn is_twin(&self, member: &SwimMember) -> bool {
         let own = self.swim.identity();
         member.id().id == own.id && member.id().address != own.address && swim::lives(member)
     }
@@ -388,8 +395,8 @@ impl Core {
     }
 
     /// Removes the members whose `reconnect_timeout` is over. Returns the probes to begin, and the time until the next
-    /// call. [`Core::probed`] must follow for each probe.
-    pub(super) fn due(&mut self, now: Instant, output: &mut SwimOutput) -> (Vec<Probe>, Option<Duration>) {
+    /// call. [`SwimCore::probed`] must follow for each probe.
+    pub(super) fn due(&mut self, now: Instant, output: &mut SwimOutput) -> (Vec<TcpProbe>, Option<Duration>) {
         let mut waits = Vec::new();
         for (member, age) in self.departed(now) {
             match self.reconnect.saturating_sub(age) {
@@ -397,13 +404,13 @@ impl Core {
                 left => waits.push(left),
             }
         }
-        let mut probes: Vec<Probe> = self.detector.twin.iter().cloned().map(Probe::Twin).collect();
-        probes.extend(self.detector.caller.take().map(Probe::Caller));
+        let mut probes: Vec<TcpProbe> = self.detector.twin.iter().cloned().map(TcpProbe::Twin).collect();
+        probes.extend(self.detector.caller.take().map(TcpProbe::Caller));
         for (id, open) in std::mem::take(&mut self.detector.challengers) {
             match self.incumbent(open.member.id()).cloned() {
                 Some(incumbent) => {
                     let challenger = open.member.clone();
-                    probes.extend((!open.rejected).then_some(Probe::Incumbent { incumbent, challenger }));
+                    probes.extend((!open.rejected).then_some(TcpProbe::Incumbent { incumbent, challenger }));
                     self.detector.challengers.insert(id, open);
                 }
                 None if open.rejected => {}
@@ -411,13 +418,14 @@ impl Core {
             }
         }
         let timeout = self.suspicion_timeout();
-        let held: BTreeMap<Uuid, &Known> = self.swim.iter_membership_state().map(|one| (one.id().id, one)).collect();
-        let Detector { suspects, probing, twin, .. } = &mut self.detector;
+        let held: BTreeMap<Uuid, &SwimMember> =
+            self.swim.iter_membership_state().map(|one| (one.id().id, one)).collect();
+        let FailureDetector { suspects, probing, twin, .. } = &mut self.detector;
         suspects.retain(|id, open| stands(&open.member, held.get(id).copied()));
         for open in suspects.values() {
             match timeout.saturating_sub(now.since(open.since)) {
-                Duration::ZERO => probes.push(Probe::Final(open.member.clone())),
-                _ if open.urgent => probes.push(Probe::Fallback(open.member.clone())),
+                Duration::ZERO => probes.push(TcpProbe::Final(open.member.clone())),
+                _ if open.urgent => probes.push(TcpProbe::Fallback(open.member.clone())),
                 left => waits.push(left),
             }
         }

@@ -8,7 +8,7 @@ use futures_util::future::BoxFuture;
 use futures_util::{StreamExt, stream};
 
 use super::exchange::PROBLEMS;
-use super::{Gossip, Inner, Life, Member};
+use super::{Gossip, GossipInner, GossipMember, MemberStatus};
 use crate::api::problem::{Diagnosis, NodeDetails, Problem};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -137,10 +137,11 @@ impl Gossip {
 }
 
 /// The members that should run, servers first. A rebuilt host replaces the failed member of its name.
-fn expected(members: &[Member]) -> Vec<Member> {
-    let alive = BTreeSet::from_iter(members.iter().filter(|one| one.life == Life::Alive).map(|one| &one.name));
-    let is_expected =
-        |one: &&Member| one.life == Life::Alive || (one.life == Life::Failed && !alive.contains(&one.name));
+fn expected(members: &[GossipMember]) -> Vec<GossipMember> {
+    let alive = BTreeSet::from_iter(members.iter().filter(|one| one.life == MemberStatus::Alive).map(|one| &one.name));
+    let is_expected = |one: &&GossipMember| {
+        one.life == MemberStatus::Alive || (one.life == MemberStatus::Failed && !alive.contains(&one.name))
+    };
     let mut expected = Vec::from_iter(members.iter().filter(is_expected).cloned());
     expected.sort_by_key(|member| member.server_port.is_none());
     expected
@@ -149,8 +150,8 @@ fn expected(members: &[Member]) -> Vec<Member> {
 /// The name of a member, with its report or the reason why that is unknown.
 type Response = (String, Result<Diagnosis, (ProblemKind, String)>);
 
-async fn request(inner: Opaque<Inner>, member: Member, with_details: bool, deadline: Instant) -> Response {
-    if member.life == Life::Failed {
+async fn request(inner: Opaque<GossipInner>, member: GossipMember, with_details: bool, deadline: Instant) -> Response {
+    if member.life == MemberStatus::Failed {
         return (member.name, Err((ProblemKind::MemberFailed, format!("{} responds to no probe", member.address))));
     }
     let left = deadline.since(inner.world.clock.now());
@@ -167,7 +168,7 @@ async fn request(inner: Opaque<Inner>, member: Member, with_details: bool, deadl
     (member.name, report)
 }
 
-impl Inner {
+impl GossipInner {
     fn own_report(&self, node: &str, with_details: bool) -> Diagnosis {
         let mut report = local_diagnosis(&self.world, node);
         let source = self.details.get().filter(|_| with_details).and_then(Weak::upgrade);
@@ -175,7 +176,7 @@ impl Inner {
         report
     }
 
-    async fn report_of(&self, member: &Member, with_details: bool) -> Result<Diagnosis> {
+    async fn report_of(&self, member: &GossipMember, with_details: bool) -> Result<Diagnosis> {
         let _permit = self.diagnoses.acquire().await;
         let client = RpcClient::new(&self.world, &self.identity, member.address, Some(member.id));
         let request = if with_details { Bytes::from_static(DETAILS) } else { Bytes::new() };

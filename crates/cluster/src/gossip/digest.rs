@@ -12,8 +12,8 @@ use tokio::sync::watch;
 
 use super::conflict::ClaimRank;
 use super::exchange::{read, write};
-use super::member_info::Gone;
-use super::{Inner, Member, distance, swim};
+use super::member_info::LeaveStatus;
+use super::{GossipInner, GossipMember, distance, swim};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
@@ -21,25 +21,25 @@ use crate::world::Instant;
 /// The first bytes of these datagrams. Earlier versions take them for an invalid measurement, and ignore them.
 pub(super) const MARK: [u8; 2] = [distance::MARK, 2];
 
-type Digest = [u8; 32];
+type GossipDigest = [u8; 32];
 
 /// A request is as long as its response, so an attacker cannot use nodes to amplify traffic.
 #[derive(Serialize, Deserialize)]
 struct DigestMessage {
     is_response: bool,
     /// That of the sender.
-    digest: Digest,
+    digest: GossipDigest,
 }
 
 /// The comparisons of a node.
 #[derive(Default)]
-pub(super) struct Comparisons {
+pub(super) struct DigestComparisons {
     /// The last response that it has received, and the sender.
-    received: watch::Sender<Option<(SocketAddr, Digest)>>,
+    received: watch::Sender<Option<(SocketAddr, GossipDigest)>>,
     responded_at: Mutex<Option<Instant>>,
 }
 
-impl Comparisons {
+impl DigestComparisons {
     /// A digest costs time for each member, so a flood of requests must not delay the pings.
     fn may_respond(&self, now: Instant) -> bool {
         let mut last = self.responded_at.locked();
@@ -50,9 +50,9 @@ impl Comparisons {
     }
 }
 
-impl Inner {
+impl GossipInner {
     /// Whether an exchange with this member would bring neither node anything.
-    pub(super) async fn agrees_with(&self, member: &Member) -> bool {
+    pub(super) async fn agrees_with(&self, member: &GossipMember) -> bool {
         // Only the handshake of an exchange proves to which cluster a server belongs.
         let is_unverified = member.server_port.is_some() && !self.core().servers.verified.contains(&member.id);
         let mut responses = self.comparisons.received.subscribe();
@@ -78,7 +78,7 @@ impl Inner {
     }
 
     /// Returns the digest, if it was sent. Only a member gets it.
-    async fn send_digest(&self, to: SocketAddr, is_response: bool) -> Option<Digest> {
+    async fn send_digest(&self, to: SocketAddr, is_response: bool) -> Option<GossipDigest> {
         let run_id = swim::run_id(&self.core().swim, to)?;
         let digest = self.digest()?;
         self.send_encrypted(&[&MARK[..], &write(&DigestMessage { is_response, digest })].concat(), to, run_id).await;
@@ -87,14 +87,14 @@ impl Inner {
 
     /// The hash of what an exchange spreads, without suspicions and ages, which each node has for itself. `None` while
     /// this node needs an exchange to join.
-    fn digest(&self) -> Option<Digest> {
+    fn digest(&self) -> Option<GossipDigest> {
         let core = self.core();
         let ClaimRank::Joined(_) = core.rank else { return None };
         let known = swim::state(&core.swim);
         drop(core);
         let mut members = Vec::from_iter(known.iter().map(|member| (member.id(), swim::lives(member))));
         // Each node makes the last generation of a revoked member by itself, so those differ.
-        members.retain(|(info, _)| info.gone != Gone::Forgotten);
+        members.retain(|(info, _)| info.gone != LeaveStatus::Forgotten);
         members.sort_unstable_by_key(|(info, _)| info.id);
         // Nodes hear events in different orders.
         let mut events = self.heard.written();
@@ -109,7 +109,7 @@ mod tests {
 
     #[test]
     fn a_flood_of_requests_gets_one_response_in_each_pause() {
-        let comparisons = Comparisons::default();
+        let comparisons = DigestComparisons::default();
         let times = (0..40).map(|nth| Instant::default() + limits::DIGEST_PAUSE * nth / 10);
         assert_eq!(times.filter(|now| comparisons.may_respond(*now)).count(), 4);
     }

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
-use super::vivaldi::Vivaldi;
-use super::{Inner, Life, swim};
+use super::vivaldi::VivaldiState;
+use super::{GossipInner, MemberStatus, swim};
 use crate::coordinate::Coordinate;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -33,7 +33,7 @@ struct PingMessage {
 
 /// The coordinate of this node, and the open question.
 pub(super) struct Place {
-    vivaldi: Vivaldi,
+    vivaldi: VivaldiState,
     /// The number of measurements.
     learned: u64,
     /// Until the next measurement.
@@ -46,7 +46,7 @@ pub(super) struct Place {
 
 impl Place {
     pub(super) fn new(seed: u64) -> Place {
-        Place { vivaldi: Vivaldi::new(seed), learned: 0, pause: limits::PROBE_PERIOD, is_alone: false, open: None }
+        Place { vivaldi: VivaldiState::new(seed), learned: 0, pause: limits::PROBE_PERIOD, is_alone: false, open: None }
     }
 
     /// The coordinate. `None` before the first measurement, unless the server is alone.
@@ -68,7 +68,7 @@ impl Place {
 }
 
 /// Measures the distance to a random node, again and again.
-pub(super) async fn measure(inner: Opaque<Inner>) {
+pub(super) async fn measure(inner: Opaque<GossipInner>) {
     loop {
         let pause = inner.place().pause;
         // Nodes that started together should not measure at the same moment.
@@ -76,8 +76,11 @@ pub(super) async fn measure(inner: Opaque<Inner>) {
         inner.world.sleep(pause - jitter).await;
         let (own, members) = (inner.id(), inner.members.borrow().clone());
         inner.place().is_alone = inner.server && members.iter().all(|one| one.id == own);
-        let others: Vec<SocketAddr> =
-            members.iter().filter(|one| one.life == Life::Alive && one.id != own).map(|one| one.address).collect();
+        let others: Vec<SocketAddr> = members
+            .iter()
+            .filter(|one| one.life == MemberStatus::Alive && one.id != own)
+            .map(|one| one.address)
+            .collect();
         let Some(other) = others.get(inner.world.entropy.below(others.len() as u64) as usize) else { continue };
         // The fastest of a few responses has waited least in queues.
         let mut fastest: Option<(Duration, Coordinate)> = None;
@@ -91,7 +94,7 @@ pub(super) async fn measure(inner: Opaque<Inner>) {
     }
 }
 
-impl Inner {
+impl GossipInner {
     /// The round-trip time to a node, and its coordinate.
     async fn ask(&self, other: SocketAddr) -> Option<(Duration, Coordinate)> {
         let (number, (sender, response)) = (self.world.entropy.u64(), oneshot::channel());

@@ -18,45 +18,45 @@ const NONCE: usize = 24;
 pub const ENCRYPTION_OVERHEAD: usize = NONCE + 16;
 
 /// Identifies the sender. It is drawn at every start, so no nonce is ever used twice.
-type Sender = [u8; 16];
+type DatagramSenderId = [u8; 16];
 
 /// The keys of a datacenter, as ciphers.
 #[derive(Default)]
-pub struct Keys {
+pub struct GossipCiphers {
     /// The first one encrypts, all of them decrypt. If there is none, datagrams are not encrypted.
     ciphers: Vec<XChaCha20Poly1305>,
     accepts_plain: bool,
     connects_plain: bool,
 }
 
-impl Keys {
+impl GossipCiphers {
     /// Takes the keys, the one in use first. While a running cluster gets its first key, nodes accept and send
     /// unencrypted datagrams for a while.
-    pub fn new(keys: &[&[u8]], accepts_plain: bool, connects_plain: bool) -> Keys {
+    pub fn new(keys: &[&[u8]], accepts_plain: bool, connects_plain: bool) -> GossipCiphers {
         let cipher = |key: &&[u8]| {
             let key: [u8; 32] = Sha256::digest(key).into();
             XChaCha20Poly1305::new(&Key::from(key))
         };
-        Keys { ciphers: keys.iter().map(cipher).collect(), accepts_plain, connects_plain }
+        GossipCiphers { ciphers: keys.iter().map(cipher).collect(), accepts_plain, connects_plain }
     }
 }
 
 /// Encrypts the datagrams of this node, and decrypts those of others.
 pub struct Encryption {
-    own: Sender,
+    own: DatagramSenderId,
     sent: u64,
     /// Only a datagram that decrypts adds a sender, so forged ones cannot evict the replay window of a member.
-    heard: Lru<Sender, Heard>,
+    heard: Lru<DatagramSenderId, ReplayWindow>,
 }
 
 /// Which datagrams of a sender have arrived.
-struct Heard {
+struct ReplayWindow {
     highest: u64,
     /// A bit for each of the last 64 numbers up to the highest.
     seen: u64,
 }
 
-impl Heard {
+impl ReplayWindow {
     /// Notes a number. Returns false if it is not new.
     fn take(&mut self, number: u64) -> bool {
         if number > self.highest {
@@ -75,13 +75,13 @@ impl Heard {
 impl Encryption {
     /// Draws the id of this node as a sender.
     pub fn new(entropy: &dyn Entropy) -> Encryption {
-        let mut own = Sender::default();
+        let mut own = DatagramSenderId::default();
         entropy.fill(&mut own);
         Encryption { own, sent: 0, heard: Lru::counting(limits::MAX_MEMBERS) }
     }
 
     /// Encrypts a datagram for the node with this `run_id`.
-    pub fn encrypt(&mut self, keys: &Keys, run_id: u64, message: &[u8]) -> Vec<u8> {
+    pub fn encrypt(&mut self, keys: &GossipCiphers, run_id: u64, message: &[u8]) -> Vec<u8> {
         let Some(cipher) = keys.ciphers.first().filter(|_| !keys.connects_plain) else { return message.into() };
         self.sent += 1;
         let mut nonce = [0; NONCE];
@@ -95,7 +95,7 @@ impl Encryption {
 
     /// Decrypts a datagram. `None` if it was not encrypted with one of the keys and for this `run_id`, or if it is a
     /// repeat.
-    pub fn decrypt(&mut self, keys: &Keys, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
+    pub fn decrypt(&mut self, keys: &GossipCiphers, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
         let plain = self.decrypt_once(keys, run_id, datagram);
         match plain {
             None if keys.ciphers.is_empty() || keys.accepts_plain => Some(datagram.into()),
@@ -103,7 +103,7 @@ impl Encryption {
         }
     }
 
-    fn decrypt_once(&mut self, keys: &Keys, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
+    fn decrypt_once(&mut self, keys: &GossipCiphers, run_id: u64, datagram: &[u8]) -> Option<Vec<u8>> {
         let (nonce, encrypted) = datagram.split_first_chunk::<NONCE>()?;
         let run_id = run_id.to_be_bytes();
         let decrypt_with = |cipher: &XChaCha20Poly1305| {
@@ -113,7 +113,7 @@ impl Encryption {
         let (sender, number) = nonce.split_first_chunk::<16>()?;
         let number = u64::from_be_bytes(number.try_into().ok()?);
         if self.heard.peek(sender).is_none() {
-            self.heard.insert(*sender, Heard { highest: 0, seen: 0 }, 0);
+            self.heard.insert(*sender, ReplayWindow { highest: 0, seen: 0 }, 0);
         }
         self.heard.get(sender)?.take(number).then_some(plain)
     }
@@ -124,8 +124,8 @@ mod tests {
     use super::*;
     use crate::world::real::RealEntropy;
 
-    fn keys(all: &[&[u8]]) -> Keys {
-        Keys::new(all, false, false)
+    fn keys(all: &[&[u8]]) -> GossipCiphers {
+        GossipCiphers::new(all, false, false)
     }
 
     #[test]
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn a_running_cluster_gets_its_first_key() {
         let (none, key): (_, &[&[u8]]) = (keys(&[]), &[b"a key"]);
-        let (hears, speaks) = (Keys::new(key, true, true), Keys::new(key, true, false));
+        let (hears, speaks) = (GossipCiphers::new(key, true, true), GossipCiphers::new(key, true, false));
         let (mut from, mut to) = (Encryption::new(&RealEntropy), Encryption::new(&RealEntropy));
         // Operators change one node after the other, so nodes before and after each step must understand each other.
         for (one, other) in [(&none, &hears), (&hears, &speaks), (&speaks, &keys(key))] {
@@ -191,7 +191,7 @@ mod tests {
         let key = keys(&[b"a key"]);
         let mut receiver = Encryption { heard: Lru::counting(2), ..Encryption::new(&RealEntropy) };
         let mut accepts = |datagram: &[u8]| receiver.decrypt(&key, 7, datagram).is_some();
-        let from_new_sender = |keys: &Keys| Encryption::new(&RealEntropy).encrypt(keys, 7, b"");
+        let from_new_sender = |keys: &GossipCiphers| Encryption::new(&RealEntropy).encrypt(keys, 7, b"");
         let mut active = Encryption::new(&RealEntropy);
         let from_active = active.encrypt(&key, 7, b"");
         let from_silent = from_new_sender(&key);

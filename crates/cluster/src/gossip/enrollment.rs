@@ -8,8 +8,8 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::exchange::{NOTICE, read, unknown_exchange, write};
-use super::member_info::Gone;
-use super::{Gossip, Inner, Member};
+use super::member_info::LeaveStatus;
+use super::{Gossip, GossipInner, GossipMember};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
@@ -33,7 +33,7 @@ impl Gossip {
             let before = std::mem::replace(&mut self.inner.core().revoked, revoked.clone());
             for id in revoked.difference(&before).filter(|id| **id != self.inner.identity.node) {
                 probe!("a node excludes a revoked host from gossip");
-                if let Err(error) = self.inner.dismiss(|info| info.id == *id, Gone::Forgotten).await {
+                if let Err(error) = self.inner.dismiss(|info| info.id == *id, LeaveStatus::Forgotten).await {
                     tracing::debug!(%error, "cannot forget a revoked host");
                 }
             }
@@ -45,7 +45,7 @@ impl Gossip {
     ///
     /// # Errors
     /// It does not respond, or has not enrolled in time.
-    pub fn notify<'a>(&'a self, member: &'a Member, version: u64) -> BoxFuture<'a, Result<bool>> {
+    pub fn notify<'a>(&'a self, member: &'a GossipMember, version: u64) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let inner = &self.inner;
             if member.id == inner.identity.node {
@@ -60,7 +60,7 @@ impl Gossip {
     }
 }
 
-impl Inner {
+impl GossipInner {
     /// Whether only servers hand out the keys of gossip, because only they know who is still a host.
     pub(super) fn has_roll(&self) -> bool {
         self.identity.guard.hosts().is_some_and(|hosts| hosts.roll().is_some())

@@ -13,7 +13,7 @@ use crate::limits;
 
 /// A user event. Each agent that receives it decides whether it is meant for its node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Event {
+pub struct GossipUserEvent {
     pub id: Uuid,
     /// A logical clock: higher than the time of all events that the sender knew.
     pub time: u64,
@@ -30,39 +30,39 @@ pub struct Event {
 
 /// The events that this agent has received. Cloning it returns another handle.
 #[derive(Clone)]
-pub struct Heard(Arc<watch::Sender<Recent>>);
+pub struct ReceivedUserEvents(Arc<watch::Sender<RecentUserEvents>>);
 
 /// The newest events.
 #[derive(Debug, Clone, Default)]
-pub struct Recent {
+pub struct RecentUserEvents {
     /// Oldest first, at most [`limits::EVENTS`].
-    pub events: VecDeque<Arc<Event>>,
+    pub events: VecDeque<Arc<GossipUserEvent>>,
     /// The number of all events so far.
     pub count: u64,
     seen: BTreeSet<Uuid>,
     /// The events from before this process has met another node. `None` until then. They are only passed on.
-    past: Option<Arc<[Event]>>,
+    past: Option<Arc<[GossipUserEvent]>>,
     time: u64,
 }
 
-impl Recent {
+impl RecentUserEvents {
     fn witness(&mut self, time: u64) {
         // A false time must not bring the clock to its end.
         self.time = self.time.max(time.min(self.time + limits::EVENT_JUMP));
     }
 }
 
-impl Default for Heard {
+impl Default for ReceivedUserEvents {
     /// Without events.
-    fn default() -> Heard {
+    fn default() -> ReceivedUserEvents {
         // The clock begins at the same number as Consul's.
-        Heard(Arc::new(watch::Sender::new(Recent { time: 1, ..Recent::default() })))
+        ReceivedUserEvents(Arc::new(watch::Sender::new(RecentUserEvents { time: 1, ..RecentUserEvents::default() })))
     }
 }
 
-impl Heard {
+impl ReceivedUserEvents {
     /// The events, and every new one.
-    pub fn follow(&self) -> watch::Receiver<Recent> {
+    pub fn follow(&self) -> watch::Receiver<RecentUserEvents> {
         self.0.subscribe()
     }
 
@@ -72,7 +72,7 @@ impl Heard {
     }
 
     /// Adds an event. Returns false if it is not new.
-    pub fn hear(&self, event: Event) -> bool {
+    pub fn hear(&self, event: GossipUserEvent) -> bool {
         self.0.send_if_modified(|recent| {
             // This agent no longer remembers events that are older than its oldest one. Others may still send them.
             let old = recent.events.len() == limits::EVENTS
@@ -96,7 +96,7 @@ impl Heard {
 
     /// Adds the events that this agent has missed. Those of its first exchange are from before it has joined, and their
     /// handlers must not run again with each start.
-    pub(super) fn catch_up(&self, events: Vec<Event>) {
+    pub(super) fn catch_up(&self, events: Vec<GossipUserEvent>) {
         self.0.send_if_modified(|recent| {
             if recent.past.is_none() {
                 recent.past = Some(events.iter().filter(|event| !recent.seen.contains(&event.id)).cloned().collect());
@@ -117,33 +117,33 @@ impl Heard {
 }
 
 /// Encodes an event. `None` if it is too large.
-pub fn write(event: &Event) -> Option<Vec<u8>> {
+pub fn write(event: &GossipUserEvent) -> Option<Vec<u8>> {
     postcard::to_vec(event).ok().filter(|bytes| bytes.len() <= limits::EVENT_BYTES)
 }
 
 /// Decodes an event. `None` if it is invalid or from a later version.
-pub fn read(bytes: &[u8]) -> Option<Event> {
+pub fn read(bytes: &[u8]) -> Option<GossipUserEvent> {
     postcard::from_bytes(bytes).ok().filter(|_| bytes.len() <= limits::EVENT_BYTES)
 }
 
 /// Identifies an event for foca. No event replaces another one.
-pub struct Number(Uuid);
+pub struct UserEventId(Uuid);
 
-impl foca::Invalidates for Number {
-    fn invalidates(&self, other: &Number) -> bool {
+impl foca::Invalidates for UserEventId {
+    fn invalidates(&self, other: &UserEventId) -> bool {
         self.0 == other.0
     }
 }
 
-impl foca::BroadcastHandler<MemberInfo> for Heard {
-    type Key = Number;
+impl foca::BroadcastHandler<MemberInfo> for ReceivedUserEvents {
+    type Key = UserEventId;
     type Error = Infallible;
 
     /// Returns the key of a new event, so that foca passes it on.
-    fn receive_item(&mut self, data: &[u8], _: Option<&MemberInfo>) -> Result<Option<Number>, Infallible> {
+    fn receive_item(&mut self, data: &[u8], _: Option<&MemberInfo>) -> Result<Option<UserEventId>, Infallible> {
         Ok(read(data).and_then(|event| {
             let id = event.id;
-            self.hear(event).then_some(Number(id))
+            self.hear(event).then_some(UserEventId(id))
         }))
     }
 }
@@ -152,15 +152,15 @@ impl foca::BroadcastHandler<MemberInfo> for Heard {
 mod tests {
     use super::*;
 
-    fn event(id: u128, time: u64) -> Event {
+    fn event(id: u128, time: u64) -> GossipUserEvent {
         let text = String::new;
         let (id, name) = (Uuid::from_u128(id), "deploy".into());
-        Event { id, time, name, payload: b"7".to_vec(), node: text(), service: text(), tag: text() }
+        GossipUserEvent { id, time, name, payload: b"7".to_vec(), node: text(), service: text(), tag: text() }
     }
 
     #[test]
     fn an_event_is_heard_once_and_the_oldest_are_forgotten() {
-        let heard = Heard::default();
+        let heard = ReceivedUserEvents::default();
         assert!(heard.hear(event(1, 1)) && !heard.hear(event(1, 1)));
         for id in 2..=limits::EVENTS as u128 + 1 {
             assert!(heard.hear(event(id, heard.next_time())));
@@ -172,7 +172,7 @@ mod tests {
 
     #[test]
     fn an_agent_catches_up_only_with_events_since_it_has_joined() {
-        let heard = Heard::default();
+        let heard = ReceivedUserEvents::default();
         heard.catch_up(vec![event(1, 7)]);
         assert_eq!(heard.next_time(), 8);
         heard.catch_up(vec![event(1, 7), event(2, 8)]);
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn nobody_brings_the_clock_to_its_end() {
-        let heard = Heard::default();
+        let heard = ReceivedUserEvents::default();
         heard.hear(event(1, u64::MAX));
         assert_eq!(heard.next_time(), limits::EVENT_JUMP + 2);
     }

@@ -13,15 +13,15 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::area::Area;
+use super::area::GossipPool;
 use super::conflict::ClaimRank;
 use super::datacenters::DescribeResponse;
 use super::join::{LOCATE, LOCATE_WAN, locate_response, locate_wan_response};
-use super::member_info::{Gone, MemberInfo};
-use super::ring::Ring;
-use super::swim::{self, Known};
-use super::{Inner, Member, events};
-use crate::budget::Memory;
+use super::member_info::{LeaveStatus, MemberInfo};
+use super::ring::MergeableKeyring;
+use super::swim::{self, SwimMember};
+use super::{GossipInner, GossipMember, events};
+use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::{Opaque, WeakOpaque};
@@ -46,13 +46,13 @@ pub(super) struct PushPullMessage {
     /// The id of its cluster, if it belongs to one.
     pub(super) cluster: Option<Uuid>,
     /// The only failed member here is the receiver. Empty if the sender only wants to read.
-    pub(super) members: Vec<Known>,
+    pub(super) members: Vec<SwimMember>,
     events: Vec<Vec<u8>>,
     /// The keys, if nodes may send them.
-    keys: Option<Ring>,
+    keys: Option<MergeableKeyring>,
     /// The members that have failed or left, and how long ago.
     #[serde(skip_deserializing)]
-    departed: Vec<(Known, Duration)>,
+    departed: Vec<(SwimMember, Duration)>,
     /// Whether its cluster is the declared successor of its original.
     #[serde(skip_deserializing)]
     pub(super) is_declared: bool,
@@ -83,12 +83,12 @@ fn unreadable(error: impl std::fmt::Display) -> Error {
     Error::Request(format!("cannot read its gossip: {error}"))
 }
 
-impl Inner {
+impl GossipInner {
     /// What this node tells another one.
     fn knowledge(&self, is_receiver: impl Fn(&MemberInfo) -> bool) -> PushPullMessage {
         let core = self.core();
         let mut members = swim::state(&core.swim);
-        members.retain(|member| swim::lives(member) || member.id().gone != Gone::No || is_receiver(member.id()));
+        members.retain(|member| swim::lives(member) || member.id().gone != LeaveStatus::No || is_receiver(member.id()));
         PushPullMessage {
             own: core.swim.identity().clone(),
             cluster: self.identity.cluster(),
@@ -100,7 +100,7 @@ impl Inner {
         }
     }
 
-    pub(super) fn exchanged_keys(&self) -> Option<Ring> {
+    pub(super) fn exchanged_keys(&self) -> Option<MergeableKeyring> {
         self.keyring.told().filter(|_| !self.has_roll())
     }
 
@@ -128,7 +128,7 @@ impl Inner {
     }
 
     /// A client agent belongs to the first cluster that it meets. Servers learn the id when they join their cluster.
-    fn adopt(&self, cluster: Option<Uuid>, members: &[Known]) -> Result<()> {
+    fn adopt(&self, cluster: Option<Uuid>, members: &[SwimMember]) -> Result<()> {
         // Agents that met without a cluster would stay in one pool when only one of them enters a recovered cluster.
         let enrolled = self.enrolled_cluster();
         if let Some(cluster) = cluster.or(enrolled).filter(|_| !self.server && self.identity.cluster().is_none()) {
@@ -182,7 +182,7 @@ impl Inner {
     }
 
     /// Drops what this node knows already of others, because foca searches all members for each update.
-    fn retain_new(&self, updates: &mut Vec<(Known, Duration)>) {
+    fn retain_new(&self, updates: &mut Vec<(SwimMember, Duration)>) {
         let core = self.core();
         let others = core.swim.iter_membership_state().filter(|known| known.id().id != self.identity.node);
         let held = BTreeMap::from_iter(others.map(|known| (known.id().id, known)));
@@ -190,7 +190,12 @@ impl Inner {
     }
 
     /// Applies some updates of an exchange.
-    async fn merge(&self, peer: &MemberInfo, cluster: Option<Uuid>, updates: Vec<(Known, Duration)>) -> Result<()> {
+    async fn merge(
+        &self,
+        peer: &MemberInfo,
+        cluster: Option<Uuid>,
+        updates: Vec<(SwimMember, Duration)>,
+    ) -> Result<()> {
         self.update(|core, now, output| {
             self.check_cluster(cluster)?;
             match core.rank {
@@ -198,7 +203,7 @@ impl Inner {
                 ClaimRank::Joining => core.rank = ClaimRank::Joined(self.world.clock.wall().0),
                 ClaimRank::Joined(_) | ClaimRank::Unstated => {}
             }
-            let capacity = Memory::of(&self.world).members();
+            let capacity = NodeMemory::of(&self.world).members();
             for (member, age) in updates {
                 let full = core.swim.iter_membership_state().len() >= capacity;
                 if full && core.held(member.id().id).is_none() {
@@ -260,9 +265,9 @@ impl Inner {
     }
 }
 
-impl Inner {
+impl GossipInner {
     /// Sends the keys to a member, and returns the keys that it has then.
-    pub(super) async fn tell_keys(&self, member: &Member) -> Result<Ring> {
+    pub(super) async fn tell_keys(&self, member: &GossipMember) -> Result<MergeableKeyring> {
         let keys = self.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?;
         let client = RpcClient::new(&self.world, &self.identity, member.address, Some(member.id));
         read(&client.call(self.area.number(KEYS), write(&keys), limits::EXCHANGE_WAIT).await?)
@@ -277,17 +282,17 @@ fn withdrawn() -> Error {
 }
 
 /// Handles the calls of other nodes.
-pub(super) struct Service(pub(super) Arc<std::sync::OnceLock<WeakOpaque<Inner>>>);
+pub(super) struct GossipService(pub(super) Arc<std::sync::OnceLock<WeakOpaque<GossipInner>>>);
 
 #[async_trait]
-impl rpc::RpcService for Service {
+impl rpc::RpcService for GossipService {
     fn call_world(&self, kind: u8) -> Option<World> {
-        let Area::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
+        let GossipPool::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
         service.call_world(kind)
     }
 
     fn stream_world(&self, kind: u8) -> Option<World> {
-        let Area::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
+        let GossipPool::Wan { service, .. } = &self.0.get()?.upgrade()?.area else { return None };
         service.stream_world(kind)
     }
 
@@ -304,7 +309,9 @@ impl rpc::RpcService for Service {
             (_, None) if kind == LOCATE => {
                 return Err(Error::Request("this is a port for other datacenters: join it with -wan".into()));
             }
-            (Area::Wan { service, .. }, None) if kind != LOCATE_WAN => return service.call(peer, kind, body).await,
+            (GossipPool::Wan { service, .. }, None) if kind != LOCATE_WAN => {
+                return service.call(peer, kind, body).await;
+            }
             (_, None) => return locate_wan_response(None),
         };
         match call {
@@ -340,14 +347,14 @@ impl rpc::RpcService for Service {
     }
 
     async fn stream(&self, peer: RpcPeer, kind: u8, incoming: StreamReceiver, outgoing: StreamSender) {
-        if let Ok(Area::Wan { service, .. }) = self.admit(&peer).as_ref().map(|inner| &inner.area) {
+        if let Ok(GossipPool::Wan { service, .. }) = self.admit(&peer).as_ref().map(|inner| &inner.area) {
             service.stream(peer, kind, incoming, outgoing).await;
         }
     }
 }
 
-impl Service {
-    fn admit(&self, peer: &RpcPeer) -> Result<Opaque<Inner>> {
+impl GossipService {
+    fn admit(&self, peer: &RpcPeer) -> Result<Opaque<GossipInner>> {
         let inner = self.0.get().and_then(WeakOpaque::upgrade);
         let inner = inner.ok_or_else(|| Error::Retry("this node is starting or stopping".into()))?;
         if !inner.hears(peer.address.ip()) {
@@ -374,12 +381,12 @@ mod tests {
     use crate::gossip::tests::member_info;
 
     /// The message of versions without `departed`.
-    type Older = (MemberInfo, Option<Uuid>, Vec<Known>, Vec<Vec<u8>>, Option<Ring>);
+    type Older = (MemberInfo, Option<Uuid>, Vec<SwimMember>, Vec<Vec<u8>>, Option<MergeableKeyring>);
 
     #[test]
     fn older_and_later_versions_read_each_others_exchanges() {
         let (members, departed) =
-            (vec![Known::alive(member_info(1))], vec![(Known::down(member_info(2)), Duration::from_secs(7))]);
+            (vec![SwimMember::alive(member_info(1))], vec![(SwimMember::down(member_info(2)), Duration::from_secs(7))]);
         let sent = PushPullMessage {
             is_declared: false,
             own: member_info(1),

@@ -10,8 +10,8 @@ use futures_util::future::{self, join_all};
 use quorate_base::probe;
 
 use super::exchange::{read, unknown_exchange, write};
-use super::member_info::Gone;
-use super::{Inner, Life, Member, discover, known};
+use super::member_info::LeaveStatus;
+use super::{GossipInner, GossipMember, MemberStatus, discover, known};
 use crate::backoff::Backoff;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
@@ -39,7 +39,7 @@ pub fn locate_wan_response(address: Option<SocketAddr>) -> Result<Bytes> {
     Ok(write(&address))
 }
 
-pub(super) async fn run(inner: Opaque<Inner>) {
+pub(super) async fn run(inner: Opaque<GossipInner>) {
     let known: Vec<SocketAddr> = known::load(&inner).await.iter().filter_map(|line| line.parse().ok()).collect();
     let configured = async {
         match first_join(&inner, &known).await {
@@ -52,7 +52,7 @@ pub(super) async fn run(inner: Opaque<Inner>) {
 
 /// Tries to join other nodes until one of the configured addresses responds. The nodes that this node knew before its
 /// restart are not enough, because after a power failure all of them may still be looking for the others.
-async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
+async fn first_join(inner: &GossipInner, mut known: &[SocketAddr]) -> Result<()> {
     let settings = &inner.settings;
     let (mut rounds, mut alone) = (0, true);
     // Hosts often start together, so the first attempts come sooner. For `retry_max`, one in each interval counts.
@@ -111,7 +111,7 @@ async fn first_join(inner: &Inner, mut known: &[SocketAddr]) -> Result<()> {
 }
 
 /// Tries the configured addresses whenever this node has no server. `retry_max` only limits the first join.
-async fn retry_join(inner: &Inner) {
+async fn retry_join(inner: &GossipInner) {
     let settings = &inner.settings;
     loop {
         inner.world.sleep(limits::SEARCH_PERIOD).await;
@@ -129,7 +129,7 @@ async fn retry_join(inner: &Inner) {
 }
 
 /// Tries a few remembered members at a time, whenever this node has no server.
-async fn search(inner: &Inner, known: &[SocketAddr]) {
+async fn search(inner: &GossipInner, known: &[SocketAddr]) {
     let entropy = &inner.world.entropy;
     let pick = |among: &[SocketAddr]| among.get(entropy.below(among.len() as u64) as usize).copied();
     loop {
@@ -141,7 +141,7 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
         }
         let members = inner.members.borrow().clone();
         let live: Vec<_> = members.iter().filter(|one| one.server().is_some()).map(|one| one.address).collect();
-        let failed = members.iter().filter(|one| one.life == Life::Failed).map(|one| one.address);
+        let failed = members.iter().filter(|one| one.life == MemberStatus::Failed).map(|one| one.address);
         let unlisted = known.iter().copied().filter(|address| members.iter().all(|one| one.address != *address));
         let (servers, others): (_, Vec<_>) = (inner.core().servers.addresses(), failed.chain(unlisted).collect());
         if inner.area.is_wan() {
@@ -160,13 +160,14 @@ async fn search(inner: &Inner, known: &[SocketAddr]) {
 
 /// Whether no other datacenter is known, or no server of one is alive. Servers that have left count, too: an operator
 /// makes lost servers leave before the datacenter is rebuilt.
-fn lacks_datacenter(members: &[Member], own: &str) -> bool {
+fn lacks_datacenter(members: &[GossipMember], own: &str) -> bool {
     let others = || members.iter().filter(|one| one.datacenter != own);
-    let alive: BTreeSet<&str> = others().filter(|one| one.life == Life::Alive).map(|one| &*one.datacenter).collect();
+    let alive: BTreeSet<&str> =
+        others().filter(|one| one.life == MemberStatus::Alive).map(|one| &*one.datacenter).collect();
     alive.is_empty() || others().any(|one| !alive.contains(&*one.datacenter))
 }
 
-impl Inner {
+impl GossipInner {
     /// Refuses to start in a cluster that still runs on outdated servers. A server with data leaves that to Raft.
     async fn check_start(&self) -> Result<()> {
         if self.area.is_wan() || (self.server && self.identity.cluster().is_some()) {
@@ -212,10 +213,10 @@ impl Inner {
         let core = self.core();
         if self.area.is_wan() {
             let own = core.swim.identity();
-            return own.gone == Gone::No && lacks_datacenter(&members, &own.datacenter);
+            return own.gone == LeaveStatus::No && lacks_datacenter(&members, &own.datacenter);
         }
         let only = self.server && core.servers.addresses().is_empty() && core.swim.num_members() > 0;
-        core.servers.verified.is_empty() && !only && core.swim.identity().gone == Gone::No
+        core.servers.verified.is_empty() && !only && core.swim.identity().gone == LeaveStatus::No
     }
 
     /// Only the configuration can name a command. A client of the API must not.
@@ -363,7 +364,7 @@ mod tests {
 
     #[test]
     fn a_live_datacenter_does_not_end_the_search_for_a_lost_one() {
-        let member = |(datacenter, life): &(&str, Life)| Member {
+        let member = |(datacenter, life): &(&str, MemberStatus)| GossipMember {
             id: uuid::Uuid::nil(),
             name: String::new(),
             address: ([10, 0, 0, 1], 1).into(),
@@ -372,10 +373,16 @@ mod tests {
             version: String::new(),
             life: *life,
         };
-        let lacks = |members: &[(&str, Life)]| lacks_datacenter(&Vec::from_iter(members.iter().map(member)), "own");
-        assert!(lacks(&[("own", Life::Alive)]));
-        assert!(lacks(&[("b", Life::Alive), ("c", Life::Failed)]));
-        assert!(lacks(&[("b", Life::Alive), ("c", Life::Left)]));
-        assert!(!lacks(&[("b", Life::Alive), ("b", Life::Failed), ("b", Life::Left), ("own", Life::Failed)]));
+        let lacks =
+            |members: &[(&str, MemberStatus)]| lacks_datacenter(&Vec::from_iter(members.iter().map(member)), "own");
+        assert!(lacks(&[("own", MemberStatus::Alive)]));
+        assert!(lacks(&[("b", MemberStatus::Alive), ("c", MemberStatus::Failed)]));
+        assert!(lacks(&[("b", MemberStatus::Alive), ("c", MemberStatus::Left)]));
+        assert!(!lacks(&[
+            ("b", MemberStatus::Alive),
+            ("b", MemberStatus::Failed),
+            ("b", MemberStatus::Left),
+            ("own", MemberStatus::Failed)
+        ]));
     }
 }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use arc_swap::ArcSwap;
 use tokio::sync::Mutex as AsyncMutex;
 
-use super::encryption::Keys;
-use super::ring::Ring;
+use super::encryption::GossipCiphers;
+use super::ring::MergeableKeyring;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::gossip::Encrypt;
@@ -22,9 +22,9 @@ pub const KEYRING_FILE: &str = "keyring";
 
 /// The keys of this node. Cloning it returns another handle.
 #[derive(Clone)]
-pub struct Keyring(Arc<Inner>);
+pub struct GossipKeyring(Arc<KeyringInner>);
 
-struct Inner {
+struct KeyringInner {
     world: World,
     /// The guards of all connections that use these keys. The last one is for gossip.
     guards: Vec<Guard>,
@@ -32,23 +32,28 @@ struct Inner {
     connects_plain: bool,
     /// The file of the keys.
     file: Option<PathBuf>,
-    ring: ArcSwap<Ring>,
-    keys: ArcSwap<Keys>,
+    ring: ArcSwap<MergeableKeyring>,
+    keys: ArcSwap<GossipCiphers>,
     /// Allows one change at a time.
     changing: AsyncMutex<()>,
 }
 
-impl Keyring {
+impl GossipKeyring {
     /// Loads the stored keys, adds the one of the configuration, and sets them in all guards. The last guard is for
     /// gossip. As in Consul, a node keeps its stored keys when `encrypt` is no longer in the configuration.
     ///
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read.
-    pub async fn open(world: &World, guards: Vec<Guard>, settings: &Encrypt, file: Option<PathBuf>) -> Result<Keyring> {
+    pub async fn open(
+        world: &World,
+        guards: Vec<Guard>,
+        settings: &Encrypt,
+        file: Option<PathBuf>,
+    ) -> Result<GossipKeyring> {
         let file = file.filter(|_| settings.keyring_file);
         let kept = match &file {
             Some(file) => read(world, file).await?,
-            None => Ring::default(),
+            None => MergeableKeyring::default(),
         };
         let mut ring = kept.clone();
         if let Some(key) = &settings.key
@@ -60,7 +65,7 @@ impl Keyring {
             );
         }
         let Encrypt { accepts_plain, connects_plain, .. } = *settings;
-        let keyring = Keyring(Arc::new(Inner {
+        let keyring = GossipKeyring(Arc::new(KeyringInner {
             world: world.clone(),
             guards,
             accepts_plain,
@@ -85,7 +90,7 @@ impl Keyring {
     pub async fn forget_unproven(world: &World, settings: &Encrypt, file: &Path) -> Result<()> {
         match &settings.key {
             Some(key) if settings.keyring_file && read(world, file).await?.has_only_another(&key.0) => {
-                write(world, file, &Ring::default()).await
+                write(world, file, &MergeableKeyring::default()).await
             }
             _ => Ok(()),
         }
@@ -97,7 +102,7 @@ impl Keyring {
     /// # Errors
     /// A key has a wrong length, or the disk refuses.
     pub async fn import(world: &World, keys: &[Vec<u8>], settings: &Encrypt, file: &Path) -> Result<()> {
-        let (Some(first), mut ring) = (keys.first(), Ring::default()) else { return Ok(()) };
+        let (Some(first), mut ring) = (keys.first(), MergeableKeyring::default()) else { return Ok(()) };
         keys.iter().try_for_each(|key| ring.install(key))?;
         ring.choose(first)?;
         if let Some(configured) = &settings.key {
@@ -123,10 +128,10 @@ impl Keyring {
     }
 
     async fn merge_as(&self, exported: &[u8], is_client: bool) -> Result<()> {
-        let other: Ring = codec::decode(exported).map_err(|error| Error::Operator(error.to_string()))?;
-        let join = |ring: &mut Ring| {
+        let other: MergeableKeyring = codec::decode(exported).map_err(|error| Error::Operator(error.to_string()))?;
+        let join = |ring: &mut MergeableKeyring| {
             if is_client && ring.is_unrelated(&other) {
-                *ring = Ring::default();
+                *ring = MergeableKeyring::default();
             }
             ring.join(&other);
             Ok(())
@@ -140,24 +145,24 @@ impl Keyring {
     }
 
     /// The current keys.
-    pub(super) fn ring(&self) -> Arc<Ring> {
+    pub(super) fn ring(&self) -> Arc<MergeableKeyring> {
         self.0.ring.load_full()
     }
 
     /// The keys to send to another node. `None` while some nodes may communicate without encryption.
-    pub(super) fn told(&self) -> Option<Ring> {
+    pub(super) fn told(&self) -> Option<MergeableKeyring> {
         let closed = !self.0.accepts_plain && !self.0.connects_plain;
-        Some(Ring::clone(&self.ring())).filter(|ring| closed && !ring.keys().is_empty())
+        Some(MergeableKeyring::clone(&self.ring())).filter(|ring| closed && !ring.keys().is_empty())
     }
 
     /// Merges the keys of another node.
     ///
     /// # Errors
-    /// As for [`Keyring::change`].
-    pub(super) async fn hear(&self, other: &Ring) -> Result<()> {
+    /// As for [`GossipKeyring::change`].
+    pub(super) async fn hear(&self, other: &MergeableKeyring) -> Result<()> {
         match self.told() {
             Some(_) => {
-                let join = |ring: &mut Ring| {
+                let join = |ring: &mut MergeableKeyring| {
                     ring.join(other);
                     Ok(())
                 };
@@ -168,7 +173,7 @@ impl Keyring {
     }
 
     /// The current keys, for datagrams.
-    pub(super) fn keys(&self) -> Arc<Keys> {
+    pub(super) fn keys(&self) -> Arc<GossipCiphers> {
         self.0.keys.load_full()
     }
 
@@ -176,9 +181,9 @@ impl Keyring {
     ///
     /// # Errors
     /// The error of the change, or [`Error::Operator`] if the keys cannot be stored. Then nothing has changed.
-    pub(super) async fn change(&self, change: impl FnOnce(&mut Ring) -> Result<()>) -> Result<()> {
+    pub(super) async fn change(&self, change: impl FnOnce(&mut MergeableKeyring) -> Result<()>) -> Result<()> {
         let _turn = self.0.changing.lock().await;
-        let mut ring = Ring::clone(&self.ring());
+        let mut ring = MergeableKeyring::clone(&self.ring());
         change(&mut ring)?;
         if ring != *self.ring() {
             self.0.keep(&ring).await?;
@@ -188,17 +193,17 @@ impl Keyring {
     }
 }
 
-/// [`Keyring::merge`] for a client agent with a roll. The keys of a rebuilt cluster replace all of its own, because no
-/// server learns those, and so none could remove them.
+/// [`GossipKeyring::merge`] for a client agent with a roll. The keys of a rebuilt cluster replace all of its own,
+/// because no server learns those, and so none could remove them.
 ///
 /// # Errors
 /// The same.
-pub async fn adopt_keys(keyring: &Keyring, exported: &[u8]) -> Result<()> {
+pub async fn adopt_keys(keyring: &GossipKeyring, exported: &[u8]) -> Result<()> {
     keyring.merge_as(exported, true).await
 }
 
 /// The stored keys.
-async fn read(world: &World, file: &Path) -> Result<Ring> {
+async fn read(world: &World, file: &Path) -> Result<MergeableKeyring> {
     let failed = |reason: &dyn Display| {
         let file = file.display();
         Error::Operator(format!(
@@ -207,13 +212,13 @@ async fn read(world: &World, file: &Path) -> Result<Ring> {
     };
     match small::read(world, file).await.map_err(|error| failed(&error))? {
         Some(kept) => codec::decode(&kept).map_err(|error| failed(&error)),
-        None => Ok(Ring::default()),
+        None => Ok(MergeableKeyring::default()),
     }
 }
 
-impl Inner {
+impl KeyringInner {
     /// Uses these keys from now on.
-    fn take(&self, ring: Ring) -> Result<()> {
+    fn take(&self, ring: MergeableKeyring) -> Result<()> {
         let keys = ring.keys();
         let credentials: Vec<Credential> = keys.iter().map(|key| Credential::of_secret(key)).collect();
         for guard in &self.guards {
@@ -222,18 +227,18 @@ impl Inner {
                 (rules.accepts_plain, rules.connects_plain) = (self.accepts_plain, self.connects_plain);
             })?;
         }
-        self.keys.store(Arc::new(Keys::new(&keys, self.accepts_plain, self.connects_plain)));
+        self.keys.store(Arc::new(GossipCiphers::new(&keys, self.accepts_plain, self.connects_plain)));
         self.ring.store(Arc::new(ring));
         Ok(())
     }
 
-    async fn keep(&self, ring: &Ring) -> Result<()> {
+    async fn keep(&self, ring: &MergeableKeyring) -> Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
         write(&self.world, file, ring).await
     }
 }
 
-async fn write(world: &World, file: &Path, ring: &Ring) -> Result<()> {
+async fn write(world: &World, file: &Path, ring: &MergeableKeyring) -> Result<()> {
     let encoded = codec::encode(ring).map_err(|error| Error::Bug(error.to_string()))?;
     let kept = small::replace(world, file, |_| encoded).await;
     kept.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))

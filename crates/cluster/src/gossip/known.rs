@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::{Inner, Life, Member, Settings, swim};
+use super::{GossipInner, GossipMember, GossipSettings, MemberStatus, swim};
 use crate::codec::{self, stored};
 use crate::limits;
 use crate::opaque::Opaque;
@@ -16,7 +16,7 @@ use crate::world::{WallTime, World};
 
 const CLUSTER_FILE: &str = "last-cluster-id";
 
-fn cluster_file(settings: &Settings) -> Option<PathBuf> {
+fn cluster_file(settings: &GossipSettings) -> Option<PathBuf> {
     settings.known.as_ref().map(|file| file.with_file_name(CLUSTER_FILE))
 }
 
@@ -56,7 +56,7 @@ impl FormerCluster {
         FormerCluster::load(world, dir).await.is_ok_and(|former| former.is_some_and(|former| former.id == cluster))
     }
 
-    /// Makes a stopped agent start in this cluster again. `members_file` is that of [`Settings::known`].
+    /// Makes a stopped agent start in this cluster again. `members_file` is that of [`GossipSettings::known`].
     ///
     /// # Errors
     /// Those of the disk. It is safe to do this again.
@@ -76,7 +76,7 @@ impl FormerCluster {
 }
 
 /// The cluster of this client agent before the restart.
-pub(super) async fn load_cluster(world: &World, settings: &Settings) -> Option<Uuid> {
+pub(super) async fn load_cluster(world: &World, settings: &GossipSettings) -> Option<Uuid> {
     let file = cluster_file(settings)?;
     let text = small::read(world, &file).await;
     let text = text.inspect_err(|error| tracing::warn!(%error, file = %file.display(), "cannot read the cluster id"));
@@ -84,7 +84,7 @@ pub(super) async fn load_cluster(world: &World, settings: &Settings) -> Option<U
 }
 
 /// Stores the cluster of a client agent, unless it is `stored` already.
-async fn store_cluster(inner: &Inner, stored: &mut Option<Uuid>) {
+async fn store_cluster(inner: &GossipInner, stored: &mut Option<Uuid>) {
     let cluster = inner.identity.cluster().filter(|cluster| !inner.server && *stored != Some(*cluster));
     let Some((cluster, file)) = cluster.zip(cluster_file(&inner.settings)) else { return };
     // The file of the members still has those of the cluster that the agent leaves.
@@ -104,7 +104,7 @@ async fn store_cluster(inner: &Inner, stored: &mut Option<Uuid>) {
 }
 
 /// The addresses of the members from before the restart.
-pub(super) async fn load(inner: &Inner) -> Vec<String> {
+pub(super) async fn load(inner: &GossipInner) -> Vec<String> {
     let Some(file) = &inner.settings.known else { return Vec::new() };
     match small::read(&inner.world, file).await {
         Ok(text) => String::from_utf8(text.unwrap_or_default()).unwrap_or_default().lines().map(String::from).collect(),
@@ -116,7 +116,7 @@ pub(super) async fn load(inner: &Inner) -> Vec<String> {
 }
 
 /// Stores the addresses whenever members change.
-pub(super) async fn keep(inner: Opaque<Inner>) {
+pub(super) async fn keep(inner: Opaque<GossipInner>) {
     let Some(file) = &inner.settings.known else { return };
     let (mut members, mut kept) = (inner.members.subscribe(), String::new());
     let mut cluster = inner.last_cluster;
@@ -151,13 +151,13 @@ pub(super) async fn keep(inner: Opaque<Inner>) {
 
 /// The stored addresses of the WAN pool without those of servers that have left, if it has any. Another cluster could get
 /// such an address.
-async fn without_departed(inner: &Inner, members: &[Member]) -> Option<String> {
+async fn without_departed(inner: &GossipInner, members: &[GossipMember]) -> Option<String> {
     if !inner.area.is_wan() {
         return None;
     }
-    let left = members.iter().filter(|one| one.life == Life::Left).map(|one| one.address);
+    let left = members.iter().filter(|one| one.life == MemberStatus::Left).map(|one| one.address);
     let pruned = Vec::from_iter(swim::pruned(&inner.core().swim).map(|one| one.address));
-    let is_used = |address: &_| members.iter().any(|one| one.address == *address && one.life != Life::Left);
+    let is_used = |address: &_| members.iter().any(|one| one.address == *address && one.life != MemberStatus::Left);
     let departed = Vec::from_iter(left.chain(pruned).filter(|address| !is_used(address)).map(|it| it.to_string()));
     if departed.is_empty() {
         return None;
@@ -168,10 +168,11 @@ async fn without_departed(inner: &Inner, members: &[Member]) -> Option<String> {
 
 /// The addresses to store, or nothing if no other member is alive. Servers come first, because they are replaced less
 /// often. Failed ones stay: they may come back, or this node may be the one that is cut off.
-fn lines(members: &[Member], own: Uuid) -> String {
-    let mut others: Vec<&Member> = members.iter().filter(|one| one.id != own && one.life == Life::Alive).collect();
+fn lines(members: &[GossipMember], own: Uuid) -> String {
+    let mut others: Vec<&GossipMember> =
+        members.iter().filter(|one| one.id != own && one.life == MemberStatus::Alive).collect();
     if !others.is_empty() {
-        let failed = members.iter().filter(|one| one.server_port.is_some() && one.life == Life::Failed);
+        let failed = members.iter().filter(|one| one.server_port.is_some() && one.life == MemberStatus::Failed);
         others.extend(failed.take(limits::JOINED_AT_ONCE / 2));
     }
     others.sort_by_key(|member| (member.server_port.is_none(), member.id));
@@ -179,7 +180,7 @@ fn lines(members: &[Member], own: Uuid) -> String {
 }
 
 /// Removes the file. A node that has left joins only where its configuration says so.
-pub(super) async fn forget(inner: &Inner) {
+pub(super) async fn forget(inner: &GossipInner) {
     if let Some(file) = &inner.settings.known {
         let _ = inner.world.disk.remove(file).await;
     }
@@ -189,8 +190,8 @@ pub(super) async fn forget(inner: &Inner) {
 mod tests {
     use super::*;
 
-    fn member(number: u8, server: bool, life: Life) -> Member {
-        Member {
+    fn member(number: u8, server: bool, life: MemberStatus) -> GossipMember {
+        GossipMember {
             id: Uuid::from_u128(number.into()),
             name: format!("n{number}"),
             address: ([10, 0, 0, number], 1).into(),
@@ -204,10 +205,13 @@ mod tests {
     #[test]
     fn a_node_that_is_being_cut_off_keeps_all_servers() {
         let own = Uuid::from_u128(9);
-        let mut members =
-            vec![member(9, false, Life::Alive), member(1, true, Life::Failed), member(2, true, Life::Left)];
+        let mut members = vec![
+            member(9, false, MemberStatus::Alive),
+            member(1, true, MemberStatus::Failed),
+            member(2, true, MemberStatus::Left),
+        ];
         assert_eq!(lines(&members, own), "");
-        members.extend([member(3, true, Life::Alive), member(4, false, Life::Failed)]);
+        members.extend([member(3, true, MemberStatus::Alive), member(4, false, MemberStatus::Failed)]);
         assert_eq!(lines(&members, own), "10.0.0.1:1\n10.0.0.3:1\n");
     }
 }

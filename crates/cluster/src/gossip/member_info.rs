@@ -20,7 +20,7 @@ pub struct MemberInfo {
     /// The port of its connections with other agents, if it is a server.
     pub server_port: Option<u16>,
     /// Whether it has left.
-    pub gone: Gone,
+    pub gone: LeaveStatus,
     pub name: String,
     pub datacenter: String,
     /// The version of quorate that it runs.
@@ -32,7 +32,7 @@ pub struct MemberInfo {
 
 /// Whether a node has left.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Gone {
+pub enum LeaveStatus {
     /// No. If it does not respond, it has failed.
     No,
     Left,
@@ -45,7 +45,7 @@ impl foca::Identity for MemberInfo {
 
     /// Others think that this node has failed. With a new generation it is alive again.
     fn renew(&self) -> Option<MemberInfo> {
-        (self.gone == Gone::No).then(|| MemberInfo { generation: self.generation + 1, ..self.clone() })
+        (self.gone == LeaveStatus::No).then(|| MemberInfo { generation: self.generation + 1, ..self.clone() })
     }
 
     fn addr(&self) -> Uuid {
@@ -60,24 +60,25 @@ impl foca::Identity for MemberInfo {
 /// The bytes of a [`MemberInfo`]. Their length comes first, so that later versions can add fields at the end. An older
 /// node passes the info on without them, so they must not count in comparisons.
 #[derive(Clone, Serialize, Deserialize)]
-struct Packed(Vec<u8>);
+struct PackedMemberInfo(Vec<u8>);
 
-type Fields = ((u128, u64, SocketAddr, Option<u16>, Gone, String, String, String), u64);
+type MemberInfoFields = ((u128, u64, SocketAddr, Option<u16>, LeaveStatus, String, String, String), u64);
 
-impl From<MemberInfo> for Packed {
-    fn from(info: MemberInfo) -> Packed {
+impl From<MemberInfo> for PackedMemberInfo {
+    fn from(info: MemberInfo) -> PackedMemberInfo {
         let MemberInfo { id, generation, address, server_port, gone, name, datacenter, version, run_id } = info;
-        let fields: Fields =
+        let fields: MemberInfoFields =
             ((id.as_u128(), generation, address, server_port, gone, name, datacenter, version), run_id);
-        Packed(postcard::to_vec(&fields).expect("numbers and texts can be written"))
+        PackedMemberInfo(postcard::to_vec(&fields).expect("numbers and texts can be written"))
     }
 }
 
-impl TryFrom<Packed> for MemberInfo {
+impl TryFrom<PackedMemberInfo> for MemberInfo {
     type Error = String;
 
-    fn try_from(Packed(bytes): Packed) -> Result<MemberInfo, String> {
-        let (fields, _more) = postcard::take_from_bytes::<Fields>(&bytes).map_err(|error| error.to_string())?;
+    fn try_from(PackedMemberInfo(bytes): PackedMemberInfo) -> Result<MemberInfo, String> {
+        let (fields, _more) =
+            postcard::take_from_bytes::<MemberInfoFields>(&bytes).map_err(|error| error.to_string())?;
         let ((id, generation, address, server_port, gone, name, datacenter, version), run_id) = fields;
         let fits = |text: &str| !text.is_empty() && text.len() <= limits::CARD_TEXT && !text.contains(char::is_control);
         // With the highest possible number, a node could never announce another generation.
@@ -101,7 +102,7 @@ mod tests {
             generation: 3,
             address: "10.0.0.1:8301".parse().unwrap(),
             server_port: Some(8300),
-            gone: Gone::No,
+            gone: LeaveStatus::No,
             name: "one".into(),
             datacenter: "dc1".into(),
             version: "1.0.0".into(),
@@ -111,10 +112,10 @@ mod tests {
 
     #[test]
     fn a_card_is_read_by_older_versions_that_know_less() {
-        let Packed(mut bytes) = member_info().into();
+        let PackedMemberInfo(mut bytes) = member_info().into();
         assert!(bytes.len() < 64, "{} bytes: many go into one datagram", bytes.len());
         bytes.extend_from_slice(b"what a later version says");
-        assert_eq!(MemberInfo::try_from(Packed(bytes)).unwrap(), member_info());
+        assert_eq!(MemberInfo::try_from(PackedMemberInfo(bytes)).unwrap(), member_info());
     }
 
     #[test]
@@ -125,8 +126,8 @@ mod tests {
             MemberInfo { datacenter: "x".repeat(limits::CARD_TEXT + 1), ..member_info() },
             MemberInfo { generation: u64::MAX, ..member_info() },
         ] {
-            assert!(MemberInfo::try_from(Packed::from(bad.clone())).is_err(), "{bad:?}");
+            assert!(MemberInfo::try_from(PackedMemberInfo::from(bad.clone())).is_err(), "{bad:?}");
         }
-        assert!(MemberInfo::try_from(Packed(vec![1, 2, 3])).is_err());
+        assert!(MemberInfo::try_from(PackedMemberInfo(vec![1, 2, 3])).is_err());
     }
 }

@@ -63,26 +63,26 @@ use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
 use crate::world::{Instant, Socket, Task, World};
 use crate::{limits, rpc};
 
-use area::Area;
+use area::GossipPool;
 use conflict::ClaimRank;
-use detector::Detector;
+use detector::FailureDetector;
 use distance::Place;
 use encryption::Encryption;
-use member_info::{Gone, MemberInfo};
-use successor::Servers;
-use swim::{Swim, SwimOutput};
+use member_info::{LeaveStatus, MemberInfo};
+use successor::RememberedServers;
+use swim::{SwimOutput, SwimProtocol};
 
-pub use datacenters::Datacenter;
+pub use datacenters::RemoteDatacenter;
 pub use diagnosis::local_diagnosis;
-pub use events::{Event, Heard, Recent};
+pub use events::{GossipUserEvent, ReceivedUserEvents, RecentUserEvents};
 pub use join::{LOCATE, locate_response, locate_wan_response};
-pub use keyring::Keyring;
-pub use operate::{Held, KeyStep};
+pub use keyring::GossipKeyring;
+pub use operate::{Held, KeyringOperation};
 pub use settings::{Encrypt, GossipLan, Secret};
 
 /// A node of the datacenter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Member {
+pub struct GossipMember {
     pub id: Uuid,
     pub name: String,
     /// Its address for gossip.
@@ -93,14 +93,14 @@ pub struct Member {
     /// The version of quorate that it runs.
     pub version: String,
     /// Whether it is alive.
-    pub life: Life,
+    pub life: MemberStatus,
 }
 
-impl Member {
+impl GossipMember {
     /// The address for connections with other agents, if this is a server that is alive and not outdated.
     pub fn server(&self) -> Option<SocketAddr> {
         let port = self.server_port?;
-        (self.life == Life::Alive && !self.is_outdated()).then(|| SocketAddr::new(self.address.ip(), port))
+        (self.life == MemberStatus::Alive && !self.is_outdated()).then(|| SocketAddr::new(self.address.ip(), port))
     }
 
     /// Whether it is older than the previous release. It stays a member, so that `quorate doctor` can name it.
@@ -111,7 +111,7 @@ impl Member {
 
 /// The status of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Life {
+pub enum MemberStatus {
     /// Unknown, because neither gossip nor a leader can tell.
     Unknown,
     /// It responds.
@@ -123,11 +123,11 @@ pub enum Life {
 }
 
 /// All members, this node included, sorted by name.
-pub type Members = Arc<Vec<Member>>;
+pub type GossipMembers = Arc<Vec<GossipMember>>;
 
 /// The settings of gossip.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct GossipSettings {
     /// The address to listen on.
     pub listen: SocketAddr,
     /// The address where others reach this node.
@@ -155,16 +155,16 @@ pub struct Settings {
 /// This node as a member. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Gossip {
-    inner: Opaque<Inner>,
+    inner: Opaque<GossipInner>,
     tasks: Arc<Vec<Task<()>>>,
     server: Arc<rpc::RpcServer>,
 }
 
 /// Lets the leader mark failed nodes as left. It does not keep gossip running.
 #[derive(Clone)]
-pub struct Dismissals(WeakOpaque<Inner>);
+pub struct ForceLeaveHandle(WeakOpaque<GossipInner>);
 
-impl Dismissals {
+impl ForceLeaveHandle {
     /// Whether this node has found a failed member silent at or after `since`. If not, it probes the member again.
     pub(crate) fn confirm_failure(&self, id: Uuid, since: Instant) -> bool {
         let Some(inner) = self.0.upgrade() else { return false };
@@ -199,7 +199,7 @@ impl Dismissals {
     }
 
     /// Adds the pruned members that the leader has not removed yet, as having left. Unknown ones would get a grace.
-    pub(crate) fn with_pruned(&self, members: Members, remains: impl Fn(Uuid) -> bool) -> Members {
+    pub(crate) fn with_pruned(&self, members: GossipMembers, remains: impl Fn(Uuid) -> bool) -> GossipMembers {
         let Some(inner) = self.0.upgrade() else { return members };
         let is_missing = |id| remains(id) && members.iter().all(|member| member.id != id);
         let pruned = Vec::from_iter(swim::pruned(&inner.core().swim).filter(|member| is_missing(member.id)));
@@ -213,20 +213,20 @@ impl Dismissals {
     /// Marks the node with this id as left, if it has failed.
     pub async fn dismiss(&self, id: Uuid) {
         let Some(inner) = self.0.upgrade() else { return };
-        let failed = inner.members.borrow().iter().any(|member| member.id == id && member.life == Life::Failed);
-        if failed && let Err(error) = inner.dismiss(|info| info.id == id, Gone::Left).await {
+        let failed = inner.members.borrow().iter().any(|member| member.id == id && member.life == MemberStatus::Failed);
+        if failed && let Err(error) = inner.dismiss(|info| info.id == id, LeaveStatus::Left).await {
             tracing::debug!(%error, "cannot tell the other nodes that a node has left");
         }
     }
 }
 
-struct Inner {
+struct GossipInner {
     /// The permits for calls that collect the problems of members.
     diagnoses: Semaphore,
     /// Weak, because gossip must not keep the store of a stopped node open.
     details: OnceLock<Weak<diagnosis::DetailSource>>,
     world: World,
-    area: Area,
+    area: GossipPool,
     identity: rpc::RpcIdentity,
     /// The same with the guard of the port for servers.
     rpc_identity: rpc::RpcIdentity,
@@ -234,19 +234,19 @@ struct Inner {
     server: bool,
     /// The cluster of a client agent before its restart.
     last_cluster: Option<Uuid>,
-    keyring: Keyring,
+    keyring: GossipKeyring,
     encryption: Mutex<Encryption>,
-    settings: Settings,
+    settings: GossipSettings,
     socket: Arc<dyn Socket>,
-    core: Mutex<Core>,
-    heard: Heard,
+    core: Mutex<SwimCore>,
+    heard: ReceivedUserEvents,
     place: Mutex<Place>,
-    comparisons: digest::Comparisons,
+    comparisons: digest::DigestComparisons,
     /// Wakes the task of the timers, because there is an earlier one.
     planned: Notify,
     /// Wakes the task of the probes.
     suspected: Notify,
-    members: watch::Sender<Members>,
+    members: watch::Sender<GossipMembers>,
     cluster_changes: watch::Sender<()>,
     gave_up: watch::Sender<Option<Error>>,
     /// Whether the first attempt to join has not ended yet.
@@ -256,33 +256,33 @@ struct Inner {
 }
 
 /// The state of the protocol, and its timers.
-struct Core {
-    swim: Swim,
+struct SwimCore {
+    swim: SwimProtocol,
     timers: BTreeMap<(Instant, u64), Timer<MemberInfo>>,
     count: u64,
     timing: GossipLan,
     reconnect: Duration,
-    detector: Detector,
+    detector: FailureDetector,
     rank: ClaimRank,
     /// The host to which this node has left its id.
     withdrawn_for: Option<MemberInfo>,
-    servers: Servers,
+    servers: RememberedServers,
     /// The ids that this node hears nothing from, and nothing about.
     revoked: BTreeSet<Uuid>,
 }
 
-impl Core {
-    fn new(swim: Swim, timing: GossipLan, reconnect: Duration) -> Core {
-        Core {
+impl SwimCore {
+    fn new(swim: SwimProtocol, timing: GossipLan, reconnect: Duration) -> SwimCore {
+        SwimCore {
             swim,
             timers: BTreeMap::new(),
             count: 0,
             timing,
             reconnect,
-            detector: Detector::default(),
+            detector: FailureDetector::default(),
             rank: ClaimRank::Joining,
             withdrawn_for: None,
-            servers: Servers::default(),
+            servers: RememberedServers::default(),
             revoked: BTreeSet::new(),
         }
     }
@@ -298,8 +298,8 @@ impl Gossip {
         world: &World,
         own: &Identity,
         identity: &rpc::RpcIdentity,
-        keyring: Keyring,
-        settings: Settings,
+        keyring: GossipKeyring,
+        settings: GossipSettings,
     ) -> Result<Gossip> {
         Gossip::start_with(world, own, identity, keyring, settings, GossipLan::default()).await
     }
@@ -309,13 +309,13 @@ impl Gossip {
         world: &'a World,
         own: &'a Identity,
         identity: &'a rpc::RpcIdentity,
-        keyring: Keyring,
-        settings: Settings,
+        keyring: GossipKeyring,
+        settings: GossipSettings,
         timing: GossipLan,
     ) -> BoxFuture<'a, Result<Gossip>> {
         let own_guard = rpc::RpcIdentity { guard: keyring.guard(), ..identity.clone() };
         let identities = (own_guard.with_admission(identity.admission()), identity.clone());
-        Box::pin(Self::launch(world, Area::Lan, own, identities, keyring, settings, timing))
+        Box::pin(Self::launch(world, GossipPool::Lan, own, identities, keyring, settings, timing))
     }
 
     /// Starts this server as a member of the WAN pool, under the name `NODE.DATACENTER`. The guard of `identity`
@@ -324,23 +324,24 @@ impl Gossip {
         world: &'a World,
         own: &Identity,
         identity: &rpc::RpcIdentity,
-        keyring: Keyring,
-        (settings, timing): (Settings, GossipLan),
+        keyring: GossipKeyring,
+        (settings, timing): (GossipSettings, GossipLan),
         service: Arc<dyn rpc::RpcService>,
     ) -> BoxFuture<'a, Result<Gossip>> {
         let own = Identity { name: format!("{}.{}", own.name, own.datacenter), ..own.clone() };
         let identity = identity.clone().with_admission(rpc::PeerAdmission::ALL);
-        let (area, identities) = (Area::Wan { service, directory: Default::default() }, (identity.clone(), identity));
+        let (area, identities) =
+            (GossipPool::Wan { service, directory: Default::default() }, (identity.clone(), identity));
         Box::pin(async move { Self::launch(world, area, &own, identities, keyring, settings, timing).await })
     }
 
     async fn launch(
         world: &World,
-        area: Area,
+        area: GossipPool,
         own: &Identity,
         (identity, rpc_identity): (rpc::RpcIdentity, rpc::RpcIdentity),
-        keyring: Keyring,
-        settings: Settings,
+        keyring: GossipKeyring,
+        settings: GossipSettings,
         timing: GossipLan,
     ) -> Result<Gossip> {
         identity.guard.share_node_with(&rpc_identity.guard);
@@ -354,16 +355,16 @@ impl Gossip {
             generation: world.clock.wall().0,
             address: SocketAddr::new(settings.advertise, server.addr.port()),
             server_port: own.server.then_some(own.server_port),
-            gone: Gone::No,
+            gone: LeaveStatus::No,
             name: own.name.clone(),
             datacenter: own.datacenter.clone(),
             version: own.version.into(),
             run_id,
         };
-        let heard = Heard::default();
+        let heard = ReceivedUserEvents::default();
         let swim = swim::new(info, &timing, world.entropy.u64(), heard.clone());
         let members = watch::Sender::new(Arc::new(swim::members(&swim)));
-        let inner = Opaque::new(Inner {
+        let inner = Opaque::new(GossipInner {
             diagnoses: Semaphore::new(limits::DIAGNOSIS_CALLS),
             details: OnceLock::new(),
             world: world.clone(),
@@ -374,12 +375,12 @@ impl Gossip {
             last_cluster,
             keyring,
             encryption: Mutex::new(Encryption::new(&*world.entropy)),
-            core: Mutex::new(Core::new(swim, timing, settings.reconnect)),
+            core: Mutex::new(SwimCore::new(swim, timing, settings.reconnect)),
             settings,
             socket,
             heard,
             place: Mutex::new(Place::new(world.entropy.u64())),
-            comparisons: digest::Comparisons::default(),
+            comparisons: digest::DigestComparisons::default(),
             planned: Notify::new(),
             suspected: Notify::new(),
             members,
@@ -407,12 +408,12 @@ impl Gossip {
     }
 
     /// All members, as this node knows them now.
-    pub fn members(&self) -> Members {
+    pub fn members(&self) -> GossipMembers {
         self.inner.members.borrow().clone()
     }
 
     /// The members, and every change of them.
-    pub fn follow(&self) -> watch::Receiver<Members> {
+    pub fn follow(&self) -> watch::Receiver<GossipMembers> {
         self.inner.members.subscribe()
     }
 
@@ -427,7 +428,7 @@ impl Gossip {
     }
 
     /// The events that this node has received.
-    pub fn events(&self) -> &Heard {
+    pub fn events(&self) -> &ReceivedUserEvents {
         &self.inner.heard
     }
 
@@ -459,7 +460,7 @@ impl Gossip {
     ///
     /// # Errors
     /// [`Error::TooLarge`] if it does not fit into a datagram.
-    pub async fn fire(&self, event: Event) -> Result<()> {
+    pub async fn fire(&self, event: GossipUserEvent) -> Result<()> {
         let written = events::write(&event).ok_or_else(|| {
             Error::TooLarge(format!("an event has at most {} bytes with its name and its filters", limits::EVENT_BYTES))
         })?;
@@ -475,7 +476,7 @@ impl Gossip {
     /// # Errors
     /// [`Error::Request`] if no node has this name.
     pub async fn dismiss(&self, name: &str, forget: bool) -> Result<()> {
-        let gone = if forget { Gone::Forgotten } else { Gone::Left };
+        let gone = if forget { LeaveStatus::Forgotten } else { LeaveStatus::Left };
         match self.inner.dismiss(|info| info.name == name, gone).await? {
             true => Ok(()),
             // A node that runs would refute it.
@@ -485,8 +486,8 @@ impl Gossip {
     }
 
     /// Lets the leader mark failed nodes as left.
-    pub fn dismissals(&self) -> Dismissals {
-        Dismissals(Opaque::downgrade(&self.inner))
+    pub fn dismissals(&self) -> ForceLeaveHandle {
+        ForceLeaveHandle(Opaque::downgrade(&self.inner))
     }
 
     /// Tells the others that this node leaves.
@@ -494,7 +495,7 @@ impl Gossip {
         let left = self.inner.act(|swim, output| {
             let info = swim.identity().clone();
             swim.change_identity(
-                MemberInfo { generation: info.generation + 1, gone: Gone::Left, ..info },
+                MemberInfo { generation: info.generation + 1, gone: LeaveStatus::Left, ..info },
                 &mut *output,
             )?;
             swim.leave_cluster(output)
@@ -538,13 +539,13 @@ impl Gossip {
 async fn listen(
     world: &World,
     addr: SocketAddr,
-    area: &Area,
+    area: &GossipPool,
     identity: &rpc::RpcIdentity,
-    handle: &Arc<OnceLock<WeakOpaque<Inner>>>,
+    handle: &Arc<OnceLock<WeakOpaque<GossipInner>>>,
 ) -> Result<(rpc::RpcServer, Arc<dyn Socket>)> {
     let mut tries = if addr.port() == 0 { limits::DNS_PORT_TRIES } else { 1 };
     loop {
-        let service = Arc::new(exchange::Service(handle.clone()));
+        let service = Arc::new(exchange::GossipService(handle.clone()));
         let server = rpc::serve(world, addr, identity, service).await?;
         tries -= 1;
         match world.net.bind(SocketAddr::new(addr.ip(), server.addr.port())).await {
@@ -559,8 +560,8 @@ async fn listen(
     }
 }
 
-impl Inner {
-    fn core(&self) -> MutexGuard<'_, Core> {
+impl GossipInner {
+    fn core(&self) -> MutexGuard<'_, SwimCore> {
         // The protocol tolerates lost messages, so it also tolerates a half-done change.
         self.core.locked()
     }
@@ -588,11 +589,11 @@ impl Inner {
     }
 
     /// Begins a new run without members. Their datagrams are for the old run, and no longer count.
-    fn forget_members(&self, core: &mut Core, output: &mut SwimOutput) {
+    fn forget_members(&self, core: &mut SwimCore, output: &mut SwimOutput) {
         let old = core.swim.identity().clone();
         let info = MemberInfo { generation: old.generation + 1, run_id: self.world.entropy.u64(), ..old };
         core.swim = swim::new(info, &core.timing, self.world.entropy.u64(), self.heard.clone());
-        core.detector = Detector::default();
+        core.detector = FailureDetector::default();
         core.timers.clear();
         output.members_changed = true;
     }
@@ -604,13 +605,13 @@ impl Inner {
     /// Changes the state of the protocol, and executes what the protocol asks for.
     async fn act<T>(
         &self,
-        act: impl FnOnce(&mut Swim, &mut SwimOutput) -> std::result::Result<T, foca::Error>,
+        act: impl FnOnce(&mut SwimProtocol, &mut SwimOutput) -> std::result::Result<T, foca::Error>,
     ) -> std::result::Result<T, foca::Error> {
         self.update(|core, _, output| act(&mut core.swim, output)).await
     }
 
     /// The same with the whole state, and the time.
-    async fn update<T>(&self, update: impl FnOnce(&mut Core, Instant, &mut SwimOutput) -> T) -> T {
+    async fn update<T>(&self, update: impl FnOnce(&mut SwimCore, Instant, &mut SwimOutput) -> T) -> T {
         let (done, datagrams) = {
             let (mut output, now, mut core) = (SwimOutput::default(), self.world.clock.now(), self.core());
             let done = update(&mut core, now, &mut output);
@@ -621,7 +622,7 @@ impl Inner {
     }
 
     /// Sets the timers and publishes the members after an update. Returns the datagrams to send.
-    fn apply(&self, core: &mut Core, now: Instant, output: SwimOutput) -> Vec<swim::Outgoing> {
+    fn apply(&self, core: &mut SwimCore, now: Instant, output: SwimOutput) -> Vec<swim::OutgoingDatagram> {
         output.missed.into_iter().for_each(|member| core.missed_ping(member, now));
         let next = core.timers.first_key_value().map(|((at, _), _)| *at);
         for (after, timer) in output.timers {
@@ -643,7 +644,7 @@ impl Inner {
             self.members.send_if_modified(|known| {
                 let has_changed = **known != members;
                 if has_changed {
-                    if let Area::Wan { directory, .. } = &self.area {
+                    if let GossipPool::Wan { directory, .. } = &self.area {
                         directory.regroup(&members, &core.swim.identity().datacenter, &self.identity);
                     }
                     run::tell(known, &members);
@@ -658,16 +659,16 @@ impl Inner {
         output.datagrams
     }
 
-    async fn send_all(&self, datagrams: Vec<swim::Outgoing>) {
+    async fn send_all(&self, datagrams: Vec<swim::OutgoingDatagram>) {
         for (to, run_id, datagram) in datagrams {
             self.send_encrypted(&datagram, to, run_id).await;
         }
     }
 
     /// Marks nodes as left. Returns false if there is no such node.
-    async fn dismiss(&self, is: impl Fn(&MemberInfo) -> bool, gone: Gone) -> Result<bool> {
-        let selected = |known: &&swim::Known| is(known.id()) && known.id().gone <= gone;
-        let all: Vec<swim::Known> = self.core().swim.iter_membership_state().filter(selected).cloned().collect();
+    async fn dismiss(&self, is: impl Fn(&MemberInfo) -> bool, gone: LeaveStatus) -> Result<bool> {
+        let selected = |known: &&swim::SwimMember| is(known.id()) && known.id().gone <= gone;
+        let all: Vec<swim::SwimMember> = self.core().swim.iter_membership_state().filter(selected).cloned().collect();
         for known in &all {
             // A host that was rebuilt has the name of its dead predecessors. It stays if it responds.
             if all.len() > 1 && swim::lives(known) && !self.probe_leaver(known.id().id).await {
@@ -675,7 +676,7 @@ impl Inner {
             }
             let info = MemberInfo { generation: known.id().generation + 1, gone, ..known.id().clone() };
             let told = self.act(|swim, output| {
-                swim.apply_many([swim::Known::down(info)].into_iter(), true, &mut *output)?;
+                swim.apply_many([swim::SwimMember::down(info)].into_iter(), true, &mut *output)?;
                 swim.gossip(output)
             });
             told.await.map_err(|error| Error::Bug(error.to_string()))?;

@@ -4,15 +4,15 @@
 use futures_util::StreamExt;
 use futures_util::stream;
 
-use super::ring::Ring;
-use super::{Gossip, Inner, Life, Member};
+use super::ring::MergeableKeyring;
+use super::{Gossip, GossipInner, GossipMember, MemberStatus};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::opaque::Opaque;
 
 /// A change of the keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KeyStep {
+pub enum KeyringOperation {
     /// Accept a key, besides the others.
     Install,
     /// Encrypt with a key from now on.
@@ -30,15 +30,15 @@ impl Gossip {
     /// # Errors
     /// [`Error::Request`] if the change is not possible. Then nothing has changed. [`Error::Retry`] if it is done, but
     /// some members do not know it yet.
-    pub async fn change_keys(&self, step: KeyStep, key: &[u8]) -> Result<()> {
+    pub async fn change_keys(&self, step: KeyringOperation, key: &[u8]) -> Result<()> {
         let keyring = &self.inner.keyring;
         if keyring.told().is_none() {
             return Err(Error::Request(super::exchange::OPEN.into()));
         }
-        let change = |ring: &mut Ring| match step {
-            KeyStep::Install => ring.install(key),
-            KeyStep::Use => ring.choose(key),
-            KeyStep::Remove => ring.remove(key),
+        let change = |ring: &mut MergeableKeyring| match step {
+            KeyringOperation::Install => ring.install(key),
+            KeyringOperation::Use => ring.choose(key),
+            KeyringOperation::Remove => ring.remove(key),
         };
         keyring.change(change).await?;
         let all = self.keys().await;
@@ -56,19 +56,19 @@ impl Gossip {
     }
 
     /// The keys of each live member. The call also sends them all changes.
-    pub async fn keys(&self) -> Vec<(Member, Held)> {
+    pub async fn keys(&self) -> Vec<(GossipMember, Held)> {
         let mut members = Vec::clone(&self.members());
-        members.retain(|member| member.life == Life::Alive);
+        members.retain(|member| member.life == MemberStatus::Alive);
         let asked = members.into_iter().map(|member| ask(self.inner.clone(), member));
         stream::iter(asked).buffered(limits::KEYS_TOLD_AT_ONCE).collect().await
     }
 }
 
-async fn ask(inner: Opaque<Inner>, member: Member) -> (Member, Held) {
+async fn ask(inner: Opaque<GossipInner>, member: GossipMember) -> (GossipMember, Held) {
     let ring = match member.id == inner.id() {
-        true => Ok(Ring::clone(&inner.keyring.ring())),
+        true => Ok(MergeableKeyring::clone(&inner.keyring.ring())),
         false => inner.tell_keys(&member).await,
     };
-    let held = |ring: Ring| ring.keys().into_iter().map(<[u8]>::to_vec).collect();
+    let held = |ring: MergeableKeyring| ring.keys().into_iter().map(<[u8]>::to_vec).collect();
     (member, ring.map(held))
 }

@@ -12,12 +12,12 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Inner;
+use super::GossipInner;
 use super::conflict::{Claim, ClaimRank};
-use super::detector::Probe;
+use super::detector::TcpProbe;
 use super::exchange::{PROBE, read, write};
-use super::member_info::{Gone, MemberInfo};
-use super::swim::Known;
+use super::member_info::{LeaveStatus, MemberInfo};
+use super::swim::SwimMember;
 use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -41,7 +41,7 @@ pub(super) enum Outcome {
 }
 
 /// Makes the probes that the detector asks for.
-pub(super) async fn run(inner: Opaque<Inner>) {
+pub(super) async fn run(inner: Opaque<GossipInner>) {
     let mut running = FuturesUnordered::new();
     loop {
         let (probes, wait) = inner.update(|core, now, output| core.due(now, output)).await;
@@ -54,19 +54,19 @@ pub(super) async fn run(inner: Opaque<Inner>) {
     }
 }
 
-impl Inner {
-    async fn run_probe(&self, probe: Probe) -> Uuid {
+impl GossipInner {
+    async fn run_probe(&self, probe: TcpProbe) -> Uuid {
         match &probe {
-            Probe::Fallback(member) => self.probe_suspect(member, false).await,
-            Probe::Final(member) => self.probe_suspect(member, true).await,
-            Probe::Incumbent { incumbent, challenger } => _ = self.probe_incumbent(incumbent, challenger.id()).await,
-            Probe::Twin(info) => self.probe_twin(info).await,
-            Probe::Caller(info) => self.reconnect(&[info.address]).await,
+            TcpProbe::Fallback(member) => self.probe_suspect(member, false).await,
+            TcpProbe::Final(member) => self.probe_suspect(member, true).await,
+            TcpProbe::Incumbent { incumbent, challenger } => _ = self.probe_incumbent(incumbent, challenger.id()).await,
+            TcpProbe::Twin(info) => self.probe_twin(info).await,
+            TcpProbe::Caller(info) => self.reconnect(&[info.address]).await,
         }
         probe.id()
     }
 
-    async fn probe_suspect(&self, member: &Known, is_final: bool) {
+    async fn probe_suspect(&self, member: &SwimMember, is_final: bool) {
         let (info, began) = (member.id(), self.world.clock.now());
         let (timeout, sender) = {
             let core = self.core();
@@ -123,7 +123,7 @@ impl Inner {
         };
         let stays = match self.probe(&info, &ProbeRequest { sender, challenger: None }, limits::TCP_PROBE_TIMEOUT).await
         {
-            Outcome::Responded(Some(claim)) => claim.info.gone == Gone::No && claim.rank != ClaimRank::Withdrawn,
+            Outcome::Responded(Some(claim)) => claim.info.gone == LeaveStatus::No && claim.rank != ClaimRank::Withdrawn,
             // If it leaves, it will be silent soon.
             Outcome::Responded(None) => true,
             Outcome::Foreign(_) | Outcome::Silent => false,

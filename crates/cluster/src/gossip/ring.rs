@@ -16,44 +16,44 @@ use crate::limits;
 
 /// The known keys, and marks of removed keys.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ring(BTreeMap<Mark, Entry>);
+pub struct MergeableKeyring(BTreeMap<KeyFingerprint, KeyringEntry>);
 
 /// Identifies a key, also after its removal: a part of its hash.
-type Mark = [u8; 16];
+type KeyFingerprint = [u8; 16];
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Entry {
+struct KeyringEntry {
     /// The number of the change that added or removed the key.
     changed: u64,
     /// `None` if the key was removed. `None` is less than any key. So if a key was added and removed with the same
     /// number, it stays.
-    key: Option<Key>,
+    key: Option<GossipKey>,
     /// The number of the change that chose the key. The key with the highest number is in use.
     chosen: u64,
 }
 
 /// The bytes of a key. They must never appear in a log.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Key(Vec<u8>);
+struct GossipKey(Vec<u8>);
 
-impl fmt::Debug for Key {
+impl fmt::Debug for GossipKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("(secret)")
     }
 }
 
-stored!(Ring, "keyring", version 1);
+stored!(MergeableKeyring, "keyring", version 1);
 
 /// The allowed lengths of keys, in bytes.
 const LENGTHS: [usize; 3] = [16, 24, 32];
 
-fn mark(key: &[u8]) -> Mark {
+fn mark(key: &[u8]) -> KeyFingerprint {
     let mut mark = [0; 16];
     mark.copy_from_slice(&Sha256::digest([b"quorate: mark of a key", key].concat())[..16]);
     mark
 }
 
-impl Ring {
+impl MergeableKeyring {
     /// The keys, the one in use first. That is the last chosen one, or the oldest if none was chosen.
     pub fn keys(&self) -> Vec<&[u8]> {
         let there = self.0.iter().filter_map(|(mark, entry)| Some((entry, mark, &entry.key.as_ref()?.0)));
@@ -70,7 +70,7 @@ impl Ring {
             // The first key of a node has the lowest number, because others may have removed it or use another one.
             _ => {
                 let changed = if first { 0 } else { self.next() };
-                self.0.insert(mark(key), Entry { changed, key: Some(Key(key.into())), chosen: 0 });
+                self.0.insert(mark(key), KeyringEntry { changed, key: Some(GossipKey(key.into())), chosen: 0 });
                 true
             }
         }
@@ -92,7 +92,7 @@ impl Ring {
             return Err(Error::Request(format!("there are {} keys already: remove one first", limits::KEYS)));
         }
         let (changed, chosen) = (self.next(), known.map_or(0, |entry| entry.chosen));
-        self.0.insert(mark(key), Entry { changed, key: Some(Key(key.into())), chosen });
+        self.0.insert(mark(key), KeyringEntry { changed, key: Some(GossipKey(key.into())), chosen });
         Ok(())
     }
 
@@ -134,30 +134,32 @@ impl Ring {
     /// Uses an installed key and removes the `others`, also against a copy with changes that this one has never seen.
     pub(super) fn insist(&mut self, key: &[u8], others: &[Vec<u8>]) {
         let number = self.next().saturating_add(limits::KEY_CHANGES_OVERRULED);
-        let mut changes = Ring::default();
-        changes.0.extend(others.iter().map(|other| (mark(other), Entry { changed: number, key: None, chosen: 0 })));
-        changes.0.insert(mark(key), Entry { changed: number, key: Some(Key(key.into())), chosen: number });
+        let mut changes = MergeableKeyring::default();
+        changes
+            .0
+            .extend(others.iter().map(|other| (mark(other), KeyringEntry { changed: number, key: None, chosen: 0 })));
+        changes.0.insert(mark(key), KeyringEntry { changed: number, key: Some(GossipKey(key.into())), chosen: number });
         self.join(&changes);
     }
 
     /// Whether the two have no history in common.
-    pub(super) fn is_unrelated(&self, other: &Ring) -> bool {
+    pub(super) fn is_unrelated(&self, other: &MergeableKeyring) -> bool {
         !other.keys().is_empty() && !other.0.keys().any(|mark| self.0.contains_key(mark))
     }
 
     /// Whether it has only the first key of a configuration, and that is not this one.
     pub(super) fn has_only_another(&self, key: &[u8]) -> bool {
-        let mut first = Ring::default();
+        let mut first = MergeableKeyring::default();
         self.keys().first().is_some_and(|own| *own != key && first.configure(own) && first == *self)
     }
 
     /// Marks an unknown key as removed before all changes. So the mark yields to any node that has the key.
     pub(super) fn presume_removed(&mut self, key: &[u8]) {
-        self.0.entry(mark(key)).or_insert(Entry { changed: 0, key: None, chosen: 0 });
+        self.0.entry(mark(key)).or_insert(KeyringEntry { changed: 0, key: None, chosen: 0 });
     }
 
     /// Merges another copy into this one.
-    pub fn join(&mut self, other: &Ring) {
+    pub fn join(&mut self, other: &MergeableKeyring) {
         let mut joined = self.clone();
         for (mark, theirs) in &other.0 {
             let ours = joined.0.entry(*mark).or_insert_with(|| theirs.clone());
@@ -196,8 +198,8 @@ mod tests {
         vec![number; 16]
     }
 
-    fn ring(number: u8) -> Ring {
-        let mut ring = Ring::default();
+    fn ring(number: u8) -> MergeableKeyring {
+        let mut ring = MergeableKeyring::default();
         assert!(ring.configure(&key(number)));
         ring
     }

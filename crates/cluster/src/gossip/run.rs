@@ -5,18 +5,18 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{Inner, Life, Member, digest, distance};
+use super::{GossipInner, GossipMember, MemberStatus, digest, distance};
 use crate::backoff::Backoff;
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::world::retry::Retry;
 
 /// Receives datagrams and passes them to the protocol.
-pub(super) async fn receive(inner: Opaque<Inner>) {
+pub(super) async fn receive(inner: Opaque<GossipInner>) {
     // The buffer has one more byte than a datagram may have, to notice longer ones.
     let mut buffer = vec![0; limits::GOSSIP_DATAGRAM + 1];
-    let capacity = Memory::of(&inner.world).members();
+    let capacity = NodeMemory::of(&inner.world).members();
     let mut retry = Retry::new(&inner.world, "reception of gossip", limits::ACCEPT_PAUSE);
     loop {
         match inner.socket.recv_from(&mut buffer).await {
@@ -50,7 +50,7 @@ pub(super) async fn receive(inner: Opaque<Inner>) {
 }
 
 /// Calls the protocol when its timers are due.
-pub(super) async fn keep_time(inner: Opaque<Inner>) {
+pub(super) async fn keep_time(inner: Opaque<GossipInner>) {
     loop {
         let now = inner.world.clock.now();
         let (due, next) = {
@@ -78,18 +78,18 @@ pub(super) async fn keep_time(inner: Opaque<Inner>) {
 /// From time to time, exchanges everything with a random live member unless both know the same, and with a failed one. So
 /// nodes learn what lost datagrams contained, and two halves of a cluster find each other again after a partition.
 /// This begins soon after the start, because datagrams take long to name all nodes when many start together.
-pub(super) async fn mend(inner: Opaque<Inner>) {
+pub(super) async fn mend(inner: Opaque<GossipInner>) {
     let mut backoff = Backoff::new(limits::FIRST_EXCHANGE, limits::EXCHANGE_PERIOD);
     loop {
         let period = backoff.advance();
         let jitter = Duration::from_nanos(inner.world.entropy.below(period.as_nanos() as u64 / 2));
         inner.world.sleep(period - jitter).await;
         let (own, members) = (inner.id(), inner.members.borrow().clone());
-        for life in [Life::Alive, Life::Failed] {
-            let others: Vec<&Member> = members.iter().filter(|one| one.life == life && one.id != own).collect();
+        for life in [MemberStatus::Alive, MemberStatus::Failed] {
+            let others: Vec<&GossipMember> = members.iter().filter(|one| one.life == life && one.id != own).collect();
             let chosen = others.get(inner.world.entropy.below(others.len() as u64) as usize);
             if let Some(member) = chosen
-                && !(life == Life::Alive && inner.agrees_with(member).await)
+                && !(life == MemberStatus::Alive && inner.agrees_with(member).await)
             {
                 inner.reconnect(&[member.address]).await;
             }
@@ -98,16 +98,16 @@ pub(super) async fn mend(inner: Opaque<Inner>) {
 }
 
 /// Logs the changes of members.
-pub(super) fn tell(before: &[Member], now: &[Member]) {
-    let before: BTreeMap<Uuid, Life> = before.iter().map(|member| (member.id, member.life)).collect();
+pub(super) fn tell(before: &[GossipMember], now: &[GossipMember]) {
+    let before: BTreeMap<Uuid, MemberStatus> = before.iter().map(|member| (member.id, member.life)).collect();
     for member in now {
         let known = before.get(&member.id).copied();
-        let Member { name, address, life, .. } = member;
+        let GossipMember { name, address, life, .. } = member;
         match life {
             _ if known == Some(*life) => {}
-            Life::Alive => tracing::info!(node = %name, %address, "a node is alive"),
-            Life::Left if known.is_some() => tracing::info!(node = %name, %address, "a node has left"),
-            Life::Failed if known.is_some() => {
+            MemberStatus::Alive => tracing::info!(node = %name, %address, "a node is alive"),
+            MemberStatus::Left if known.is_some() => tracing::info!(node = %name, %address, "a node has left"),
+            MemberStatus::Failed if known.is_some() => {
                 tracing::warn!(node = %name, %address, "a node does not answer: it has failed")
             }
             _ => {}

@@ -12,18 +12,18 @@ use futures_util::future::join_all;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::area::Area;
+use super::area::GossipPool;
 use super::conflict::ClaimRank;
 use super::member_info::MemberInfo;
-use super::swim::{self, Known};
-use super::{Gossip, Inner, Life, Member, known};
+use super::swim::{self, SwimMember};
+use super::{Gossip, GossipInner, GossipMember, MemberStatus, known};
 use crate::error::{Error, Result};
 use crate::rpc::lineage::ForkSighting;
 use crate::{limits, rpc};
 
 /// What a node remembers of the other servers.
 #[derive(Default)]
-pub(super) struct Servers {
+pub(super) struct RememberedServers {
     /// Their gossip addresses and names, the most recently alive first. `reconnect_timeout` does not remove them.
     recent: VecDeque<(SocketAddr, String)>,
     /// The live ones that have shown the cluster id of this node. A new server can be a member and then found another
@@ -33,12 +33,13 @@ pub(super) struct Servers {
     neighbours: VecDeque<Uuid>,
 }
 
-impl Servers {
-    pub(super) fn note(&mut self, members: &[Member], own: Uuid) {
-        let servers: Vec<&Member> = members.iter().filter(|one| one.server_port.is_some() && one.id != own).collect();
-        self.verified.retain(|id| servers.iter().any(|server| server.id == *id && server.life == Life::Alive));
-        self.recent.retain(|(at, _)| !servers.iter().any(|one| one.address == *at && one.life != Life::Failed));
-        for server in servers.iter().filter(|server| server.life == Life::Alive) {
+impl RememberedServers {
+    pub(super) fn note(&mut self, members: &[GossipMember], own: Uuid) {
+        let servers: Vec<&GossipMember> =
+            members.iter().filter(|one| one.server_port.is_some() && one.id != own).collect();
+        self.verified.retain(|id| servers.iter().any(|server| server.id == *id && server.life == MemberStatus::Alive));
+        self.recent.retain(|(at, _)| !servers.iter().any(|one| one.address == *at && one.life != MemberStatus::Failed));
+        for server in servers.iter().filter(|server| server.life == MemberStatus::Alive) {
             self.recent.push_front((server.address, server.name.clone()));
         }
         self.recent.truncate(limits::JOINED_AT_ONCE);
@@ -59,7 +60,7 @@ pub fn set_declared(gossip: &Gossip) {
     gossip.inner.is_declared.store(true, Ordering::Relaxed);
 }
 
-impl Inner {
+impl GossipInner {
     /// A fork has called this agent, from an address that only its connection shows. The agent asks it whether it is declared.
     pub(super) fn call_back_fork(&self, peer: &rpc::RpcPeer) {
         if self.server {
@@ -68,7 +69,7 @@ impl Inner {
         probe!("a fork calls a client agent of its original");
         let mut core = self.core();
         // A server that the original never had is most likely at the same port as this agent.
-        let info = core.held(peer.node).map_or(core.swim.identity(), Known::id).clone();
+        let info = core.held(peer.node).map_or(core.swim.identity(), SwimMember::id).clone();
         core.call_back(MemberInfo {
             id: peer.node,
             address: SocketAddr::new(peer.address.ip(), info.address.port()),
@@ -102,7 +103,7 @@ impl Inner {
         cluster: Option<Uuid>,
         is_declared: bool,
     ) -> Result<()> {
-        let (Area::Wan { directory, .. }, Some(cluster)) = (&self.area, cluster) else { return Ok(()) };
+        let (GossipPool::Wan { directory, .. }, Some(cluster)) = (&self.area, cluster) else { return Ok(()) };
         let Some((original, addresses)) = directory.original_of(&peer.datacenter, cluster) else { return Ok(()) };
         let has_original = self.any_serves(&addresses, original).await;
         let sighting = ForkSighting {
@@ -125,7 +126,7 @@ impl Inner {
     }
 
     /// Refuses a cluster with these members, unless this agent has enrolled there or has no roll.
-    pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[Known]) -> Result<()> {
+    pub(super) fn require_enrollment(&self, cluster: Uuid, members: &[SwimMember]) -> Result<()> {
         let Some(own) = self.enrolled_elsewhere(cluster) else { return Ok(()) };
         if is_related(cluster, own) {
             self.note_successors(members, false);
@@ -136,8 +137,8 @@ impl Inner {
     }
 
     /// Tells the enrollment where the servers of a fork are, because they may have new addresses.
-    fn note_successors(&self, members: &[Known], is_named: bool) {
-        let live = members.iter().filter(|member| swim::lives(member)).map(Known::id);
+    fn note_successors(&self, members: &[SwimMember], is_named: bool) {
+        let live = members.iter().filter(|member| swim::lives(member)).map(SwimMember::id);
         let servers = live.filter_map(|info| Some(SocketAddr::new(info.address.ip(), info.server_port?)));
         let servers = Vec::from_iter(servers);
         if !servers.is_empty()
@@ -151,8 +152,8 @@ impl Inner {
     /// the WAN pool, and to an agent that has just started.
     pub(super) fn is_unconfirmed_successor(&self, peer: &rpc::RpcPeer) -> bool {
         peer.cluster.is_some_and(|theirs| match &self.area {
-            Area::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
-            Area::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),
+            GossipPool::Wan { directory, .. } => self.has_roll() && directory.follows_ancestor_of(theirs),
+            GossipPool::Lan => self.enrolled_elsewhere(theirs).is_some_and(|own| rpc::is_fork_of(theirs, own)),
         })
     }
 
@@ -245,7 +246,7 @@ impl Inner {
             return false;
         }
         let Ok(known) = self.peek(at, Some(new)).await else { return false };
-        let live = known.members.iter().filter(|member| swim::lives(member)).map(Known::id);
+        let live = known.members.iter().filter(|member| swim::lives(member)).map(SwimMember::id);
         let theirs: Vec<_> = live.filter(|info| info.server_port.is_some()).take(limits::JOINED_AT_ONCE).collect();
         // A remembered address alone proves nothing, because any cluster may have got it since.
         let namesake = theirs.iter().any(|info| self.core().servers.recent.iter().any(|(_, name)| *name == info.name));

@@ -13,20 +13,20 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::encryption::ENCRYPTION_OVERHEAD;
-use super::events::Heard;
+use super::events::ReceivedUserEvents;
 use super::exchange::write;
-use super::member_info::{Gone, MemberInfo};
-use super::{Life, Member};
+use super::member_info::{LeaveStatus, MemberInfo};
+use super::{GossipMember, MemberStatus};
 use crate::gossip::GossipLan;
 use crate::limits;
 
 /// A member with its info and its state.
-pub type Known = foca::Member<MemberInfo>;
+pub type SwimMember = foca::Member<MemberInfo>;
 /// The state of the protocol.
-pub type Swim = Foca<MemberInfo, PostcardCodec, StdRng, Heard>;
+pub type SwimProtocol = Foca<MemberInfo, PostcardCodec, StdRng, ReceivedUserEvents>;
 
 /// The state of a node that does not know any others.
-pub fn new(info: MemberInfo, timing: &GossipLan, seed: u64, heard: Heard) -> Swim {
+pub fn new(info: MemberInfo, timing: &GossipLan, seed: u64, heard: ReceivedUserEvents) -> SwimProtocol {
     Foca::with_custom_broadcast(info, config(timing, 1), StdRng::seed_from_u64(seed), PostcardCodec, heard)
 }
 
@@ -53,17 +53,17 @@ pub fn config(timing: &GossipLan, members: usize) -> Config {
 }
 
 /// The address and the `run_id` of a receiver, and the bytes for it.
-pub type Outgoing = (SocketAddr, u64, Vec<u8>);
+pub type OutgoingDatagram = (SocketAddr, u64, Vec<u8>);
 
 /// What the protocol asks its caller to do.
 #[derive(Default)]
 pub struct SwimOutput {
     /// The datagrams to send.
-    pub datagrams: Vec<Outgoing>,
+    pub datagrams: Vec<OutgoingDatagram>,
     /// The timers to set.
     pub timers: Vec<(Duration, Timer<MemberInfo>)>,
     /// The members that have missed a ping.
-    pub missed: Vec<Known>,
+    pub missed: Vec<SwimMember>,
     /// Whether a member has changed.
     pub members_changed: bool,
 }
@@ -80,7 +80,7 @@ impl Runtime<MemberInfo> for SwimOutput {
     fn submit_after(&mut self, event: Timer<MemberInfo>, after: Duration) {
         match event {
             Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
-                self.missed.push(Known::new(member_id, incarnation, State::Suspect));
+                self.missed.push(SwimMember::new(member_id, incarnation, State::Suspect));
             }
             event => self.timers.push((after, event)),
         }
@@ -88,14 +88,14 @@ impl Runtime<MemberInfo> for SwimOutput {
 }
 
 /// A datagram in foca's format. foca has no hook to drop an update, so a datagram is decoded and encoded again.
-pub struct Datagram<'a> {
+pub struct SwimDatagram<'a> {
     pub header: Header<MemberInfo>,
-    pub updates: Vec<Known>,
+    pub updates: Vec<SwimMember>,
     pub events: &'a [u8],
 }
 
-impl Datagram<'_> {
-    pub fn decode(bytes: &[u8]) -> Option<Datagram<'_>> {
+impl SwimDatagram<'_> {
+    pub fn decode(bytes: &[u8]) -> Option<SwimDatagram<'_>> {
         let (header, mut rest) = postcard::take_from_bytes::<Header<MemberInfo>>(bytes).ok()?;
         let mut updates = Vec::new();
         if header.message != Message::Broadcast && !rest.is_empty() {
@@ -107,7 +107,7 @@ impl Datagram<'_> {
                 updates.push(update);
             }
         }
-        Some(Datagram { header, updates, events: rest })
+        Some(SwimDatagram { header, updates, events: rest })
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -122,14 +122,14 @@ impl Datagram<'_> {
 }
 
 /// Whether a member has neither failed nor left.
-pub fn lives(member: &Known) -> bool {
-    member.state() != State::Down && member.id().gone == Gone::No
+pub fn lives(member: &SwimMember) -> bool {
+    member.state() != State::Down && member.id().gone == LeaveStatus::No
 }
 
 /// All members, this node included, sorted by name. A rebuilt host has a new id, and the newest node of a name is the last one.
-pub fn members(swim: &Swim) -> Vec<Member> {
+pub fn members(swim: &SwimProtocol) -> Vec<GossipMember> {
     let own = own(swim);
-    let mut all: Vec<&Known> = others(swim).chain([&own]).collect();
+    let mut all: Vec<&SwimMember> = others(swim).chain([&own]).collect();
     all.sort_unstable_by(|a, b| {
         let (a, b) = (a.id(), b.id());
         (&a.name, a.generation, a.id).cmp(&(&b.name, b.generation, b.id))
@@ -138,41 +138,41 @@ pub fn members(swim: &Swim) -> Vec<Member> {
 }
 
 /// The `run_id` of the node that has this address now.
-pub fn run_id(swim: &Swim, address: SocketAddr) -> Option<u64> {
-    let there = others(swim).map(Known::id).filter(|info| info.address == address);
+pub fn run_id(swim: &SwimProtocol, address: SocketAddr) -> Option<u64> {
+    let there = others(swim).map(SwimMember::id).filter(|info| info.address == address);
     there.max_by_key(|info| info.generation).map(|info| info.run_id)
 }
 
 /// The members that `force-leave -prune` has taken off the list.
-pub fn pruned(swim: &Swim) -> impl Iterator<Item = Member> {
-    others(swim).filter(|known| known.id().gone == Gone::Forgotten).map(describe)
+pub fn pruned(swim: &SwimProtocol) -> impl Iterator<Item = GossipMember> {
+    others(swim).filter(|known| known.id().gone == LeaveStatus::Forgotten).map(describe)
 }
 
-fn member(known: &Known) -> Option<Member> {
-    (known.id().gone != Gone::Forgotten).then(|| describe(known))
+fn member(known: &SwimMember) -> Option<GossipMember> {
+    (known.id().gone != LeaveStatus::Forgotten).then(|| describe(known))
 }
 
-fn describe(known: &Known) -> Member {
+fn describe(known: &SwimMember) -> GossipMember {
     let MemberInfo { id, address, server_port, gone, name, datacenter, version, .. } = known.id().clone();
     let life = match (known.state(), gone) {
-        (_, Gone::Left | Gone::Forgotten) => Life::Left,
-        (State::Alive | State::Suspect, Gone::No) => Life::Alive,
-        (State::Down, Gone::No) => Life::Failed,
+        (_, LeaveStatus::Left | LeaveStatus::Forgotten) => MemberStatus::Left,
+        (State::Alive | State::Suspect, LeaveStatus::No) => MemberStatus::Alive,
+        (State::Down, LeaveStatus::No) => MemberStatus::Failed,
     };
-    Member { id, name, address, server_port, datacenter, version, life }
+    GossipMember { id, name, address, server_port, datacenter, version, life }
 }
 
 /// Everything that this node knows, itself included, to send it to another node.
-pub fn state(swim: &Swim) -> Vec<Known> {
+pub fn state(swim: &SwimProtocol) -> Vec<SwimMember> {
     others(swim).cloned().chain([own(swim)]).collect()
 }
 
-fn own(swim: &Swim) -> Known {
-    Known::alive(swim.identity().clone())
+fn own(swim: &SwimProtocol) -> SwimMember {
+    SwimMember::alive(swim.identity().clone())
 }
 
 /// The other members. The list can contain this node with an old generation from before a restart.
-fn others(swim: &Swim) -> impl Iterator<Item = &Known> {
+fn others(swim: &SwimProtocol) -> impl Iterator<Item = &SwimMember> {
     let own = swim.identity().id;
     swim.iter_membership_state().filter(move |known| known.id().id != own)
 }

@@ -15,7 +15,7 @@ pub(super) fn member_info(number: u8) -> MemberInfo {
         generation: 1,
         address: ([127, 0, 0, number], 8301).into(),
         server_port: None,
-        gone: Gone::No,
+        gone: LeaveStatus::No,
         name: format!("n{number}"),
         datacenter: "dc1".into(),
         version: "1.0.0".into(),
@@ -23,8 +23,8 @@ pub(super) fn member_info(number: u8) -> MemberInfo {
     }
 }
 
-fn settings(join: Vec<String>, known: Option<PathBuf>) -> Settings {
-    Settings {
+fn settings(join: Vec<String>, known: Option<PathBuf>) -> GossipSettings {
+    GossipSettings {
         listen: "127.0.0.1:0".parse().unwrap(),
         advertise: "127.0.0.1".parse().unwrap(),
         join,
@@ -39,11 +39,17 @@ fn settings(join: Vec<String>, known: Option<PathBuf>) -> Settings {
     }
 }
 
-async fn start_in(world: &World, number: usize, datacenter: &str, settings: Settings) -> Gossip {
+async fn start_in(world: &World, number: usize, datacenter: &str, settings: GossipSettings) -> Gossip {
     start_with(world, number, datacenter, settings, None).await
 }
 
-async fn start_with(world: &World, number: usize, datacenter: &str, settings: Settings, key: Option<&str>) -> Gossip {
+async fn start_with(
+    world: &World,
+    number: usize,
+    datacenter: &str,
+    settings: GossipSettings,
+    key: Option<&str>,
+) -> Gossip {
     let id = Uuid::from_u128(number as u128 + 1);
     let own = Identity {
         id,
@@ -56,7 +62,7 @@ async fn start_with(world: &World, number: usize, datacenter: &str, settings: Se
     };
     let identity = rpc::RpcIdentity::new(id);
     let encrypt = Encrypt { key: key.map(|key| Secret(key.into())), ..Encrypt::default() };
-    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.unwrap();
+    let keyring = GossipKeyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
 
@@ -69,10 +75,10 @@ fn addresses(nodes: &[&Gossip]) -> Vec<String> {
 }
 
 /// Waits until a node knows exactly these members with these states.
-async fn knows(gossip: &Gossip, wanted: &[(&str, Life)]) {
+async fn knows(gossip: &Gossip, wanted: &[(&str, MemberStatus)]) {
     let mut members = gossip.follow();
-    let as_wanted = |members: &Members| {
-        let mut all: Vec<(&str, Life)> = members.iter().map(|member| (&*member.name, member.life)).collect();
+    let as_wanted = |members: &GossipMembers| {
+        let mut all: Vec<(&str, MemberStatus)> = members.iter().map(|member| (&*member.name, member.life)).collect();
         all.sort_by_key(|(name, _)| NAMES.iter().position(|known| known == name));
         all == wanted
     };
@@ -84,9 +90,13 @@ fn an_exchange_with_more_members_than_one_step_brings_all() {
     real::block_on(|world: World| async move {
         let one = start(&world, 0, &[]).await;
         let address = one.address();
-        let left =
-            |number| MemberInfo { id: Uuid::from_u64_pair(1, number), gone: Gone::Left, address, ..member_info(9) };
-        let others = (0..=limits::GOSSIP_STEP as u64).map(left).map(swim::Known::down);
+        let left = |number| MemberInfo {
+            id: Uuid::from_u64_pair(1, number),
+            gone: LeaveStatus::Left,
+            address,
+            ..member_info(9)
+        };
+        let others = (0..=limits::GOSSIP_STEP as u64).map(left).map(swim::SwimMember::down);
         one.inner.act(|swim, output| swim.apply_many(others, false, output)).await.unwrap();
         let two = start(&world, 1, &[]).await;
         two.join(&[address.to_string()]).await.unwrap();
@@ -101,16 +111,17 @@ fn whoever_joins_one_knows_all_and_is_known_by_all() {
         let one = start(&world, 0, &[]).await;
         let two = start(&world, 1, &[&one]).await;
         let three = start(&world, 2, &[&two]).await;
-        let all = NAMES.map(|name| (name, Life::Alive));
+        let all = NAMES.map(|name| (name, MemberStatus::Alive));
         for gossip in [&one, &two, &three] {
             knows(gossip, &all).await;
         }
-        let servers: Vec<_> = three.members().iter().filter_map(Member::server).collect();
+        let servers: Vec<_> = three.members().iter().filter_map(GossipMember::server).collect();
         assert_eq!(servers, ["127.0.0.1:8300".parse().unwrap()]);
 
         let text = String::new;
         let (id, payload) = (Uuid::from_u128(9), b"now".to_vec());
-        let event = Event { id, time: 1, name: "deploy".into(), payload, node: text(), service: text(), tag: text() };
+        let event =
+            GossipUserEvent { id, time: 1, name: "deploy".into(), payload, node: text(), service: text(), tag: text() };
         two.fire(event.clone()).await.unwrap();
         for gossip in [&one, &two, &three] {
             let mut heard = gossip.events().follow();
@@ -120,10 +131,11 @@ fn whoever_joins_one_knows_all_and_is_known_by_all() {
         two.leave().await;
         two.shutdown().await;
         for gossip in [&one, &three] {
-            knows(gossip, &[("one", Life::Alive), ("two", Life::Left), ("three", Life::Alive)]).await;
+            knows(gossip, &[("one", MemberStatus::Alive), ("two", MemberStatus::Left), ("three", MemberStatus::Alive)])
+                .await;
         }
         one.dismiss("two", true).await.unwrap();
-        knows(&three, &[("one", Life::Alive), ("three", Life::Alive)]).await;
+        knows(&three, &[("one", MemberStatus::Alive), ("three", MemberStatus::Alive)]).await;
         assert!(one.dismiss("nobody", false).await.is_err());
         // It comes back, although it was marked as left.
         let two = start(&world, 1, &[&three]).await;
@@ -140,16 +152,19 @@ fn a_name_is_dismissed_with_all_its_dead_hosts_but_not_with_the_live_one() {
     real::block_on(|world: World| async move {
         let one = start(&world, 0, &[]).await;
         let two = start(&world, 1, &[&one]).await;
-        knows(&one, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        knows(&one, &[("one", MemberStatus::Alive), ("two", MemberStatus::Alive)]).await;
         let dead =
             |number| MemberInfo { name: "two".into(), address: ([127, 0, 0, 1], 1).into(), ..member_info(number) };
         // The last one has died a moment ago.
-        let dead = [swim::Known::down(dead(7)), swim::Known::down(dead(8)), swim::Known::alive(dead(9))];
+        let dead = [swim::SwimMember::down(dead(7)), swim::SwimMember::down(dead(8)), swim::SwimMember::alive(dead(9))];
         one.inner.act(|swim, output| swim.apply_many(dead.into_iter(), false, output)).await.unwrap();
         one.dismiss("two", false).await.unwrap();
         let lives: BTreeMap<_, _> = one.members().iter().map(|member| (member.id.as_u128(), member.life)).collect();
-        let left = [7, 8, 9].map(|id| (id, Life::Left));
-        assert_eq!(lives, BTreeMap::from_iter([(1, Life::Alive), (2, Life::Alive)].into_iter().chain(left)));
+        let left = [7, 8, 9].map(|id| (id, MemberStatus::Left));
+        assert_eq!(
+            lives,
+            BTreeMap::from_iter([(1, MemberStatus::Alive), (2, MemberStatus::Alive)].into_iter().chain(left))
+        );
         two.shutdown().await;
     })
     .unwrap();
@@ -162,13 +177,13 @@ fn a_node_finds_those_again_whom_it_knew() {
         let one = start(&world, 0, &[]).await;
         let known = PathBuf::from("gossip");
         let two = start_in(&world, 1, "dc1", settings(vec![one.address().to_string()], Some(known.clone()))).await;
-        knows(&two, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        knows(&two, &[("one", MemberStatus::Alive), ("two", MemberStatus::Alive)]).await;
         while crate::storage::small::read(&world, &known).await.unwrap().is_none() {
             world.sleep(Duration::from_millis(50)).await;
         }
         two.shutdown().await;
         let two = start_in(&world, 1, "dc1", settings(Vec::new(), Some(known))).await;
-        let both = [("one", Life::Alive), ("two", Life::Alive)];
+        let both = [("one", MemberStatus::Alive), ("two", MemberStatus::Alive)];
         knows(&two, &both).await;
         // It learns of its own old info, and still appears only once.
         two.join(&[one.address().to_string()]).await.unwrap();
@@ -189,9 +204,9 @@ fn a_node_looks_for_whom_it_is_told_to_join_although_it_has_found_others() {
         let at = one.address();
         one.shutdown().await;
         let two = start_in(&world, 1, "dc1", settings(vec![at.to_string()], Some(known))).await;
-        knows(&two, &[("two", Life::Alive), ("three", Life::Alive)]).await;
-        let _one = start_in(&world, 0, "dc1", Settings { listen: at, ..settings(Vec::new(), None) }).await;
-        knows(&two, &NAMES.map(|name| (name, Life::Alive))).await;
+        knows(&two, &[("two", MemberStatus::Alive), ("three", MemberStatus::Alive)]).await;
+        let _one = start_in(&world, 0, "dc1", GossipSettings { listen: at, ..settings(Vec::new(), None) }).await;
+        knows(&two, &NAMES.map(|name| (name, MemberStatus::Alive))).await;
     })
     .unwrap();
 }
@@ -212,7 +227,7 @@ fn nodes_of_another_datacenter_stay_apart() {
 fn only_who_has_the_key_and_comes_from_an_allowed_network_takes_part() {
     real::block_on(|world: World| async move {
         let with = async |number, key, from: &str| {
-            let settings = Settings { from: vec![from.parse().unwrap()], ..settings(Vec::new(), None) };
+            let settings = GossipSettings { from: vec![from.parse().unwrap()], ..settings(Vec::new(), None) };
             start_with(&world, number, "dc1", settings, Some(key)).await
         };
         let one = with(0, "a", "127.0.0.0/8").await;
@@ -228,7 +243,7 @@ fn only_who_has_the_key_and_comes_from_an_allowed_network_takes_part() {
         assert_eq!(one.members().len(), 1);
         let two = with(2, "a", "127.0.0.0/8").await;
         two.join(&at).await.unwrap();
-        knows(&one, &[("one", Life::Alive), ("three", Life::Alive)]).await;
+        knows(&one, &[("one", MemberStatus::Alive), ("three", MemberStatus::Alive)]).await;
     })
     .unwrap();
 }
@@ -246,7 +261,7 @@ fn datagrams_that_are_no_gossip_change_nothing() {
             }
         }
         let two = start(&world, 1, &[&one]).await;
-        knows(&one, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+        knows(&one, &[("one", MemberStatus::Alive), ("two", MemberStatus::Alive)]).await;
         drop(two);
     })
     .unwrap();
@@ -254,11 +269,11 @@ fn datagrams_that_are_no_gossip_change_nothing() {
 
 /// Starts the server with a cluster id.
 async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u128)) -> Gossip {
-    let (id, settings) = (Uuid::from_u128(id), Settings { listen, ..settings(Vec::new(), None) });
+    let (id, settings) = (Uuid::from_u128(id), GossipSettings { listen, ..settings(Vec::new(), None) });
     let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
     let own = Identity { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
     let identity = rpc::RpcIdentity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
-    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    let keyring = GossipKeyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
 
@@ -281,7 +296,7 @@ fn a_client_follows_a_recovered_cluster_once_the_old_one_is_gone_and_never_goes_
             world.sleep(Duration::from_millis(10)).await;
         }
         for gossip in [&survivor, &client] {
-            knows(gossip, &[("one", Life::Alive), ("two", Life::Alive)]).await;
+            knows(gossip, &[("one", MemberStatus::Alive), ("two", MemberStatus::Alive)]).await;
         }
         let lost = start_server(&world, any, (8, OLD)).await;
         assert!(client.join(&[lost.address().to_string()]).await.is_err());
@@ -308,8 +323,8 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
         exchange().await;
         assert!(soon_agrees().await);
 
-        let left = swim::Known::down(MemberInfo {
-            gone: Gone::Left,
+        let left = swim::SwimMember::down(MemberInfo {
+            gone: LeaveStatus::Left,
             address: three.address(),
             generation: 0,
             ..member_info(9)
@@ -319,8 +334,8 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
         exchange().await;
         assert!(soon_agrees().await);
 
-        let revoked = swim::Known::down(MemberInfo {
-            gone: Gone::Forgotten,
+        let revoked = swim::SwimMember::down(MemberInfo {
+            gone: LeaveStatus::Forgotten,
             generation: 0,
             address: three.address(),
             ..member_info(8)
@@ -329,7 +344,7 @@ fn members_need_an_exchange_only_if_they_know_different_things() {
         assert!(soon_agrees().await, "a forgotten member does not count");
 
         let (name, payload, node, service, tag) = Default::default();
-        three.events().hear(Event { id: Uuid::from_u128(7), time: 5, name, payload, node, service, tag });
+        three.events().hear(GossipUserEvent { id: Uuid::from_u128(7), time: 5, name, payload, node, service, tag });
         assert!(!agrees().await, "an event is missing");
         exchange().await;
         assert!(soon_agrees().await);
@@ -346,7 +361,7 @@ async fn start_release(world: &World, number: usize, version: &'static str, join
     if own.server {
         identity.cluster.set(Uuid::from_u128(77)).unwrap();
     }
-    let keyring = Keyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    let keyring = GossipKeyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
 

@@ -1,7 +1,7 @@
 //! Computes the coordinate of this node with the Vivaldi algorithm. Every measured round trip pulls or pushes the node,
 //! like a spring whose length is the round-trip time.
 //!
-//! [`Vivaldi`] uses no clock and no network. All factors are Consul's.
+//! [`VivaldiState`] uses no clock and no network. All factors are Consul's.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,18 +20,18 @@ const ADJUSTED_OVER: usize = 20;
 const ONE_POINT: f64 = 1e-9;
 
 /// The coordinate of this node, and what is needed to improve it.
-pub struct Vivaldi {
+pub struct VivaldiState {
     own: Coordinate,
     /// The last measurements, each minus its estimate.
     longer: VecDeque<f64>,
     luck: StdRng,
 }
 
-impl Vivaldi {
+impl VivaldiState {
     /// The coordinate before the first measurement.
-    pub fn new(seed: u64) -> Vivaldi {
+    pub fn new(seed: u64) -> VivaldiState {
         let luck = StdRng::seed_from_u64(seed);
-        Vivaldi { own: Coordinate::default(), longer: VecDeque::new(), luck }
+        VivaldiState { own: Coordinate::default(), longer: VecDeque::new(), luck }
     }
 
     pub fn own(&self) -> Coordinate {
@@ -90,7 +90,7 @@ mod tests {
 
     /// Nodes at three sites, and how long round trips between them take.
     struct Network {
-        nodes: Vec<Vivaldi>,
+        nodes: Vec<VivaldiState>,
         luck: StdRng,
     }
 
@@ -99,7 +99,7 @@ mod tests {
 
     impl Network {
         fn new(nodes: u64, seed: u64) -> Network {
-            Network { nodes: (0..nodes).map(Vivaldi::new).collect(), luck: StdRng::seed_from_u64(seed) }
+            Network { nodes: (0..nodes).map(VivaldiState::new).collect(), luck: StdRng::seed_from_u64(seed) }
         }
 
         /// Seconds without any delay. Each node has its own way to its site.

@@ -17,20 +17,20 @@ use crate::world::World;
 
 /// What the authority needs next.
 #[derive(Debug, PartialEq, Eq)]
-enum Due {
+enum DueCaAction {
     FirstRoot,
     Rotation,
     Pruning,
 }
 
-fn due(state: &State, now: u64) -> Option<Due> {
+fn due(state: &State, now: u64) -> Option<DueCaAction> {
     let authority = state.authority();
     match authority.signer() {
-        None => Some(Due::FirstRoot),
+        None => Some(DueCaAction::FirstRoot),
         Some((root, _)) if (is_ending(root, now) || is_premature(root, now)) && !names_root(&settings(authority)) => {
-            Some(Due::Rotation)
+            Some(DueCaAction::Rotation)
         }
-        _ => authority.row().retired.iter().any(|retired| retired.until <= now).then_some(Due::Pruning),
+        _ => authority.row().retired.iter().any(|retired| retired.until <= now).then_some(DueCaAction::Pruning),
     }
 }
 
@@ -48,15 +48,15 @@ pub(super) async fn keep_root(raft: &Raft, term: u64, trust_domain: Option<Uuid>
     let (authority, now) = (view.state.authority(), now(world));
     let command = match due(&view.state, now) {
         None => return Ok(()),
-        Some(Due::FirstRoot) => {
+        Some(DueCaAction::FirstRoot) => {
             let (root, key) = first_root(world, authority, trust_domain)?;
             Command::InstallRoot { root: root.into(), key }
         }
-        Some(Due::Rotation) => {
+        Some(DueCaAction::Rotation) => {
             tracing::info!("the root certificate ends soon, or is not valid yet, so a new one replaces it");
             rotate(world, authority, false)?
         }
-        Some(Due::Pruning) => Command::Authority(AuthorityChange::Prune { now }.into()),
+        Some(DueCaAction::Pruning) => Command::Authority(AuthorityChange::Prune { now }.into()),
     };
     drop(view);
     raft.propose_in(term, command).await.map(drop)

@@ -9,10 +9,10 @@ use crate::sync::{Mutex, MutexExt};
 
 /// `None` while nobody follows the changes.
 #[derive(Default)]
-pub(super) struct ChangedNodes(Mutex<Option<Changed>>);
+pub(super) struct ChangedNodes(Mutex<Option<ChangedNodeNames>>);
 
 #[derive(Debug, Default)]
-pub(super) struct Changed {
+pub(super) struct ChangedNodeNames {
     /// Whether any node can have changed.
     pub all: bool,
     /// In lower case.
@@ -30,8 +30,11 @@ impl ChangedNodes {
     }
 
     /// The changes since the last call. The first call begins to collect them.
-    pub(super) fn take(&self) -> Changed {
-        self.0.locked().replace(Changed::default()).unwrap_or(Changed { all: true, names: BTreeSet::new() })
+    pub(super) fn take(&self) -> ChangedNodeNames {
+        self.0
+            .locked()
+            .replace(ChangedNodeNames::default())
+            .unwrap_or(ChangedNodeNames { all: true, names: BTreeSet::new() })
     }
 
     pub(super) fn stop(&self) {

@@ -11,17 +11,17 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
 /// A leader's contact with its majority, in one term.
-pub(super) struct Contact(Mutex<Gaps>);
+pub(super) struct QuorumContact(Mutex<QuorumGaps>);
 
 /// The times without a majority.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Gaps {
+pub(super) struct QuorumGaps {
     /// When the last one ended, or else when the term began. Probes from before prove nothing.
     pub(super) last: Instant,
     total: Duration,
 }
 
-impl Gaps {
+impl QuorumGaps {
     /// The time on a clock that stands still in the gaps. It does not start again, so a majority with a slow disk only
     /// delays the detection of a dead server.
     pub(super) fn clock(&self, now: Instant) -> Instant {
@@ -29,12 +29,12 @@ impl Gaps {
     }
 }
 
-impl Contact {
-    pub(super) fn new(elected: Instant) -> Contact {
-        Contact(Mutex::new(Gaps { last: elected, total: Duration::ZERO }))
+impl QuorumContact {
+    pub(super) fn new(elected: Instant) -> QuorumContact {
+        QuorumContact(Mutex::new(QuorumGaps { last: elected, total: Duration::ZERO }))
     }
 
-    pub(super) fn gaps(&self) -> Gaps {
+    pub(super) fn gaps(&self) -> QuorumGaps {
         *self.0.locked()
     }
 
@@ -51,7 +51,7 @@ impl Contact {
 
     fn lose(&self, from: Instant, until: Instant) {
         let mut gaps = self.0.locked();
-        *gaps = Gaps { last: until, total: gaps.total + until.since(from) };
+        *gaps = QuorumGaps { last: until, total: gaps.total + until.since(from) };
     }
 }
 
@@ -62,7 +62,7 @@ mod tests {
     #[test]
     fn only_the_time_with_a_majority_counts() {
         let at = |seconds| Instant::default() + Duration::from_secs(seconds);
-        let contact = Contact::new(at(10));
+        let contact = QuorumContact::new(at(10));
         let silent = contact.gaps().clock(at(11));
         contact.lose(at(12), at(20));
         contact.lose(at(22), at(23));

@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::questions::{decode_response, encode};
 use super::requests::{self, Request};
-use super::{Inner, LeaderRequest};
+use super::{LeaderDutiesInner, LeaderRequest};
 use crate::codec::{self, CodecError, Stored, stored};
 use crate::error::Result;
 use crate::raft::Raft;
@@ -67,7 +67,7 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
     }
 }
 
-impl Inner {
+impl LeaderDutiesInner {
     pub(super) async fn execute_unless_revoked(
         &self,
         GuardedRequest { guard, question }: GuardedRequest,

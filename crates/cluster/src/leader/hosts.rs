@@ -2,8 +2,9 @@
 //! check. A failed host keeps its services, but its check is critical. A host that has left is removed with everything
 //! on it, and so is a failed one after `reconnect_timeout`.
 //!
-//! [`Hosts`] is a value that gets the facts and returns the commands to propose. It compares a name only when its member or
-//! its node has changed, or its time has come, and only a [`Batch`] of names at once. All names here are in lower case.
+//! [`HostReconciler`] is a value that gets the facts and returns the commands to propose. It compares a name only when
+//! its member or its node has changed, or its time has come, and only a [`ReconcileBatch`] of names at once. All names
+//! here are in lower case.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -13,9 +14,9 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::changed_nodes::Changed;
+use super::changed_nodes::ChangedNodeNames;
 use super::registrar::{has_failed, health, is_server};
-use crate::gossip::{Life, Member, Members};
+use crate::gossip::{GossipMember, GossipMembers, MemberStatus};
 use crate::identity::Identity;
 use crate::limits;
 use crate::state::catalog::{Node, NodeRow, Status};
@@ -25,8 +26,8 @@ use crate::world::Instant;
 
 /// What a leader remembers of the hosts.
 #[derive(Debug, Default)]
-pub(super) struct Hosts {
-    members: Members,
+pub(super) struct HostReconciler {
+    members: GossipMembers,
     /// The position of each member in that list.
     positions: BTreeMap<Uuid, usize>,
     /// The members without a server, by name.
@@ -37,10 +38,10 @@ pub(super) struct Hosts {
     /// While all nodes are compared: the last name so far.
     cursor: Option<String>,
     /// Nodes in the catalog that had an agent, but are not members.
-    unknown: BTreeMap<String, Unknown>,
+    unknown: BTreeMap<String, UnknownHost>,
     /// While all of them are compared: the last name so far.
     unknown_cursor: Option<String>,
-    /// The same nodes by [`Unknown::due`].
+    /// The same nodes by [`UnknownHost::due`].
     timers: BTreeSet<(Instant, String)>,
     /// How often a comparison of all nodes has begun, and whether the current batch belongs to the first one.
     scans: u64,
@@ -55,7 +56,7 @@ pub(super) struct Hosts {
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Unknown {
+struct UnknownHost {
     since: Instant,
     /// When it fails, or is removed.
     due: Instant,
@@ -65,14 +66,14 @@ struct Unknown {
 
 /// The names of one step, and the hosts that have them.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
+pub(super) struct ReconcileBatch {
     names: BTreeSet<String>,
-    pub hosts: Vec<Member>,
+    pub hosts: Vec<GossipMember>,
 }
 
-impl Hosts {
-    pub(super) fn new(reconnect: Option<Duration>) -> Hosts {
-        Hosts { reconnect, ..Hosts::default() }
+impl HostReconciler {
+    pub(super) fn new(reconnect: Option<Duration>) -> HostReconciler {
+        HostReconciler { reconnect, ..HostReconciler::default() }
     }
 
     /// Whether another batch should follow soon.
@@ -86,7 +87,13 @@ impl Hosts {
     }
 
     /// Takes the changes, and returns what to compare now.
-    pub(super) fn next_batch(&mut self, members: &Members, changed: Changed, catalog: &Catalog, now: Instant) -> Batch {
+    pub(super) fn next_batch(
+        &mut self,
+        members: &GossipMembers,
+        changed: ChangedNodeNames,
+        catalog: &Catalog,
+        now: Instant,
+    ) -> ReconcileBatch {
         self.set_members(members, catalog);
         self.next_pass.extend(changed.names);
         if changed.all {
@@ -116,7 +123,7 @@ impl Hosts {
             names.extend(later);
         }
         names.extend(std::iter::from_fn(|| self.pass.pop_first()).take(limits::HOSTS_AT_ONCE));
-        Batch { hosts: names.iter().flat_map(|name| self.hosts_called(name)).collect(), names }
+        ReconcileBatch { hosts: names.iter().flat_map(|name| self.hosts_called(name)).collect(), names }
     }
 
     /// Takes the unknown nodes to probe now. After a restart of all servers, nobody remembers a dead host as a member.
@@ -138,7 +145,7 @@ impl Hosts {
     }
 
     /// Notes the names of the members that differ from the last list.
-    fn set_members(&mut self, members: &Members, catalog: &Catalog) {
+    fn set_members(&mut self, members: &GossipMembers, catalog: &Catalog) {
         if Arc::ptr_eq(&self.members, members) {
             return;
         }
@@ -161,7 +168,7 @@ impl Hosts {
     }
 
     /// In the order of the list, so the newest one is last.
-    fn hosts_called(&self, name: &str) -> Vec<Member> {
+    fn hosts_called(&self, name: &str) -> Vec<GossipMember> {
         let ids = self.by_name.range((name.to_string(), Uuid::nil())..).take_while(|(own, _)| own == name);
         let positions = BTreeSet::from_iter(ids.filter_map(|(_, id)| self.positions.get(id)));
         positions.into_iter().map(|at| self.members[*at].clone()).collect()
@@ -172,7 +179,7 @@ impl Hosts {
     pub(super) fn reconcile(
         &mut self,
         own: &Identity,
-        (batch, confirmed): (Batch, impl Fn(&Member) -> bool),
+        (batch, confirmed): (ReconcileBatch, impl Fn(&GossipMember) -> bool),
         catalog: &Catalog,
         now: Instant,
     ) -> Vec<Vec<Command>> {
@@ -183,7 +190,7 @@ impl Hosts {
                 match follow(own, &host, catalog) {
                     Some(command) if confirmed(&host) => commands.push(command),
                     // A change of the node that has its id would not name this host.
-                    None if host.life != Life::Alive || !has_other_name(&host, catalog) => {}
+                    None if host.life != MemberStatus::Alive || !has_other_name(&host, catalog) => {}
                     _ => undecided.push(host.id),
                 }
             }
@@ -201,12 +208,12 @@ impl Hosts {
     fn follow_node(&mut self, name: &str, undecided: &[Uuid], catalog: &Catalog, now: Instant) -> Option<Command> {
         let failed = self.failed.remove(name);
         let unknown = self.unknown.remove(name);
-        if let Some(Unknown { due, .. }) = unknown {
+        if let Some(UnknownHost { due, .. }) = unknown {
             self.timers.remove(&(due, name.into()));
         }
         let node = &catalog.node(name)?.node;
         if let Some(member) = node.id.and_then(|id| self.positions.get(&id)).map(|at| &self.members[*at]) {
-            if member.life == Life::Failed && member.server_port.is_none() && !undecided.contains(&member.id) {
+            if member.life == MemberStatus::Failed && member.server_port.is_none() && !undecided.contains(&member.id) {
                 self.failed.insert(name.into(), member.id);
             }
             return None;
@@ -228,7 +235,7 @@ impl Hosts {
         let fails = since + if is_absent { limits::ABSENT_NODE_GRACE } else { limits::UNKNOWN_NODE_GRACE };
         let ends = fails.max(since + self.reconnect.unwrap_or(limits::RECONNECT));
         let due = if now < fails { fails } else { ends };
-        self.unknown.insert(name.into(), Unknown { since, due, is_absent });
+        self.unknown.insert(name.into(), UnknownHost { since, due, is_absent });
         if now >= ends {
             return Some(gone(node));
         }
@@ -237,45 +244,45 @@ impl Hosts {
     }
 }
 
-fn has_other_name(host: &Member, catalog: &Catalog) -> bool {
+fn has_other_name(host: &GossipMember, catalog: &Catalog) -> bool {
     catalog.node_by_id(host.id).is_some_and(|row| !row.node.name.eq_ignore_ascii_case(&host.name))
 }
 
 /// The hosts that are listed as left, and still have their node.
-pub(super) fn leavers<'a>(members: &'a [Member], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
-    let left = members.iter().filter(|one| one.life == Life::Left && one.server_port.is_none());
+pub(super) fn leavers<'a>(members: &'a [GossipMember], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
+    let left = members.iter().filter(|one| one.life == MemberStatus::Left && one.server_port.is_none());
     left.map(|host| host.id).filter(|id| catalog.node_by_id(*id).is_some())
 }
 
 /// The hosts that are listed as alive, and have failed according to the catalog.
-pub(super) fn recoveries<'a>(members: &'a [Member], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
-    let alive = members.iter().filter(|one| one.life == Life::Alive && one.server_port.is_none());
+pub(super) fn recoveries<'a>(members: &'a [GossipMember], catalog: &'a Catalog) -> impl Iterator<Item = Uuid> + 'a {
+    let alive = members.iter().filter(|one| one.life == MemberStatus::Alive && one.server_port.is_none());
     alive.map(|host| host.id).filter(|id| has_failed(catalog, *id))
 }
 
 /// Whether a host is listed as failed, and its check still passes.
-pub(super) fn has_new_failure(members: &[Member], catalog: &Catalog) -> bool {
-    let mut failed = members.iter().filter(|one| one.life == Life::Failed && one.server_port.is_none());
+pub(super) fn has_new_failure(members: &[GossipMember], catalog: &Catalog) -> bool {
+    let mut failed = members.iter().filter(|one| one.life == MemberStatus::Failed && one.server_port.is_none());
     failed.any(|host| catalog.check(&host.name, SERF_HEALTH).is_some_and(|row| row.check.status == Status::Passing))
 }
 
-fn follow(own: &Identity, member: &Member, catalog: &Catalog) -> Option<Command> {
+fn follow(own: &Identity, member: &GossipMember, catalog: &Catalog) -> Option<Command> {
     let known = catalog.node(&member.name).map(|row| &row.node).filter(|node| node.id == Some(member.id));
     let external = |row: &Arc<NodeRow>| catalog.check(&row.node.name, SERF_HEALTH).is_none();
     let mut replaced = [catalog.node(&member.name), catalog.node_by_id(member.id)].into_iter().flatten();
     match member.life {
         // Joining needs no token. Only the agent's own sync, which needs one, takes over a node without an agent.
-        Life::Alive if known.is_none() && replaced.any(external) => None,
-        Life::Alive => {
+        MemberStatus::Alive if known.is_none() && replaced.any(external) => None,
+        MemberStatus::Alive => {
             let version = Some(member.version.as_str());
             let node = Node::with_agent(member.id, &member.name, &own.datacenter, member.address.ip(), version);
             // The agent may have registered more data about its node, which stays.
             let node = known.filter(|known| known.address == node.address).cloned().unwrap_or(node);
             register(node, true, catalog)
         }
-        Life::Unknown => None,
-        Life::Failed => register(known?.clone(), false, catalog),
-        Life::Left => known.map(gone),
+        MemberStatus::Unknown => None,
+        MemberStatus::Failed => register(known?.clone(), false, catalog),
+        MemberStatus::Left => known.map(gone),
     }
 }
 
@@ -299,8 +306,8 @@ mod tests {
     use crate::state::catalog::Service;
     use crate::state::{Entry, LogTime, State};
 
-    fn member(id: u128, name: &str, life: Life) -> Member {
-        Member {
+    fn member(id: u128, name: &str, life: MemberStatus) -> GossipMember {
+        GossipMember {
             id: Uuid::from_u128(id),
             name: name.into(),
             address: format!("10.0.0.{id}:8301").parse().unwrap(),
@@ -313,7 +320,7 @@ mod tests {
 
     #[derive(Default)]
     struct Leader {
-        hosts: Hosts,
+        hosts: HostReconciler,
         changed: ChangedNodes,
         state: State,
         /// The number of names in all batches.
@@ -327,7 +334,7 @@ mod tests {
             self.changed.published(Some(&touched));
         }
 
-        fn plan(&mut self, members: &[Member], confirmed: bool, secs: u64) -> Vec<Command> {
+        fn plan(&mut self, members: &[GossipMember], confirmed: bool, secs: u64) -> Vec<Command> {
             let now = Instant(0) + Duration::from_secs(secs);
             let batch = self.hosts.next_batch(&members.to_vec().into(), self.changed.take(), self.state.catalog(), now);
             self.compared += batch.names.len();
@@ -335,7 +342,7 @@ mod tests {
         }
 
         /// Executes the commands of one batch, and returns their number.
-        fn look(&mut self, members: &[Member], confirmed: bool, secs: u64) -> usize {
+        fn look(&mut self, members: &[GossipMember], confirmed: bool, secs: u64) -> usize {
             let commands = self.plan(members, confirmed, secs);
             commands.iter().for_each(|command| self.apply(command.clone()));
             commands.len()
@@ -361,23 +368,28 @@ mod tests {
     #[test]
     fn a_failure_counts_once_it_is_confirmed_and_a_reaped_host_goes() {
         let mut leader = Leader::default();
-        let mut look = |members: &Members, confirmed: bool| {
+        let mut look = |members: &GossipMembers, confirmed: bool| {
             leader.look(members, confirmed, 0);
             leader.status()
         };
-        let [alive, failed] = [Life::Alive, Life::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
+        let [alive, failed] =
+            [MemberStatus::Alive, MemberStatus::Failed].map(|life| Arc::new(vec![member(2, "c", life)]));
         assert_eq!(look(&alive, true), Some(Status::Passing));
         assert_eq!(look(&failed, false), Some(Status::Passing));
-        assert_eq!(look(&Members::default(), false), Some(Status::Passing), "reaped while this server was cut off");
+        assert_eq!(
+            look(&GossipMembers::default(), false),
+            Some(Status::Passing),
+            "reaped while this server was cut off"
+        );
         assert_eq!(look(&failed, false), Some(Status::Passing));
         assert_eq!(look(&failed, true), Some(Status::Critical));
-        assert_eq!(look(&Members::default(), true), None);
+        assert_eq!(look(&GossipMembers::default(), true), None);
     }
 
     #[test]
     fn a_command_that_has_failed_is_proposed_again() {
         let mut leader = Leader::default();
-        let members = [member(2, "c", Life::Alive)];
+        let members = [member(2, "c", MemberStatus::Alive)];
         assert_eq!(leader.plan(&members, true, 0).len(), 1);
         assert_eq!([leader.look(&members, true, 0), leader.look(&members, true, 0)], [1, 0]);
     }
@@ -388,11 +400,11 @@ mod tests {
             let mut leader = Leader::default();
             let node = Node { id, name: name.into(), address: "10.0.0.9".into(), ..Node::default() };
             leader.apply(Command::Register(Registration { node: node.clone(), ..Registration::default() }.into()));
-            for life in [Life::Failed, Life::Left, Life::Alive] {
+            for life in [MemberStatus::Failed, MemberStatus::Left, MemberStatus::Alive] {
                 assert_eq!(leader.look(&[member(2, "c", life)], true, 0), 0);
             }
             leader.apply(gone(&node));
-            assert_eq!(leader.look(&[member(2, "c", Life::Alive)], true, 0), 1, "its name and its id are free");
+            assert_eq!(leader.look(&[member(2, "c", MemberStatus::Alive)], true, 0), 1, "its name and its id are free");
         }
     }
 
@@ -431,7 +443,8 @@ mod tests {
     #[test]
     fn the_catalog_follows_the_members() {
         let mut leader = Leader::default();
-        let [alive, failed, left] = [Life::Alive, Life::Failed, Life::Left].map(|life| [member(2, "c", life)]);
+        let [alive, failed, left] =
+            [MemberStatus::Alive, MemberStatus::Failed, MemberStatus::Left].map(|life| [member(2, "c", life)]);
         assert_eq!(leader.look(&alive, true, 0), 1);
         assert_eq!(leader.status(), Some(Status::Passing));
         assert_eq!(leader.look(&alive, true, 1), 0, "nothing has changed");
@@ -453,7 +466,7 @@ mod tests {
         assert_eq!([10, 9 + strangers, 10 + strangers].map(|secs| leader.look(&[], true, secs)), [0, 0, 1]);
         assert_eq!(leader.status(), Some(Status::Critical));
 
-        leader.look(&[member(3, "c", Life::Left)], true, 100);
+        leader.look(&[member(3, "c", MemberStatus::Left)], true, 100);
         assert!(leader.state.catalog().node("c").is_some(), "another node of that name has left");
         leader.look(&left, true, 101);
         assert!(leader.state.catalog().node("c").is_none() && leader.state.catalog().service("c", "web").is_none());

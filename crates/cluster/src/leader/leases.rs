@@ -22,24 +22,24 @@ use crate::world::Instant;
 
 /// The leases of one server. Empty unless it leads. A renewal takes logarithmic time.
 #[derive(Debug, Default)]
-pub struct Leases {
+pub struct LeaseDeadlines {
     /// The term in which this server leads, after it has applied the first entry of this term.
     term: Option<u64>,
-    leases: BTreeMap<Uuid, Lease>,
+    leases: BTreeMap<Uuid, LeaseDeadline>,
     /// The leases whose end has not been proposed yet, by the time when they run out.
     queue: BTreeSet<(Instant, Uuid)>,
     /// `None` if every session of the state has been loaded.
-    loading: Option<Loading>,
+    loading: Option<LeaseLoadCursor>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Loading {
+struct LeaseLoadCursor {
     /// The last loaded session, in the order of the state.
     last: Option<Uuid>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Lease {
+struct LeaseDeadline {
     ttl: Duration,
     /// When the lease runs out.
     until: Instant,
@@ -49,7 +49,7 @@ struct Lease {
 
 /// The result of a renewal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Renewal {
+pub enum LeaseRenewalResult {
     /// The session lives for at least this time from now.
     Granted(Duration),
     /// The session has no TTL, so it needs no renewal.
@@ -66,25 +66,25 @@ pub enum Renewal {
 
 /// An expired session. Its end is proposed once, and only in this term (G1.3).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Expiry {
+pub struct ExpiredLease {
     pub session: Uuid,
     /// The term in which the leader decided this.
     pub term: u64,
 }
 
-impl Leases {
+impl LeaseDeadlines {
     /// Begins to lead in `term`. The server must have applied its first entry. Every session with a TTL gets its whole
     /// TTL from now on (G1.2).
     pub fn lead(&mut self, term: u64, now: Instant, sessions: impl IntoIterator<Item = (Uuid, Duration)>) {
-        *self = Leases { term: Some(term), ..Leases::default() };
+        *self = LeaseDeadlines { term: Some(term), ..LeaseDeadlines::default() };
         for (session, ttl) in sessions {
             self.begin(session, ttl, now);
         }
     }
 
     /// A leader in `term` that must still [load](Leases::load) its sessions.
-    pub(super) fn unloaded(term: u64) -> Leases {
-        Leases { term: Some(term), loading: Some(Loading { last: None }), ..Leases::default() }
+    pub(super) fn unloaded(term: u64) -> LeaseDeadlines {
+        LeaseDeadlines { term: Some(term), loading: Some(LeaseLoadCursor { last: None }), ..LeaseDeadlines::default() }
     }
 
     /// Loads up to `most` further sessions. `after` lists those behind one, in the newest state. A session that is
@@ -93,11 +93,11 @@ impl Leases {
     where
         I: Iterator<Item = (Uuid, SessionStatus)>,
     {
-        let Some(Loading { last }) = self.loading.take() else { return };
+        let Some(LeaseLoadCursor { last }) = self.loading.take() else { return };
         probe!(last.is_some(), "a leader loads its leases in several steps");
         for (count, (session, status)) in (1..=most).zip(after(last)) {
             self.learn(session, status, now);
-            self.loading = (count == most).then_some(Loading { last: Some(session) });
+            self.loading = (count == most).then_some(LeaseLoadCursor { last: Some(session) });
         }
     }
 
@@ -107,7 +107,7 @@ impl Leases {
 
     /// Stops leading. Entries that were already proposed still count.
     pub fn follow(&mut self) {
-        *self = Leases::default();
+        *self = LeaseDeadlines::default();
     }
 
     /// The term in which this server leads.
@@ -132,24 +132,24 @@ impl Leases {
 
     /// Renews a session. A majority must have confirmed this leader after the request arrived, and `status` must come
     /// from a state after that (G1.1).
-    pub fn renew(&mut self, session: Uuid, status: SessionStatus, now: Instant) -> Renewal {
+    pub fn renew(&mut self, session: Uuid, status: SessionStatus, now: Instant) -> LeaseRenewalResult {
         if self.term.is_none() {
-            return Renewal::Elsewhere;
+            return LeaseRenewalResult::Elsewhere;
         }
         probe!(self.is_ending(session), "a renewal arrives while the end of its session is proposed");
         probe!(matches!(status, SessionStatus::Condemned(_)), "a condemned session is not renewed");
         let ttl = match status {
-            SessionStatus::Gone => return Renewal::Gone,
-            SessionStatus::Endless => return Renewal::Endless,
+            SessionStatus::Gone => return LeaseRenewalResult::Gone,
+            SessionStatus::Endless => return LeaseRenewalResult::Endless,
             SessionStatus::Renewable(_) | SessionStatus::Condemned(_) if self.is_ending(session) => {
-                return Renewal::Undecided;
+                return LeaseRenewalResult::Undecided;
             }
-            SessionStatus::Condemned(_) => return Renewal::Refused,
+            SessionStatus::Condemned(_) => return LeaseRenewalResult::Refused,
             SessionStatus::Renewable(ttl) => ttl,
         };
         self.begin(session, ttl, now);
         debug_assert_eq!(self.left(session, now), Some(ttl), "G1: a renewal grants another time than the lease has");
-        Renewal::Granted(ttl)
+        LeaseRenewalResult::Granted(ttl)
     }
 
     /// How long the renewal of a session may wait for a round that happens anyway: its lifetime, divided by `parts`.
@@ -158,7 +158,7 @@ impl Leases {
     /// none waits while the lease that ends first is beyond that. So a client that renews many sessions one after the
     /// other is slowed down only until one of them has three fifths left.
     pub(super) fn max_wait(&self, session: Uuid, now: Instant, parts: u32) -> Duration {
-        let has_left = |fifths: u32, lease: &Lease| lease.until.since(now) > lease.ttl / 5 * fifths;
+        let has_left = |fifths: u32, lease: &LeaseDeadline| lease.until.since(now) > lease.ttl / 5 * fifths;
         let first = self.queue.first().and_then(|(_, first)| self.leases.get(first));
         match (self.leases.get(&session), first) {
             (Some(own), Some(first)) if !has_left(4, own) && has_left(3, own) && has_left(3, first) => own.ttl / parts,
@@ -168,7 +168,7 @@ impl Leases {
 
     /// Returns up to `most` sessions whose leases have run out. Each is returned only once, because the log then
     /// decides.
-    pub fn expire(&mut self, now: Instant, most: usize) -> Vec<Expiry> {
+    pub fn expire(&mut self, now: Instant, most: usize) -> Vec<ExpiredLease> {
         let Some(term) = self.term else { return Vec::new() };
         let mut expired = Vec::new();
         while expired.len() < most
@@ -179,7 +179,7 @@ impl Leases {
                 debug_assert!(lease.until <= now && !lease.ending, "L5: session {session} expires early, or twice");
                 lease.ending = true;
             }
-            expired.push(Expiry { session, term });
+            expired.push(ExpiredLease { session, term });
         }
         debug_assert!(self.queue.len() <= self.leases.len(), "a lease that is gone still has a timer");
         debug_assert!(
@@ -198,7 +198,7 @@ impl Leases {
     }
 
     /// The log has decided about an expiry. If the state has kept the session, it gets a new lease.
-    pub fn decided(&mut self, expiry: Expiry, now: Instant) {
+    pub fn decided(&mut self, expiry: ExpiredLease, now: Instant) {
         let ttl = self.leases.get(&expiry.session).filter(|lease| lease.ending).map(|lease| lease.ttl);
         if let Some(ttl) = ttl.filter(|_| self.term == Some(expiry.term)) {
             self.begin(expiry.session, ttl, now);
@@ -230,7 +230,7 @@ impl Leases {
     /// Gives a session its whole TTL from now on.
     fn begin(&mut self, session: Uuid, ttl: Duration, now: Instant) {
         debug_assert!(self.term.is_some(), "a server that does not lead begins a lease");
-        let lease = Lease { ttl, until: now + ttl, ending: false };
+        let lease = LeaseDeadline { ttl, until: now + ttl, ending: false };
         if let Some(old) = self.leases.insert(session, lease) {
             debug_assert!(old.until <= lease.until, "L6: the lease of session {session} is cut short");
             self.queue.remove(&(old.until, session));
@@ -270,40 +270,44 @@ mod tests {
     }
 
     /// A leader in term 5 that is ready at time 0 and has session 1.
-    fn leader() -> Leases {
-        let mut leases = Leases::default();
+    fn leader() -> LeaseDeadlines {
+        let mut leases = LeaseDeadlines::default();
         leases.lead(5, at(0), [(session(1), TTL)]);
         leases
     }
 
     #[test]
     fn a_server_that_does_not_lead_or_is_not_ready_renews_and_expires_nothing() {
-        let mut leases = Leases::default();
+        let mut leases = LeaseDeadlines::default();
         leases.learn(session(1), ALIVE, at(0));
-        assert_eq!(leases.renew(session(1), ALIVE, at(1)), Renewal::Elsewhere);
+        assert_eq!(leases.renew(session(1), ALIVE, at(1)), LeaseRenewalResult::Elsewhere);
         let mut leases = leader();
         leases.follow();
-        assert_eq!(leases.renew(session(1), ALIVE, at(1)), Renewal::Elsewhere);
+        assert_eq!(leases.renew(session(1), ALIVE, at(1)), LeaseRenewalResult::Elsewhere);
         assert_eq!((leases.next(), leases.expire(at(99_999), 9), leases.term()), (None, Vec::new(), None));
     }
 
     #[test]
     fn a_renewal_is_granted_only_to_a_session_that_the_state_has() {
         let mut leases = leader();
-        assert_eq!(leases.renew(session(1), SessionStatus::Gone, at(1)), Renewal::Gone, "whatever the leases say");
-        assert_eq!(leases.renew(session(2), SessionStatus::Gone, at(1)), Renewal::Gone);
-        assert_eq!(leases.renew(session(2), ALIVE, at(1)), Renewal::Granted(TTL), "whatever the leases say");
-        assert_eq!(leases.renew(session(3), SessionStatus::Endless, at(1)), Renewal::Endless);
+        assert_eq!(
+            leases.renew(session(1), SessionStatus::Gone, at(1)),
+            LeaseRenewalResult::Gone,
+            "whatever the leases say"
+        );
+        assert_eq!(leases.renew(session(2), SessionStatus::Gone, at(1)), LeaseRenewalResult::Gone);
+        assert_eq!(leases.renew(session(2), ALIVE, at(1)), LeaseRenewalResult::Granted(TTL), "whatever the leases say");
+        assert_eq!(leases.renew(session(3), SessionStatus::Endless, at(1)), LeaseRenewalResult::Endless);
         assert_eq!(leases.count(), 2, "a session without a TTL has no lease");
     }
 
     #[test]
     fn a_lease_runs_out_exactly_its_ttl_after_the_last_renewal() {
         let mut leases = leader();
-        assert_eq!(leases.renew(session(1), ALIVE, at(7_000)), Renewal::Granted(TTL));
+        assert_eq!(leases.renew(session(1), ALIVE, at(7_000)), LeaseRenewalResult::Granted(TTL));
         assert_eq!(leases.next(), Some(at(17_000)));
         assert_eq!(leases.expire(at(16_999), 9), []);
-        assert_eq!(leases.expire(at(17_000), 9), [Expiry { session: session(1), term: 5 }]);
+        assert_eq!(leases.expire(at(17_000), 9), [ExpiredLease { session: session(1), term: 5 }]);
     }
 
     #[test]
@@ -311,7 +315,7 @@ mod tests {
         let mut leases = leader();
         leases.lead(7, at(9_000), [(session(1), TTL), (session(2), TTL)]);
         assert_eq!(leases.expire(at(18_999), 9), []);
-        let expiry = |number| Expiry { session: session(number), term: 7 };
+        let expiry = |number| ExpiredLease { session: session(number), term: 7 };
         assert_eq!(leases.expire(at(19_000), 9), [expiry(1), expiry(2)]);
         leases.lead(9, at(20_000), [(session(2), TTL)]);
         assert_eq!(leases.count(), 1, "what ended under another leader is not remembered");
@@ -321,14 +325,14 @@ mod tests {
     fn changes_and_renewals_between_the_steps_of_loading_are_not_lost() {
         let mut state = BTreeMap::from_iter((1..=6).map(|number| (session(number), ALIVE)));
         state.insert(session(2), SessionStatus::Endless);
-        let mut leases = Leases::unloaded(5);
-        let load = |leases: &mut Leases, state: &BTreeMap<Uuid, SessionStatus>, millis| {
+        let mut leases = LeaseDeadlines::unloaded(5);
+        let load = |leases: &mut LeaseDeadlines, state: &BTreeMap<Uuid, SessionStatus>, millis| {
             let after = |last| state.clone().into_iter().filter(move |(id, _)| Some(*id) > last);
             leases.load(2, at(millis), after);
             (leases.count(), leases.is_loading())
         };
         assert_eq!(load(&mut leases, &state, 0), (1, true), "a session without a TTL counts for the step");
-        assert_eq!(leases.renew(session(6), ALIVE, at(1)), Renewal::Granted(TTL));
+        assert_eq!(leases.renew(session(6), ALIVE, at(1)), LeaseRenewalResult::Granted(TTL));
         state.retain(|id, _| ![session(2), session(3)].contains(id));
         state.insert(session(0), ALIVE);
         for (number, status) in [(2, SessionStatus::Gone), (3, SessionStatus::Gone), (0, ALIVE)] {
@@ -342,7 +346,8 @@ mod tests {
     #[test]
     fn only_a_routine_renewal_waits_for_a_round() {
         let mut leases = leader();
-        let max_wait = |leases: &Leases, number, millis| leases.max_wait(session(number), at(millis), 50).as_millis();
+        let max_wait =
+            |leases: &LeaseDeadlines, number, millis| leases.max_wait(session(number), at(millis), 50).as_millis();
         assert_eq!([0, 1_999, 2_000, 3_999, 4_000].map(|millis| max_wait(&leases, 1, millis)), [0, 0, 200, 200, 0]);
         assert_eq!(max_wait(&leases, 2, 3_000), 0, "it is not loaded");
         leases.learn(session(2), SessionStatus::Renewable(TTL * 100), at(0));
@@ -354,14 +359,18 @@ mod tests {
     #[test]
     fn an_expiry_names_its_term_and_comes_once() {
         let mut leases = leader();
-        assert_eq!(leases.expire(at(10_000), 9), [Expiry { session: session(1), term: 5 }]);
+        assert_eq!(leases.expire(at(10_000), 9), [ExpiredLease { session: session(1), term: 5 }]);
         leases.learn(session(1), ALIVE, at(11_000));
         assert_eq!(leases.expire(at(99_000), 9), [], "nothing but the log's word or a new term brings it back");
         assert_eq!(leases.next(), None);
         leases.lead(6, at(99_000), [(session(1), TTL)]);
-        assert_eq!(leases.expire(at(109_000), 9), [Expiry { session: session(1), term: 6 }]);
-        leases.decided(Expiry { session: session(1), term: 5 }, at(109_500));
-        assert_eq!(leases.renew(session(1), ALIVE, at(109_501)), Renewal::Undecided, "that was another term's");
+        assert_eq!(leases.expire(at(109_000), 9), [ExpiredLease { session: session(1), term: 6 }]);
+        leases.decided(ExpiredLease { session: session(1), term: 5 }, at(109_500));
+        assert_eq!(
+            leases.renew(session(1), ALIVE, at(109_501)),
+            LeaseRenewalResult::Undecided,
+            "that was another term's"
+        );
     }
 
     #[test]
@@ -369,11 +378,11 @@ mod tests {
         let mut leases = leader();
         let [expiry] = leases.expire(at(10_000), 9)[..] else { panic!("it has run out") };
         for status in [ALIVE, SessionStatus::Condemned(TTL)] {
-            assert_eq!(leases.renew(session(1), status, at(10_001)), Renewal::Undecided);
+            assert_eq!(leases.renew(session(1), status, at(10_001)), LeaseRenewalResult::Undecided);
         }
-        assert_eq!(leases.renew(session(1), SessionStatus::Gone, at(10_002)), Renewal::Gone, "applied");
+        assert_eq!(leases.renew(session(1), SessionStatus::Gone, at(10_002)), LeaseRenewalResult::Gone, "applied");
         leases.decided(expiry, at(10_003));
-        assert_eq!(leases.renew(session(1), ALIVE, at(10_004)), Renewal::Granted(TTL), "discarded");
+        assert_eq!(leases.renew(session(1), ALIVE, at(10_004)), LeaseRenewalResult::Granted(TTL), "discarded");
         assert_eq!(leases.next(), Some(at(20_004)));
     }
 
@@ -381,7 +390,7 @@ mod tests {
     fn a_condemned_session_is_not_renewed_and_ends_with_its_last_lease() {
         let mut leases = leader();
         leases.renew(session(1), ALIVE, at(2_000));
-        assert_eq!(leases.renew(session(1), SessionStatus::Condemned(TTL), at(5_000)), Renewal::Refused);
+        assert_eq!(leases.renew(session(1), SessionStatus::Condemned(TTL), at(5_000)), LeaseRenewalResult::Refused);
         leases.learn(session(1), SessionStatus::Condemned(TTL), at(6_000));
         assert_eq!(leases.next(), Some(at(12_000)));
         assert_eq!(leases.expire(at(12_000), 9).len(), 1);
@@ -399,7 +408,7 @@ mod tests {
 
     #[test]
     fn no_more_expire_at_once_than_are_asked_for_and_the_rest_is_still_due() {
-        let mut leases = Leases::default();
+        let mut leases = LeaseDeadlines::default();
         leases.lead(1, at(0), (0..5).map(|number| (session(number), TTL)));
         assert_eq!(leases.expire(at(10_000), 2).len(), 2);
         assert_eq!(leases.next(), Some(at(10_000)));
@@ -438,8 +447,8 @@ mod tests {
         /// Checks L5 and G4 against a simple model: the existing sessions, and when each may end.
         #[test]
         fn nothing_expires_early_or_twice_and_nothing_is_forgotten(steps in proptest::collection::vec(step(), 1..80)) {
-            let (mut leases, mut model) = (Leases::default(), BTreeMap::<u128, Instant>::new());
-            let (mut term, mut now, mut undecided) = (1, at(0), Vec::<Expiry>::new());
+            let (mut leases, mut model) = (LeaseDeadlines::default(), BTreeMap::<u128, Instant>::new());
+            let (mut term, mut now, mut undecided) = (1, at(0), Vec::<ExpiredLease>::new());
             leases.lead(term, now, []);
             for step in steps {
                 match step {
@@ -458,12 +467,12 @@ mod tests {
                         let status = if there { ALIVE } else { SessionStatus::Gone };
                         let ending = undecided.iter().any(|expiry| expiry.session == session(number));
                         let expected = match (there, ending) {
-                            (false, _) => Renewal::Gone,
-                            (true, true) => Renewal::Undecided,
-                            (true, false) => Renewal::Granted(TTL),
+                            (false, _) => LeaseRenewalResult::Gone,
+                            (true, true) => LeaseRenewalResult::Undecided,
+                            (true, false) => LeaseRenewalResult::Granted(TTL),
                         };
                         prop_assert_eq!(leases.renew(session(number), status, now), expected);
-                        if expected == Renewal::Granted(TTL) {
+                        if expected == LeaseRenewalResult::Granted(TTL) {
                             model.insert(number, now + TTL);
                         }
                     }

@@ -4,10 +4,10 @@
 //! One task and one timer serve all sessions. A renewal costs a shared read-index round and two lookups in ordered
 //! maps. The task runs on Raft's thread, so nothing holds the lock of the leases for more than one bounded step.
 //!
-//! Consul's sessions, etcd's leases and ZooKeeper's sessions have a [`Lessor`] each, and one policy (G1):
+//! Consul's sessions, etcd's leases and ZooKeeper's sessions have a [`SessionLessor`] each, and one policy (G1):
 //!
 //! - A lease ends no earlier than its whole time after the last acknowledged sign of life, and soon after that.
-//!   [`Leased::status`] gives that time, and nothing but a request of the client causes a renewal.
+//!   [`LeasedRow::status`] gives that time, and nothing but a request of the client causes a renewal.
 //! - A renewal needs a token that exists and has the permission. The server of the client checks that before it asks here.
 //! - After a restore or a recovery, no rival gets what a holder may still rely on. From the seal on, nothing is renewed.
 //!   The state then ends or condemns the leases that have lost something, and delays their locks by their whole time.
@@ -26,7 +26,7 @@ use tokio::sync::Notify;
 use uuid::Uuid;
 
 use super::free;
-use super::leases::{Expiry, Leases, Renewal};
+use super::leases::{ExpiredLease, LeaseDeadlines, LeaseRenewalResult};
 use crate::api::NO_LEADER;
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
@@ -39,7 +39,7 @@ use crate::world::retry::Retry;
 use crate::world::{FaultPoint, Instant, World};
 
 /// A row that ends unless it is renewed.
-pub(super) trait Leased: Sized + Send + Sync + 'static {
+pub(super) trait LeasedRow: Sized + Send + Sync + 'static {
     /// The subject whose keys are the ids of these rows.
     const SUBJECT: Subject;
 
@@ -50,7 +50,7 @@ pub(super) trait Leased: Sized + Send + Sync + 'static {
     fn expire(id: Uuid, term: u64) -> Command;
 }
 
-impl Leased for SessionRow {
+impl LeasedRow for SessionRow {
     const SUBJECT: Subject = Subject::Session;
 
     fn find(state: &State, id: Uuid) -> Option<Self> {
@@ -70,7 +70,7 @@ impl Leased for SessionRow {
     }
 }
 
-impl Leased for etcd::Lease {
+impl LeasedRow for etcd::Lease {
     const SUBJECT: Subject = Subject::EtcdLease;
 
     fn find(state: &State, timer: Uuid) -> Option<Self> {
@@ -90,7 +90,7 @@ impl Leased for etcd::Lease {
     }
 }
 
-impl Leased for zookeeper::Session {
+impl LeasedRow for zookeeper::Session {
     const SUBJECT: Subject = Subject::ZooKeeperSession;
 
     fn find(state: &State, timer: Uuid) -> Option<Self> {
@@ -111,10 +111,10 @@ impl Leased for zookeeper::Session {
 }
 
 /// The leases of a server.
-pub(super) struct Lessor<R = SessionRow> {
+pub(super) struct SessionLessor<R = SessionRow> {
     rows: PhantomData<R>,
     world: World,
-    leases: Mutex<Leases>,
+    leases: Mutex<LeaseDeadlines>,
     /// Notified when a lease may run out before the one that the timer waits for.
     sooner: Notify,
     /// Notified when the log has decided about sessions, for the renewals that wait.
@@ -142,13 +142,13 @@ impl Stored for RenewResponse {
 
 stored!(RenewResponse<etcd::Lease>, "answer to the renewal of a lease", version 1);
 
-impl<R: Leased> Lessor<R> {
+impl<R: LeasedRow> SessionLessor<R> {
     pub(super) fn new(world: &World) -> Self {
         let (rows, leases, sooner, decided, replaced) = Default::default();
-        Lessor { rows, world: world.clone(), leases, sooner, decided, replaced }
+        SessionLessor { rows, world: world.clone(), leases, sooner, decided, replaced }
     }
 
-    fn hold(&self) -> MutexGuard<'_, Leases> {
+    fn hold(&self) -> MutexGuard<'_, LeaseDeadlines> {
         // No code panics in the middle of a change.
         self.leases.locked()
     }
@@ -188,11 +188,13 @@ impl<R: Leased> Lessor<R> {
                 let mut decided = pin!(self.decided.notified());
                 decided.as_mut().enable();
                 match self.step(raft, session) {
-                    (Renewal::Undecided, _) => decided.await,
-                    (Renewal::Elsewhere, _) => return Err(Error::Retry(NO_LEADER.into())),
-                    (Renewal::Refused, _) => return Ok(RenewResponse::Refused),
-                    (Renewal::Granted(_) | Renewal::Endless, Some(row)) => return Ok(RenewResponse::Alive(row)),
-                    (Renewal::Gone, _) | (_, None) => return Ok(RenewResponse::Gone),
+                    (LeaseRenewalResult::Undecided, _) => decided.await,
+                    (LeaseRenewalResult::Elsewhere, _) => return Err(Error::Retry(NO_LEADER.into())),
+                    (LeaseRenewalResult::Refused, _) => return Ok(RenewResponse::Refused),
+                    (LeaseRenewalResult::Granted(_) | LeaseRenewalResult::Endless, Some(row)) => {
+                        return Ok(RenewResponse::Alive(row));
+                    }
+                    (LeaseRenewalResult::Gone, _) | (_, None) => return Ok(RenewResponse::Gone),
                 }
             }
         };
@@ -208,21 +210,23 @@ impl<R: Leased> Lessor<R> {
         // The reply to a ZooKeeper client's request can wait for its renewal.
         let confirmation = raft.confirm_renewals(Duration::ZERO).await?;
         self.world.stall_point(FaultPoint::Renewal).await;
-        let renew = |id| confirmation.covers(R::SUBJECT, id) && matches!(self.step(raft, id).0, Renewal::Granted(_));
+        let renew =
+            |id| confirmation.covers(R::SUBJECT, id) && matches!(self.step(raft, id).0, LeaseRenewalResult::Granted(_));
         Ok(sessions.iter().copied().map(renew).collect())
     }
 
     /// Reads the state and extends the lease under one lock, so that nothing happens in between (G1.1).
-    fn step(&self, raft: &Raft, session: Uuid) -> (Renewal, Option<R>) {
+    fn step(&self, raft: &Raft, session: Uuid) -> (LeaseRenewalResult, Option<R>) {
         let mut leases = self.hold();
         let state = &raft.view().state;
         if state.is_sealed() {
-            return (Renewal::Undecided, None);
+            return (LeaseRenewalResult::Undecided, None);
         }
         let loaded = leases.count();
         let renewal = leases.renew(session, R::status(state, session), self.world.clock.now());
         debug_assert!(
-            !matches!(renewal, Renewal::Granted(_)) || matches!(R::status(state, session), SessionStatus::Renewable(_)),
+            !matches!(renewal, LeaseRenewalResult::Granted(_))
+                || matches!(R::status(state, session), SessionStatus::Renewable(_)),
             "G1: a session is renewed against the state"
         );
         if leases.count() > loaded {
@@ -248,7 +252,7 @@ impl<R: Leased> Lessor<R> {
     /// Forgets all leases, and begins or stops leading. `next` gets the term so far.
     fn turn(&self, next: impl FnOnce(Option<u64>) -> Option<u64>) {
         let mut leases = self.hold();
-        let new = next(leases.term()).map_or_else(Leases::default, Leases::unloaded);
+        let new = next(leases.term()).map_or_else(LeaseDeadlines::default, LeaseDeadlines::unloaded);
         let old = std::mem::replace(&mut *leases, new);
         drop(leases);
         free(&self.world, old.count(), old);
@@ -280,7 +284,7 @@ impl<R: Leased> Lessor<R> {
     }
 
     /// After loading, exactly the sessions with a TTL have a lease.
-    fn assert_matches(leases: &Leases, state: &State) {
+    fn assert_matches(leases: &LeaseDeadlines, state: &State) {
         if leases.term().is_none() || leases.is_loading() {
             return;
         }
@@ -294,7 +298,7 @@ impl<R: Leased> Lessor<R> {
     }
 
     /// Changes the leases, and sets the timer anew if one of them now runs out first.
-    fn update<T>(&self, change: impl FnOnce(&mut Leases) -> T) -> T {
+    fn update<T>(&self, change: impl FnOnce(&mut LeaseDeadlines) -> T) -> T {
         let mut leases = self.hold();
         let before = leases.next();
         let result = change(&mut leases);
@@ -348,8 +352,8 @@ impl<R: Leased> Lessor<R> {
 
     /// Proposes the end of a session. If the outcome is unknown, it proposes again as long as this server leads in the
     /// same term. That is safe, because renewals of the session wait until the log has decided (G1.4).
-    async fn end(&self, raft: &Raft, expiry: Expiry) {
-        let Expiry { session, term } = expiry;
+    async fn end(&self, raft: &Raft, expiry: ExpiredLease) {
+        let ExpiredLease { session, term } = expiry;
         probe!("a lease has run out, and its end is not proposed yet");
         let mut retry = Retry::urgent(&self.world, "expiry of sessions and leases", limits::EXPIRY_RETRY);
         while let Err(error) = raft.propose_in(term, R::expire(session, term)).await {
@@ -365,7 +369,7 @@ impl<R: Leased> Lessor<R> {
     }
 }
 
-impl<R: Leased> Observer for Lessor<R> {
+impl<R: LeasedRow> Observer for SessionLessor<R> {
     fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
         // A later term loads this state, or a newer one.
         if self.hold().term().is_none() {
@@ -409,7 +413,7 @@ mod tests {
         let view = Arc::new(view);
         let last = view.state.etcd().lease(count as i64).unwrap();
         let run = block_on(async |world| {
-            let lessor = Lessor::<etcd::Lease>::new(&world);
+            let lessor = SessionLessor::<etcd::Lease>::new(&world);
             let (election, restore) = (|| lessor.turn(|_| Some(1)), || lessor.published(&view, None));
             for begin in [&election as &dyn Fn(), &restore] {
                 let mut before = visits::total();

@@ -5,7 +5,7 @@
 //! Every server runs these tasks. They wait until the server is the leader. Every decision is a proposal in the
 //! leader's own term, so a replaced leader cannot change anything.
 //!
-//! Start with [`Leader`]. `questions.rs` has the questions of other servers, and `requests.rs` sends them.
+//! Start with [`LeaderDuties`]. `questions.rs` has the questions of other servers, and `requests.rs` sends them.
 
 pub mod authority;
 mod autopilot;
@@ -29,7 +29,7 @@ use tokio::sync::{Notify, watch};
 use uuid::Uuid;
 
 use crate::error::Result;
-use crate::gossip::{Dismissals, Members};
+use crate::gossip::{ForceLeaveHandle, GossipMembers};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Duties, Observer, Raft, View};
@@ -40,10 +40,10 @@ use crate::world::retry::Retry;
 use crate::world::{Task, World};
 
 use changed_nodes::ChangedNodes;
-use contact::Contact;
-use lessor::Lessor;
+use contact::QuorumContact;
+use lessor::SessionLessor;
 use places::Places;
-use registrar::Registrar;
+use registrar::ServerRegistrar;
 
 pub use autopilot::{Condition, ServerHealthResponse};
 pub use lessor::RenewResponse;
@@ -51,7 +51,7 @@ pub use questions::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, Ren
 
 /// The settings of the leader's own configuration.
 #[derive(Debug, Clone)]
-pub struct Settings {
+pub struct LeaderSettings {
     /// The bounds of the history, which apply while this server leads.
     pub history: Bounds,
     /// The settings of autopilot for a new cluster.
@@ -62,16 +62,16 @@ pub struct Settings {
 
 /// The members of the datacenter.
 #[derive(Clone)]
-pub struct Nodes {
+pub struct DatacenterMembers {
     /// The current members.
-    pub members: watch::Receiver<Members>,
+    pub members: watch::Receiver<GossipMembers>,
     /// Marks failed members as left.
-    pub dismissals: Dismissals,
+    pub dismissals: ForceLeaveHandle,
 }
 
 /// What the duties learn from each published state. It is created before raft starts, so that no state is missed.
 pub struct StateUpdates {
-    lessors: Lessors,
+    lessors: ProtocolLessors,
     /// Notified when locks have changed.
     locks: Arc<Notify>,
     nodes: Arc<ChangedNodes>,
@@ -79,13 +79,13 @@ pub struct StateUpdates {
 
 /// The leases of each protocol.
 #[derive(Clone)]
-struct Lessors {
-    sessions: Arc<Lessor>,
-    etcd: Arc<Lessor<etcd::Lease>>,
-    zookeeper: Arc<Lessor<zookeeper::Session>>,
+struct ProtocolLessors {
+    sessions: Arc<SessionLessor>,
+    etcd: Arc<SessionLessor<etcd::Lease>>,
+    zookeeper: Arc<SessionLessor<zookeeper::Session>>,
 }
 
-impl Lessors {
+impl ProtocolLessors {
     async fn run(self, raft: Raft) {
         tokio::join!(self.sessions.run(raft.clone()), self.etcd.run(raft.clone()), self.zookeeper.run(raft));
     }
@@ -95,9 +95,9 @@ impl StateUpdates {
     /// Created before the first state.
     pub fn new(world: &World) -> Arc<Self> {
         let (sessions, etcd, zookeeper) =
-            (Lessor::new(world).into(), Lessor::new(world).into(), Lessor::new(world).into());
+            (SessionLessor::new(world).into(), SessionLessor::new(world).into(), SessionLessor::new(world).into());
         Arc::new(StateUpdates {
-            lessors: Lessors { sessions, etcd, zookeeper },
+            lessors: ProtocolLessors { sessions, etcd, zookeeper },
             locks: Arc::default(),
             nodes: Arc::default(),
         })
@@ -118,49 +118,49 @@ impl Observer for StateUpdates {
 
 /// The leader's duties on one server. Cloning it returns another handle.
 #[derive(Clone)]
-pub struct Leader {
-    inner: Arc<Inner>,
+pub struct LeaderDuties {
+    inner: Arc<LeaderDutiesInner>,
 }
 
-struct Inner {
+struct LeaderDutiesInner {
     world: World,
     identity: Identity,
-    settings: Settings,
+    settings: LeaderSettings,
     /// For the first root. Without one it is random.
     trust_domain: Option<Uuid>,
     /// The members, if the node gossips.
-    members: Option<watch::Receiver<Members>>,
-    dismissals: Option<Dismissals>,
+    members: Option<watch::Receiver<GossipMembers>>,
+    dismissals: Option<ForceLeaveHandle>,
     /// The health of the servers.
-    reported: autopilot::Reported,
+    reported: autopilot::LastHealthReport,
     raft: Raft,
-    lessors: Lessors,
+    lessors: ProtocolLessors,
     changed_nodes: Arc<ChangedNodes>,
     places: Places,
     /// The tasks, which run until the node stops.
     tasks: OnceLock<[Task<()>; 5]>,
 }
 
-impl Leader {
+impl LeaderDuties {
     /// Starts the tasks. `trust_domain` is for the service mesh of a new cluster.
     pub fn start(
         world: &World,
         identity: Identity,
-        settings: Settings,
-        nodes: Option<Nodes>,
+        settings: LeaderSettings,
+        nodes: Option<DatacenterMembers>,
         raft: Raft,
         updates: &StateUpdates,
         trust_domain: Option<Uuid>,
-    ) -> Leader {
+    ) -> LeaderDuties {
         let (members, dismissals) = nodes.map(|nodes| (nodes.members, nodes.dismissals)).unzip();
-        let inner = Arc::new(Inner {
+        let inner = Arc::new(LeaderDutiesInner {
             world: world.clone(),
             identity,
             settings,
             trust_domain,
             members,
             dismissals,
-            reported: autopilot::Reported::default(),
+            reported: autopilot::LastHealthReport::default(),
             raft,
             lessors: updates.lessors.clone(),
             changed_nodes: updates.nodes.clone(),
@@ -175,7 +175,7 @@ impl Leader {
         let autopilot = world.spawn(autopilot::run(inner.clone()));
         let places = world.spawn(write_places(inner.clone()));
         let _ = inner.tasks.set([leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);
-        Leader { inner }
+        LeaderDuties { inner }
     }
 
     /// Stops the tasks.
@@ -189,20 +189,20 @@ impl Leader {
     }
 }
 
-async fn write_places(inner: Arc<Inner>) {
+async fn write_places(inner: Arc<LeaderDutiesInner>) {
     inner.places.write(&inner.world, &inner.raft).await;
 }
 
 /// Keeps the catalog, the settings, the root certificate and the first tokens in place while this server leads. Runs
 /// until the node stops.
-async fn upkeep(inner: Arc<Inner>) {
-    let Inner { world, raft, .. } = &*inner;
+async fn upkeep(inner: Arc<LeaderDutiesInner>) {
+    let LeaderDutiesInner { world, raft, .. } = &*inner;
     loop {
         let Some(term) = raft.leads_in() else {
             raft.leads_no_more_in(None).await;
             continue;
         };
-        let contact = Contact::new(world.clock.now());
+        let contact = QuorumContact::new(world.clock.now());
         tokio::select! {
             biased;
             () = contact.monitor(world, raft) => {}
@@ -220,9 +220,9 @@ fn free(world: &World, rows: usize, value: impl Send + 'static) {
 }
 
 /// The same for one term.
-async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
-    let Inner { world, identity, raft, .. } = inner;
-    let mut registrar = Registrar::new(inner.dismissals.clone(), world.clock.now());
+async fn reconcile(inner: &LeaderDutiesInner, term: u64, contact: &QuorumContact) {
+    let LeaderDutiesInner { world, identity, raft, .. } = inner;
+    let mut registrar = ServerRegistrar::new(inner.dismissals.clone(), world.clock.now());
     let mut members = inner.members.clone();
     // No step may hold up the others, so they share the pause at the end of a round.
     let [mut access, mut settings, mut root] =
@@ -245,7 +245,7 @@ async fn reconcile(inner: &Inner, term: u64, contact: &Contact) {
 }
 
 /// Waits until a member has joined, failed or left, because the catalog should show this soon.
-async fn changed(members: &mut Option<watch::Receiver<Members>>) {
+async fn changed(members: &mut Option<watch::Receiver<GossipMembers>>) {
     if let Some(members) = members
         && members.changed().await.is_ok()
     {
@@ -256,7 +256,7 @@ async fn changed(members: &mut Option<watch::Receiver<Members>>) {
 
 /// Replicates the leader's bounds of the history, because they apply to all servers. The first leader also stores the
 /// settings of autopilot. After that, only operators change them.
-async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Result<()> {
+async fn keep_settings(LeaderDutiesInner { raft, settings, .. }: &LeaderDutiesInner, term: u64) -> Result<()> {
     let state = &raft.view().state;
     if state.kv().history().bounds() != settings.history {
         raft.propose_in(term, Command::KeepHistory(settings.history)).await?;
@@ -268,7 +268,7 @@ async fn keep_settings(Inner { raft, settings, .. }: &Inner, term: u64) -> Resul
 }
 
 /// Creates the first tokens and policies, if access control is on.
-async fn initialize_acl(inner: &Inner, term: u64) -> Result<()> {
+async fn initialize_acl(inner: &LeaderDutiesInner, term: u64) -> Result<()> {
     match &inner.settings.initial_acl {
         Some(initial_acl) if initial_acl.is_missing(&inner.raft.view().state) => {
             // No token may exist while a server could still be open.

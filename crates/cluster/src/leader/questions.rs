@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::Inner;
+use super::LeaderDutiesInner;
 use super::requests::{self, Request};
 use crate::codec::{self, Stored, stored};
 use crate::coordinate::Coordinate;
@@ -66,14 +66,14 @@ pub struct Ack;
 stored!(Ack, "note of the leader", version 1);
 
 #[async_trait]
-impl Duties for Inner {
+impl Duties for LeaderDutiesInner {
     async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
         self.execute_unless_revoked(codec::decode(&question).map_err(unknown)?).await
     }
 }
 
-impl Inner {
+impl LeaderDutiesInner {
     pub(super) async fn execute(&self, question: LeaderRequest) -> Result<Bytes> {
         match question {
             LeaderRequest::Alive => respond::<requests::LiveServers>(&LiveServersResponse(self.raft.alive())),

@@ -2,7 +2,7 @@
 //! does this for all servers, because it is the first to know which are alive. `hosts.rs` does the same for all other
 //! nodes.
 //!
-//! [`Registrar`] is a value without a clock, a task or a network. It gets the facts and returns the commands to
+//! [`ServerRegistrar`] is a value without a clock, a task or a network. It gets the facts and returns the commands to
 //! propose. If nothing has changed, there are none.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,10 +13,10 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use super::changed_nodes::ChangedNodes;
-use super::contact::Contact;
-use super::hosts::{Batch, Hosts, has_new_failure, leavers, recoveries};
-use super::versions::Versions;
-use crate::gossip::{self, Dismissals, Life, Members};
+use super::contact::QuorumContact;
+use super::hosts::{HostReconciler, ReconcileBatch, has_new_failure, leavers, recoveries};
+use super::versions::ServerVersions;
+use crate::gossip::{self, ForceLeaveHandle, GossipMembers, MemberStatus};
 use crate::identity::Identity;
 use crate::limits;
 use crate::raft::{Raft, Server};
@@ -35,7 +35,7 @@ const RAFT_VERSION: &str = "raft_version";
 
 /// What a leader remembers of the servers.
 #[derive(Default)]
-pub(super) struct Registrar {
+pub(super) struct ServerRegistrar {
     /// The servers that do not respond, and since when.
     silent: BTreeMap<Uuid, Instant>,
     /// The refused registrations, with the catalog's index at that time. Before the index changes, the response would
@@ -43,25 +43,31 @@ pub(super) struct Registrar {
     refused: BTreeMap<Uuid, (Registration, u64)>,
     /// The last instance of [`SERVICE`] that was compared with the servers. Programs can register any number of them.
     last_instance: Key,
-    versions: Versions,
-    hosts: Hosts,
-    gossip: Option<Dismissals>,
+    versions: ServerVersions,
+    hosts: HostReconciler,
+    gossip: Option<ForceLeaveHandle>,
     /// When the term began.
     elected: Instant,
 }
 
-impl Registrar {
-    pub(super) fn new(gossip: Option<Dismissals>, elected: Instant) -> Registrar {
-        let hosts = Hosts::new(gossip.as_ref().and_then(Dismissals::reconnect_timeout));
-        Registrar { hosts, gossip, elected, ..Registrar::default() }
+impl ServerRegistrar {
+    pub(super) fn new(gossip: Option<ForceLeaveHandle>, elected: Instant) -> ServerRegistrar {
+        let hosts = HostReconciler::new(gossip.as_ref().and_then(ForceLeaveHandle::reconnect_timeout));
+        ServerRegistrar { hosts, gossip, elected, ..ServerRegistrar::default() }
     }
 
     /// Whether a server that does not respond still counts as alive. A critical check ends sessions, so it needs a long
     /// silence. Only a response ends a failure, also one that an earlier leader has found.
-    fn tolerates_silence(&mut self, id: Uuid, members: &[gossip::Member], catalog: &Catalog, now: Instant) -> bool {
+    fn tolerates_silence(
+        &mut self,
+        id: Uuid,
+        members: &[gossip::GossipMember],
+        catalog: &Catalog,
+        now: Instant,
+    ) -> bool {
         // One dead connection explains a silence, unless gossip misses the server too. Gossip lists no server without it.
         let mut lives = members.iter().filter(|member| member.id == id).map(|member| member.life).peekable();
-        let may_live = lives.peek().is_none() || lives.any(|life| life == Life::Alive);
+        let may_live = lives.peek().is_none() || lives.any(|life| life == MemberStatus::Alive);
         let timeout = if may_live { limits::LIVE_SERVER_SILENCE } else { limits::SILENCE };
         now.since(*self.silent.entry(id).or_insert(now)) < timeout && !has_failed(catalog, id)
     }
@@ -71,7 +77,7 @@ impl Registrar {
         &mut self,
         own: &Identity,
         servers: &[Server],
-        (alive, members): (&BTreeSet<Uuid>, &[gossip::Member]),
+        (alive, members): (&BTreeSet<Uuid>, &[gossip::GossipMember]),
         (catalog, index): (&Catalog, u64),
         now: Instant,
     ) -> Vec<Command> {
@@ -130,10 +136,10 @@ impl Registrar {
 
 /// Removes the nodes that leaving servers have synced again after their removal. Such a node has no `serfHealth`, so
 /// nothing else would ever fail or remove it.
-fn orphans(members: &[gossip::Member], servers: &[Server], catalog: &Catalog) -> impl Iterator<Item = Command> {
+fn orphans(members: &[gossip::GossipMember], servers: &[Server], catalog: &Catalog) -> impl Iterator<Item = Command> {
     members
         .iter()
-        .filter(|member| member.life == Life::Left && member.server_port.is_some())
+        .filter(|member| member.life == MemberStatus::Left && member.server_port.is_some())
         .filter(|member| servers.iter().all(|server| server.id != member.id))
         .filter_map(|member| catalog.node_by_id(member.id))
         .filter(|row| catalog.check(&row.node.name, SERF_HEALTH).is_none())
@@ -153,16 +159,16 @@ pub(super) fn has_failed(catalog: &Catalog, id: Uuid) -> bool {
 }
 
 /// A client agent that looks like a former server loses only the service of the servers, and keeps its sessions.
-fn spare_host(command: &mut Command, members: &Members) {
+fn spare_host(command: &mut Command, members: &GossipMembers) {
     if let Command::Deregister { node, service, .. } = command
-        && members.iter().any(|one| one.name == *node && one.server_port.is_none() && one.life == Life::Alive)
+        && members.iter().any(|one| one.name == *node && one.server_port.is_none() && one.life == MemberStatus::Alive)
     {
         *service = Some(SERVICE.into());
     }
 }
 
 /// Whether a command registers a server that runs as a client agent now. `hosts.rs` says whether that one is alive.
-fn registers_host(command: &Command, own: &Identity, members: &Members) -> bool {
+fn registers_host(command: &Command, own: &Identity, members: &GossipMembers) -> bool {
     let Command::Register(registration) = command else { return false };
     members.iter().any(|one| Some(one.id) == registration.node.id && one.id != own.id && one.server_port.is_none())
 }
@@ -226,9 +232,9 @@ pub(super) fn health(lives: bool) -> Check {
     }
 }
 
-impl Registrar {
+impl ServerRegistrar {
     /// Probes the hosts that are listed as left, and returns those that have left.
-    async fn confirm_leaves(&self, members: &[gossip::Member], raft: &Raft) -> BTreeSet<Uuid> {
+    async fn confirm_leaves(&self, members: &[gossip::GossipMember], raft: &Raft) -> BTreeSet<Uuid> {
         let ids: Vec<Uuid> = leavers(members, raft.view().state.catalog()).take(limits::TCP_PROBES).collect();
         let Some(gossip) = &self.gossip else { return ids.into_iter().collect() };
         let left = join_all(ids.iter().map(|id| gossip.confirm_leave(*id))).await;
@@ -237,7 +243,7 @@ impl Registrar {
 
     /// Probes the failed hosts that are listed as alive, and returns those without a response. A new leader's list can
     /// lack a failure that the last leader has found. Later it suffices, because the others may relay for a host.
-    async fn unconfirmed_recoveries(&self, members: &[gossip::Member], raft: &Raft) -> BTreeSet<Uuid> {
+    async fn unconfirmed_recoveries(&self, members: &[gossip::GossipMember], raft: &Raft) -> BTreeSet<Uuid> {
         let Some(gossip) = self.gossip.as_ref().filter(|gossip| gossip.may_lag(self.elected)) else {
             return BTreeSet::new();
         };
@@ -248,7 +254,7 @@ impl Registrar {
     }
 
     /// Probes the hosts that only the catalog knows.
-    async fn probe_unknown(&mut self, world: &World, raft: &Raft, contact: &Contact) {
+    async fn probe_unknown(&mut self, world: &World, raft: &Raft, contact: &QuorumContact) {
         let began = world.clock.now();
         let due = self.hosts.due_probes(raft.view().state.catalog(), contact.gaps().clock(began));
         // The hosts in the catalog of a fork may belong to its original.
@@ -280,17 +286,17 @@ impl Registrar {
     pub(super) async fn look(
         &mut self,
         own: &Identity,
-        (members, changed): (Option<Members>, &ChangedNodes),
+        (members, changed): (Option<GossipMembers>, &ChangedNodes),
         world: &World,
         raft: &Raft,
-        (term, contact): (u64, &Contact),
+        (term, contact): (u64, &QuorumContact),
     ) {
         let members = members.map(|members| match &self.gossip {
             Some(gossip) => gossip.with_pruned(members, |id| raft.view().state.catalog().node_by_id(id).is_some()),
             None => members,
         });
         let listed = members.as_deref().map(Vec::as_slice).unwrap_or_default();
-        let batch = members.as_ref().map_or_else(Batch::default, |members| {
+        let batch = members.as_ref().map_or_else(ReconcileBatch::default, |members| {
             let now = contact.gaps().clock(world.clock.now());
             self.hosts.next_batch(members, changed.take(), raft.view().state.catalog(), now)
         });
@@ -311,9 +317,9 @@ impl Registrar {
         if let Some(members) = members {
             commands.retain(|command| !registers_host(command, own, &members));
             commands.iter_mut().for_each(|command| spare_host(command, &members));
-            let confirmed = |&gossip::Member { id, life, ref name, .. }: &gossip::Member| match life {
-                Life::Alive => !unconfirmed.contains(&id) && is_enrolled(&view.state, id, name),
-                Life::Left => left.contains(&id),
+            let confirmed = |&gossip::GossipMember { id, life, ref name, .. }: &gossip::GossipMember| match life {
+                MemberStatus::Alive => !unconfirmed.contains(&id) && is_enrolled(&view.state, id, name),
+                MemberStatus::Left => left.contains(&id),
                 // While this server was cut off, also before its election, all hosts seemed to fail.
                 _ => connected && self.gossip.as_ref().is_none_or(|gossip| gossip.confirm_failure(id, gaps.last)),
             };
@@ -369,7 +375,13 @@ mod tests {
     }
 
     /// One look. Executes its commands and returns their number.
-    fn round(registrar: &mut Registrar, state: &mut State, servers: &[Server], alive: &[u128], now: u64) -> usize {
+    fn round(
+        registrar: &mut ServerRegistrar,
+        state: &mut State,
+        servers: &[Server],
+        alive: &[u128],
+        now: u64,
+    ) -> usize {
         let alive = alive.iter().map(|id| Uuid::from_u128(*id)).collect();
         let before = index(state);
         let now = Instant(now * 1_000_000_000);
@@ -385,7 +397,7 @@ mod tests {
 
     #[test]
     fn nothing_is_proposed_when_nothing_has_changed() {
-        let (mut registrar, mut state) = (Registrar::default(), State::default());
+        let (mut registrar, mut state) = (ServerRegistrar::default(), State::default());
         let servers = [server(1, "one"), server(2, "two")];
         let mut rounds = |alive: &[u128], now| round(&mut registrar, &mut state, &servers, alive, now);
         assert_eq!([rounds(&[1, 2], 0), rounds(&[1, 2], 1)], [2, 0]);
@@ -399,7 +411,7 @@ mod tests {
 
     #[test]
     fn a_former_server_is_found_in_steps_among_the_instances_of_programs() {
-        let (mut registrar, mut state) = (Registrar::default(), State::default());
+        let (mut registrar, mut state) = (ServerRegistrar::default(), State::default());
         let servers = [server(1, "one"), server(2, "two")];
         round(&mut registrar, &mut state, &servers, &[1, 2], 0);
         for number in 0..2 * limits::HOSTS_AT_ONCE {
@@ -414,7 +426,7 @@ mod tests {
     /// Found by the simulator: two servers with one name filled the log forever.
     #[test]
     fn what_was_refused_is_not_proposed_again_until_the_catalog_changes() {
-        let (mut registrar, mut state) = (Registrar::default(), State::default());
+        let (mut registrar, mut state) = (ServerRegistrar::default(), State::default());
         let servers = [server(1, "one"), server(2, "two"), server(3, "two")];
         let mut rounds = |servers: &[Server], now| round(&mut registrar, &mut state, servers, &[1, 2, 3], now);
         assert_eq!(rounds(&servers, 0), 3, "two are taken, and one is refused");

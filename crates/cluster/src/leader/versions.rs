@@ -15,9 +15,9 @@ use crate::world::Instant;
 
 /// The responses of the servers.
 #[derive(Debug, Default)]
-pub(super) struct Versions(Told<Option<String>>);
+pub(super) struct ServerVersions(Told<Option<String>>);
 
-impl Versions {
+impl ServerVersions {
     /// Asks the servers that are due.
     pub(super) async fn look(&mut self, raft: &Raft, servers: &[Server], alive: &BTreeSet<Uuid>, now: Instant) {
         let due = self.0.due(servers.iter().filter(|server| !server.leader), alive, now);

@@ -20,7 +20,7 @@ use uuid::Uuid;
 use super::forward::Leader;
 use super::message::{RoleRequest, RoleResponse, call};
 use super::{Inner, Raft, Server, no_leader};
-use crate::budget::gauge::Pressure;
+use crate::budget::gauge::MemoryPressure;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -128,7 +128,7 @@ impl Inner {
     }
 
     fn is_short_of_memory(&self) -> bool {
-        self.gauge.get().is_some_and(|gauge| gauge.pressure() >= Pressure::Growth)
+        self.gauge.get().is_some_and(|gauge| gauge.pressure() >= MemoryPressure::Growth)
     }
 
     /// What is wrong with the disk of this server.

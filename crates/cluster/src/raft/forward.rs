@@ -19,7 +19,7 @@ use super::links::Failed;
 use super::message::{WriteRequest, call};
 use super::types::Member;
 use super::{Raft, no_leader, unknown};
-use crate::budget::Host;
+use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::rpc::TypedCall;
 use crate::state::{Command, EncodedResponse, Origin, Reply, RequestId, Response};
@@ -187,7 +187,7 @@ impl Raft {
     /// [`Raft::submit`] with a request id on the leader, too. So it learns the outcome of a write that an election meets.
     pub(crate) async fn propose_repeatable(
         &self,
-        host: Option<Host>,
+        host: Option<ClientHost>,
         origin: Origin,
         command: &Command,
     ) -> Result<Response> {
@@ -200,12 +200,12 @@ impl Raft {
     /// Has the leader write, wherever it is.
     pub(super) async fn propose_anywhere(
         &self,
-        host: Option<Host>,
+        host: Option<ClientHost>,
         origin: Origin,
         command: &Command,
         needs_id: bool,
     ) -> Result<Response> {
-        let client = Proposer::of(origin.guard, host.map(Host::id), None);
+        let client = Proposer::of(origin.guard, host.map(ClientHost::id), None);
         let mut carrying = Carrying {
             raft: self,
             client,

@@ -83,7 +83,7 @@ use openraft::errors::{Fatal, InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
 use uuid::Uuid;
 
-use crate::budget::Host;
+use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::opaque::Opaque;
 use crate::state::folder::Stamp;
@@ -192,7 +192,7 @@ struct Inner {
     /// The writes that it forwards. They share request ids and a connection, so their clients take turns here too.
     forwarding: Admission,
     /// Empty in a world that does not know its use of memory.
-    gauge: OnceLock<Arc<crate::budget::gauge::Gauge>>,
+    gauge: OnceLock<Arc<crate::budget::gauge::MemoryGauge>>,
     /// The last snapshot that did not fit into the memory, and when it was given up.
     unfit_snapshot: crate::sync::Mutex<Option<(crate::world::Instant, pressure::SnapshotAttempt)>>,
     /// The tasks that run until the server stops.
@@ -355,7 +355,12 @@ impl Raft {
     }
 
     /// [`Raft::submit`] for a client. Without a token, it takes the turns of its `host`.
-    pub(crate) async fn submit_for(&self, host: Option<Host>, origin: Origin, command: &Command) -> Result<Response> {
+    pub(crate) async fn submit_for(
+        &self,
+        host: Option<ClientHost>,
+        origin: Origin,
+        command: &Command,
+    ) -> Result<Response> {
         // A leader of the previous release could not read a newer command, and would not say why.
         self.require_version(command.first_version()).await?;
         self.propose_anywhere(host, origin, command, false)

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::{Inner, Raft};
-use crate::budget::gauge::{Gauge, Pressure};
+use crate::budget::gauge::{MemoryGauge, MemoryPressure};
 use crate::error::{Error, Result};
 use crate::state::Command;
 use crate::sync::MutexExt;
@@ -18,7 +18,7 @@ pub(super) struct SnapshotAttempt {
 }
 
 impl Raft {
-    pub(crate) fn attach_gauge(&self, gauge: Arc<Gauge>) {
+    pub(crate) fn attach_gauge(&self, gauge: Arc<MemoryGauge>) {
         let _ = self.inner.gauge.set(gauge);
     }
 
@@ -50,7 +50,11 @@ impl Inner {
     pub(super) fn admit_growth(&self, command: &Command, bytes: usize) -> Result<()> {
         // A restore moves into the memory that is planned for it.
         let is_restore = matches!(command, Command::Restore { .. });
-        let level = if is_restore || bytes <= limits::SPARED_ENTRY { Pressure::Procedures } else { Pressure::Growth };
+        let level = if is_restore || bytes <= limits::SPARED_ENTRY {
+            MemoryPressure::Procedures
+        } else {
+            MemoryPressure::Growth
+        };
         let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= level) else { return Ok(()) };
         if !self.published.view().state.may_grow(command) {
             Ok(())
@@ -77,14 +81,14 @@ impl Inner {
 
     /// Gives up a snapshot that does not fit beside the old state.
     pub(super) fn admit_snapshot_rows(&self, attempt: SnapshotAttempt) -> Result<()> {
-        let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= Pressure::Procedures) else {
+        let Some(gauge) = self.gauge.get().filter(|gauge| gauge.pressure() >= MemoryPressure::Procedures) else {
             return Ok(());
         };
         *self.unfit_snapshot.locked() = Some((self.world.clock.now(), attempt));
         Err(self.out_of_memory(gauge, "the leader's snapshot"))
     }
 
-    fn out_of_memory(&self, gauge: &Gauge, what: &str) -> Error {
+    fn out_of_memory(&self, gauge: &MemoryGauge, what: &str) -> Error {
         let cause = format!("refused {what}: this server {}", gauge.describe());
         let message = format!("{cause}. Repeat it later, delete data, or give the servers more memory");
         busy::limit_reached(&self.world, format_args!("memory for {what}"), cause, message)

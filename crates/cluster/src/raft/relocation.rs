@@ -9,19 +9,19 @@ use quorate_base::probe;
 
 use super::Raft;
 use super::checkpointer::Checkpointer;
-use crate::budget::gauge::{Gauge, Pressure};
+use crate::budget::gauge::{MemoryGauge, MemoryPressure};
 use crate::limits;
 use crate::state::relocation::Relocation;
 
 impl Raft {
     /// Goes through the state once, and returns whether it has come to the end.
-    pub(crate) async fn relocate_values(&self, gauge: &Gauge) -> bool {
+    pub(crate) async fn relocate_values(&self, gauge: &MemoryGauge) -> bool {
         let (world, (mut least, memory)) = (&self.inner.world, gauge.reading());
         let (mut relocation, bytes) = (Relocation::default(), world.entropy.portion(limits::RELOCATION_STEP) as u64);
         while !relocation.is_done() {
             let used = gauge.reading().0;
             least = least.min(used);
-            if gauge.pressure() >= Pressure::Caches && used - least > 2 * (memory / limits::RELOCATED_DIVISOR) {
+            if gauge.pressure() >= MemoryPressure::Caches && used - least > 2 * (memory / limits::RELOCATED_DIVISOR) {
                 return false;
             }
             let step = self.inner.raft.with_state_machine(move |machine| {

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::Raft;
 use super::types::{LogId, to_position};
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::error::Error;
 use crate::limits;
 use crate::storage::wal;
@@ -40,7 +40,7 @@ impl LogLimits {
         const WHOLE: usize = 1024;
         let share = world.entropy.portion(WHOLE).max(WHOLE / 64) as u64;
         let simulated = |bytes: u64| bytes / WHOLE as u64 * share;
-        let max = (Memory::of(world).bytes() / limits::LOG_LENGTH_DIVISOR).min(limits::MAX_LOG_BYTES);
+        let max = (NodeMemory::of(world).bytes() / limits::LOG_LENGTH_DIVISOR).min(limits::MAX_LOG_BYTES);
         let scaled = |bytes: u64| simulated(bytes * max / limits::MAX_LOG_BYTES);
         LogLimits {
             keep: scaled(limits::KEEP_LOG_BYTES),

@@ -16,7 +16,7 @@ use super::Inner;
 use super::message::{self, SnapshotHead, SnapshotResponse, SnapshotRows, WireVote};
 use super::offload::Large;
 use super::types::{TypeConfig, Vote};
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::rpc::{StreamReceiver, StreamSender};
@@ -51,7 +51,7 @@ pub(super) async fn send(
         loop {
             // A window limits the memory.
             let state = state.clone();
-            let planned = MemoryPlan::of(Memory::of(world).bytes()).log / 4;
+            let planned = MemoryPlan::of(NodeMemory::of(world).bytes()).log / 4;
             let window_bytes = planned.min(limits::SNAPSHOT_WINDOW as u64) as usize;
             let [chunk_bytes, window_bytes] =
                 [limits::SNAPSHOT_CHUNK, window_bytes].map(|most| world.entropy.portion(most));

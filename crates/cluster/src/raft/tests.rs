@@ -150,7 +150,7 @@ fn a_relocation_frees_the_old_values_also_on_an_idle_server() {
             assert!(machine.world.timeout(Duration::from_secs(30), freed).await.is_some(), "the old value is kept");
         }
         // A reader can keep the old values.
-        let gauge = crate::budget::gauge::Gauge::default();
+        let gauge = crate::budget::gauge::MemoryGauge::default();
         gauge.set(800, 1_000);
         let (has_finished, ()) = tokio::join!(biased; raft.relocate_values(&gauge), async { gauge.set(830, 1_000) });
         assert!(!has_finished, "it goes on although the use rises under pressure");

@@ -23,7 +23,7 @@ use super::share::{PeerLimits, PeerPermit};
 use super::stream::{StreamReceiver, StreamSender, pair};
 use super::tasks::{ConnectionTasks, StopOnDrop};
 use super::{Guard, RpcIdentity, RpcPeer, are_relatives, hold, is_fork_of, supersedes};
-use crate::budget::{Budgets, Memory};
+use crate::budget::{ClientBudgets, NodeMemory};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{BoxListener, BoxStream, ProblemKind, Task, World};
@@ -110,7 +110,7 @@ pub async fn serve(
         service: service.clone(),
         connections: ConnectionTasks::new(),
         handshaking: Mutex::default(),
-        shares: PeerLimits::new(service, world.disk.open_files(), Memory::of(world)),
+        shares: PeerLimits::new(service, world.disk.open_files(), NodeMemory::of(world)),
         port: addr.port(),
     });
     let accepting = world.spawn(node.clone().accept(listener));
@@ -118,7 +118,7 @@ pub async fn serve(
 }
 
 /// From now on, the server takes only a few more peers that are no members while this node is nearly full.
-pub fn admit_by_memory(server: &RpcServer, budgets: &Arc<Budgets>) {
+pub fn admit_by_memory(server: &RpcServer, budgets: &Arc<ClientBudgets>) {
     server.node.shares.attach(budgets);
 }
 

@@ -18,7 +18,7 @@ use super::frame::RpcFrame;
 use super::queue::Room;
 use super::{RpcPeer, RpcService, hold};
 use crate::budget::admission::{is_nearly_full, late_connections};
-use crate::budget::{Budgets, Memory};
+use crate::budget::{ClientBudgets, NodeMemory};
 use crate::connection_limiter::affordable;
 use crate::limits;
 
@@ -35,7 +35,7 @@ pub(super) struct PeerLimits {
     /// The most connections of all strangers together.
     connections: usize,
     /// Empty until the node serves clients.
-    budgets: OnceLock<Arc<Budgets>>,
+    budgets: OnceLock<Arc<ClientBudgets>>,
     late_connections: usize,
     /// Their number when the node became nearly full, or `usize::MAX`.
     before_pressure: AtomicUsize,
@@ -55,7 +55,7 @@ impl RunningCalls {
 
 impl PeerLimits {
     /// The limits for a node that can have this many open files.
-    pub(super) fn new(service: Arc<dyn RpcService>, open_files: usize, memory: Memory) -> Arc<Self> {
+    pub(super) fn new(service: Arc<dyn RpcService>, open_files: usize, memory: NodeMemory) -> Arc<Self> {
         Arc::new(PeerLimits {
             service,
             counts: Mutex::default(),
@@ -75,7 +75,7 @@ impl PeerLimits {
         limits::RPC_HANDSHAKES.min(self.connections)
     }
 
-    pub(super) fn attach(&self, budgets: &Arc<Budgets>) {
+    pub(super) fn attach(&self, budgets: &Arc<ClientBudgets>) {
         let _ = self.budgets.set(budgets.clone());
     }
 
@@ -212,7 +212,7 @@ mod tests {
     #[test]
     fn strangers_that_take_all_connections_leave_the_members_theirs() {
         let from = |ip: u32| SocketAddr::from((ip.to_be_bytes(), 1000));
-        let shares = PeerLimits::new(Arc::new(Known(from(1).ip())), usize::MAX, Memory::new(0));
+        let shares = PeerLimits::new(Arc::new(Known(from(1).ip())), usize::MAX, NodeMemory::new(0));
         let take = |node: u128, ip: u32| {
             PeerPermit::take(
                 &shares,

@@ -7,22 +7,22 @@ use uuid::Uuid;
 
 use super::{Server, Store};
 use crate::error::Result;
-use crate::gossip::{Life, Member};
+use crate::gossip::{GossipMember, MemberStatus};
 use crate::leader::{Condition, LiveServersResponse, ServerHealthResponse, requests, versions};
 use crate::limits;
 use crate::state::catalog::Node;
 
 impl Store {
     /// This node. It is alive, because it responds.
-    pub fn member(&self) -> Member {
+    pub fn member(&self) -> GossipMember {
         let identity = self.identity();
-        Member {
+        GossipMember {
             id: identity.id,
             name: identity.name.clone(),
             address: SocketAddr::new(identity.advertise, identity.server_port),
             server_port: Some(identity.server_port),
             datacenter: identity.datacenter.clone(),
-            life: Life::Alive,
+            life: MemberStatus::Alive,
             version: identity.version.into(),
         }
     }
@@ -50,18 +50,18 @@ impl Store {
     }
 
     /// The members, ordered by name. Without a leader, their status is unknown.
-    pub async fn members(&self) -> Vec<Member> {
+    pub async fn members(&self) -> Vec<GossipMember> {
         let raft = &self.inner.raft;
         let asking = self.inner.world.timeout(limits::MEMBERS_WAIT, requests::send(raft, requests::LiveServers));
         let alive = if raft.knows_leader() { asking.await.and_then(std::result::Result::ok) } else { None };
         let life = |id: &Uuid| match &alive {
-            None => Life::Unknown,
-            Some(LiveServersResponse(alive)) if alive.contains(id) => Life::Alive,
-            Some(_) => Life::Failed,
+            None => MemberStatus::Unknown,
+            Some(LiveServersResponse(alive)) if alive.contains(id) => MemberStatus::Alive,
+            Some(_) => MemberStatus::Failed,
         };
         // Uses the membership that this server knows, to save another question to the leader.
         let servers = raft.servers(true).await.unwrap_or_default();
-        let mut members: BTreeMap<(String, Uuid), Member> = BTreeMap::new();
+        let mut members: BTreeMap<(String, Uuid), GossipMember> = BTreeMap::new();
         for server in servers {
             let address: Option<SocketAddr> = server.member.address.parse().ok();
             let unspecified = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), 0);
@@ -69,7 +69,8 @@ impl Store {
             let version = self.version(&server);
             let (id, name) = (server.id, server.member.name);
             let (server_port, datacenter) = (Some(address.port()), self.identity().datacenter.clone());
-            let member = Member { id, name: name.clone(), address, server_port, datacenter, life: life(&id), version };
+            let member =
+                GossipMember { id, name: name.clone(), address, server_port, datacenter, life: life(&id), version };
             members.insert((name, id), member);
         }
         let own = self.member();

@@ -33,7 +33,7 @@ use uuid::Uuid;
 use crate::coordinate::Coordinate;
 use crate::error::Result;
 use crate::identity::Identity;
-use crate::leader::{Ack, Leader, requests};
+use crate::leader::{Ack, LeaderDuties, requests};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::raft::room::DiskNeeds;
@@ -103,7 +103,7 @@ struct StoreInner {
     identity: Identity,
     settings: StoreSettings,
     raft: Raft,
-    leader: Leader,
+    leader: LeaderDuties,
     watch: Arc<WatchIndex>,
     dissent: witnesses::RecentlyRefusedHosts,
 }
@@ -114,7 +114,7 @@ impl Store {
         world: &World,
         identity: Identity,
         settings: StoreSettings,
-        (raft, leader): (Raft, Leader),
+        (raft, leader): (Raft, LeaderDuties),
         watch: Arc<WatchIndex>,
     ) -> Store {
         watch.starting_at(&raft.view());

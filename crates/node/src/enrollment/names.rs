@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use uuid::Uuid;
 
 use crate::config::HostIdentity;
-use crate::gossip::{Life, Member};
+use crate::gossip::{GossipMember, MemberStatus};
 use crate::limits;
 use crate::tls::cluster_ca;
 use crate::tls::issue::Wanted;
@@ -31,11 +31,11 @@ pub(super) fn common_names(identity: &HostIdentity, domain: &str, address: Optio
 }
 
 /// The servers other than this node. Failed ones count, because this node may be the one that is cut off.
-pub(super) fn other_servers(members: &[Member], own: Uuid) -> Vec<SocketAddr> {
+pub(super) fn other_servers(members: &[GossipMember], own: Uuid) -> Vec<SocketAddr> {
     let mut servers = Vec::from_iter(members.iter().filter(|it| it.server_port.is_some() && it.id != own));
-    servers.retain(|server| server.life != Life::Left);
-    servers.sort_by_key(|server| server.life != Life::Alive);
-    let address = |server: &Member| Some(SocketAddr::new(server.address.ip(), server.server_port?));
+    servers.retain(|server| server.life != MemberStatus::Left);
+    servers.sort_by_key(|server| server.life != MemberStatus::Alive);
+    let address = |server: &GossipMember| Some(SocketAddr::new(server.address.ip(), server.server_port?));
     let mut addresses = Vec::from_iter(servers.into_iter().take(limits::MAX_SERVERS).filter_map(address));
     addresses.sort_unstable();
     addresses.dedup();

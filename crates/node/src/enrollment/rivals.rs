@@ -18,7 +18,7 @@ use super::guards::Guards;
 use super::leader::{Duty, while_leading};
 use super::messages::EnrollError;
 use crate::error::Result;
-use crate::gossip::{Gossip, Life, Member};
+use crate::gossip::{Gossip, GossipMember, MemberStatus};
 use crate::http::OriginalCheck;
 use crate::limits;
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
@@ -215,8 +215,11 @@ impl Duty for Caller<'_> {
     }
 }
 
-fn live_agents(members: &[Member]) -> impl Iterator<Item = Uuid> {
-    members.iter().filter(|member| member.life == Life::Alive && member.server_port.is_none()).map(|member| member.id)
+fn live_agents(members: &[GossipMember]) -> impl Iterator<Item = Uuid> {
+    members
+        .iter()
+        .filter(|member| member.life == MemberStatus::Alive && member.server_port.is_none())
+        .map(|member| member.id)
 }
 
 /// The duty of a cluster that yields.

@@ -25,7 +25,7 @@ use super::messages::{
 };
 use super::status::Status;
 use super::transport::{BARE, ChargedResponse, Format, LINE, Message, TOO_LONG};
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::body::with_permit;
 use crate::serve::yield_now;
@@ -37,7 +37,7 @@ pub(super) struct Listed<M> {
     /// In the order of the message. Empty if `head` has all elements.
     pub lists: Vec<List>,
     /// It covers what the lists own, and their chunks. Without it, each chunk waits until the client's share has space.
-    pub permit: Option<Permit>,
+    pub permit: Option<BudgetPermit>,
 }
 
 impl<M> Listed<M> {
@@ -329,14 +329,19 @@ impl Encoder {
     }
 
     /// Each chunk is charged before it is made. `reserved` is [`Listed::permit`].
-    fn into_chunks(self, account: Account, size: usize, reserved: Option<Permit>) -> impl Stream<Item = Bytes> + Send {
+    fn into_chunks(
+        self,
+        account: BudgetAccount,
+        size: usize,
+        reserved: Option<BudgetPermit>,
+    ) -> impl Stream<Item = Bytes> + Send {
         let chunks = stream::unfold((self, account, reserved), move |(mut encoder, account, reserved)| async move {
             let capacity = encoder.next_capacity(size)?;
             yield_now().await;
             let permit = match reserved {
                 // A holder that waited for more could wait for itself.
-                Some(_) => account.charge(Resource::Responses, capacity),
-                None => account.acquire_eventually(Resource::Responses, capacity).await,
+                Some(_) => account.charge(BudgetResource::Responses, capacity),
+                None => account.acquire_eventually(BudgetResource::Responses, capacity).await,
             };
             let mut chunk = encoder.next_chunk(size, capacity);
             if chunk.len() < capacity / 2 {

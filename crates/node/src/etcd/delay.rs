@@ -3,7 +3,7 @@
 
 use super::Call;
 use super::status::{self, Status};
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::limits;
 
 /// Repeats an attempt until the state no longer refuses it as delayed. Only entries move log time, so it has to poll.
@@ -22,6 +22,6 @@ where
 }
 
 async fn pause(call: &Call) -> Result<(), Status> {
-    let _permit = call.account.acquire_now(Resource::Waits, 1)?;
+    let _permit = call.account.acquire_now(BudgetResource::Waits, 1)?;
     call.service.world.timeout(limits::ETCD_DELAYED_PAUSE, call.interrupted()).await.map_or(Ok(()), Err)
 }

@@ -12,7 +12,7 @@ use super::messages::{
 };
 use super::status::{self, Status};
 use super::{Call, Service};
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::limits;
 use crate::store::etcd::ElectionLeader;
 
@@ -51,7 +51,7 @@ pub(super) async fn observe(
     call: &Call,
     LeaderRequest { name }: LeaderRequest,
 ) -> Result<BoxStream<'static, Result<LeaderResponse, Status>>, Status> {
-    let permit = call.account.acquire_now(Resource::Waits, 1 + 2 * name.len() / limits::WAIT_BYTES)?;
+    let permit = call.account.acquire_now(BudgetResource::Waits, 1 + 2 * name.len() / limits::WAIT_BYTES)?;
     let (first, observer) = call.service.keys.observe(&call.caller, &name).await?;
     let later = stream::try_unfold((call.clone(), observer, permit), |(call, mut observer, permit)| async move {
         let leader = Box::pin(call.service.keys.next_leader(&call.caller, &mut observer)).await?;

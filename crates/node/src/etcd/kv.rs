@@ -15,7 +15,7 @@ use super::messages::{
 use super::status::{self, Code, Status};
 use super::transport::{ChargedResponse, Format};
 use super::{Call, chunked, delay};
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::limits;
 use crate::state::Key;
 use crate::state::cursor::scanned;
@@ -34,7 +34,7 @@ pub(super) async fn range(call: &Call, format: Format, request: RangeRequest) ->
     let size = scan
         .rows()
         .try_fold(0, |size, (key, row)| Some(size + listed_size(key, row, keys_only)).filter(|size| *size <= most));
-    let Some(permit) = size.and_then(|size| call.account.try_acquire(Resource::Responses, size)) else {
+    let Some(permit) = size.and_then(|size| call.account.try_acquire(BudgetResource::Responses, size)) else {
         let rows = scanned(scan).map(move |(key, row)| Some(Element::Row(listed(&key, &row, keys_only))));
         return Box::pin(chunked::respond(format, call, Listed::new(head, Some(List::new(rows))))).await;
     };

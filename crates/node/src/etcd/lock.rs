@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 use super::messages::{DeleteRangeRequest, HeaderOnly, LockRequest, LockResponse, UnlockRequest};
 use super::status::{self, Status};
 use super::{Call, Service, delay, kv};
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::limits;
 use crate::state::etcd::Refusal;
 use crate::store::WriteError;
@@ -49,7 +49,7 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
     // A waiter waits for two keys, and keeps its value. The permits stay with the task, so clients that leave cannot
     // pile tasks up.
     let kept = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
-    let waits = call.account.acquire_now(Resource::Waits, 2 + kept / limits::WAIT_BYTES)?;
+    let waits = call.account.acquire_now(BudgetResource::Waits, 2 + kept / limits::WAIT_BYTES)?;
     // A slice would keep the whole request in memory.
     let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
     let ((mut responder, response), own) = (oneshot::channel(), call.clone());
@@ -104,7 +104,8 @@ async fn enqueue(
     lease: i64,
     value: &Option<Bytes>,
 ) -> Result<LockCandidate, WriteError<EtcdError>> {
-    let _copies = call.account.charge(Resource::Decoded, value.as_ref().map_or(0, Bytes::len) * limits::REQUEST_COPIES);
+    let _copies =
+        call.account.charge(BudgetResource::Decoded, value.as_ref().map_or(0, Bytes::len) * limits::REQUEST_COPIES);
     call.writer().enqueue(name, lease, value.clone()).await
 }
 

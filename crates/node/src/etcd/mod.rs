@@ -41,7 +41,7 @@ use self::metrics::Counters;
 use self::router::Router;
 use self::status::Status;
 use crate::acl::{AccessLevel, AclResource, Authorizer, CommandAuthorization, TokenBearer};
-use crate::budget::Account;
+use crate::budget::BudgetAccount;
 use crate::budget::eviction::on_pressure;
 use crate::config::{Config, Etcd};
 use crate::context::{Backend, Context};
@@ -107,7 +107,7 @@ struct Call {
     caller: Caller,
     /// `None` if the client has sent a token.
     implicit_token: Option<ImplicitToken>,
-    account: Account,
+    account: BudgetAccount,
     /// The metadata `hasleader`: the client would rather ask another server than wait for a leader.
     requires_leader: bool,
     /// Whether it waits for changes of keys, which a server that lags does not see.

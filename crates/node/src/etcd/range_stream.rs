@@ -12,7 +12,7 @@ use super::messages::{RangeRequest, RangeResponse, messages};
 use super::status::{Code, Status};
 use super::transport::Format;
 use super::{Call, kv};
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
 use crate::serve::{view, yield_now};
@@ -47,16 +47,16 @@ struct Rest {
     keys_only: bool,
     /// A message ends with the row that fills this.
     size: usize,
-    account: Account,
+    account: BudgetAccount,
 }
 
 impl Rest {
     /// Charges a message, and then makes it.
-    async fn next(&mut self) -> Option<(RangeStreamResponse, Permit)> {
+    async fn next(&mut self) -> Option<(RangeStreamResponse, BudgetPermit)> {
         self.last.as_ref()?;
         yield_now().await;
         let (count, bytes) = self.measure();
-        let permit = self.account.acquire_eventually(Resource::Responses, limits::ETCD_ROW_BYTES + bytes).await;
+        let permit = self.account.acquire_eventually(BudgetResource::Responses, limits::ETCD_ROW_BYTES + bytes).await;
         let (mut kvs, keys_only) = (Vec::with_capacity(count), self.keys_only);
         self.scan.advance(&mut |key, row| {
             kvs.push(kv::listed(key, row, keys_only));

@@ -16,7 +16,7 @@ use super::Call;
 use super::status::{self, Code, Status};
 use super::transport::{Format, Message, PREFIX};
 use crate::api::decode;
-use crate::budget::{Permit, Resource};
+use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::body::refuse as refuse_body;
 use crate::world::Instant;
@@ -34,9 +34,9 @@ pub(super) struct Requests {
     body: Option<Body>,
     buffer: BytesMut,
     /// The permit of the large message that is arriving, and its deadline.
-    arriving: Option<(Permit, Instant)>,
+    arriving: Option<(BudgetPermit, Instant)>,
     /// The permit of the last message that was decoded.
-    decoded: Permit,
+    decoded: BudgetPermit,
 }
 
 const TOO_LATE: Status = Status::fixed(Code::DeadlineExceeded, "the request has not arrived in time");
@@ -73,7 +73,7 @@ impl Requests {
 
     /// The next message. `None` when the client has closed its side. Dropping the future loses nothing.
     pub async fn next<M: Message>(&mut self, call: &Call) -> Result<Option<M>, Status> {
-        self.decoded = Permit::default();
+        self.decoded = BudgetPermit::default();
         match self.format {
             Format::Grpc => self.next_frame(call).await?.map(M::decode).transpose().map_err(malformed),
             Format::Json => {
@@ -110,7 +110,7 @@ impl Requests {
             }
         };
         let size = (self.decoded_size)(&self.buffer[PREFIX..PREFIX + length])?;
-        self.decoded = call.account.acquire(Resource::Decoded, size + length * limits::REQUEST_COPIES).await?;
+        self.decoded = call.account.acquire(BudgetResource::Decoded, size + length * limits::REQUEST_COPIES).await?;
         self.buffer.advance(PREFIX);
         let message = self.buffer.split_to(length).freeze();
         // The rest must not keep the memory of a large message.
@@ -145,7 +145,7 @@ impl Requests {
         if size > limits::MAX_DECODED_REQUEST {
             return Err(status::TOO_MANY_OPERATIONS);
         }
-        self.decoded = call.account.acquire(Resource::Decoded, size + length * limits::REQUEST_COPIES).await?;
+        self.decoded = call.account.acquire(BudgetResource::Decoded, size + length * limits::REQUEST_COPIES).await?;
         let mut documents = serde_json::Deserializer::from_slice(&self.buffer).into_iter::<Value>();
         let (document, length) = (documents.next().transpose().map_err(malformed)?, documents.byte_offset());
         self.buffer.advance(length);
@@ -173,7 +173,7 @@ impl Requests {
     async fn admit(&mut self, call: &Call, length: usize) -> Result<(), Status> {
         if length > limits::SMALL_REQUEST && self.arriving.is_none() {
             Box::pin(call.demand_any_permission()).await?;
-            let permit = Box::pin(call.account.acquire_queued(Resource::Requests, length)).await?;
+            let permit = Box::pin(call.account.acquire_queued(BudgetResource::Requests, length)).await?;
             self.buffer.reserve(length.saturating_sub(self.buffer.len()));
             self.arriving = Some((permit, call.service.world.clock.now() + limits::BODY_TIMEOUT));
         }

@@ -17,7 +17,7 @@ use super::{
 };
 use crate::acl::{AccessLevel, CommandAuthorization};
 use crate::api::metrics::{Labels, PROMETHEUS};
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
@@ -245,7 +245,7 @@ impl RequestHandler for Router {
     /// At this limit, etcd's client would queue its calls without an error. So it is above the share of a connection, beyond
     /// which a call is refused. It also bounds the refusals that h2 queues for a client that does not read.
     fn max_streams(&self) -> u32 {
-        let capacity = self.service.context.budgets.memory().capacity(Resource::Streams);
+        let capacity = self.service.context.budgets.memory().capacity(BudgetResource::Streams);
         limits::ETCD_STREAMS.max(capacity as u32 / 2)
     }
 
@@ -291,7 +291,7 @@ impl RequestHandler for Router {
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
         let format = if is_grpc { Format::Grpc } else { Format::Json };
         let Some(place) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
-            return match call.account.acquire_now(Resource::Streams, 1) {
+            return match call.account.acquire_now(BudgetResource::Streams, 1) {
                 Ok(open) => holding(Box::pin(self.other(format, &head, &call)).await, open).map(Body::new),
                 Err(busy) => charged_refusal(&call, format.refuse(&busy.into())),
             };
@@ -383,7 +383,7 @@ impl Router {
 
 /// An unread body keeps its stream open. So beyond its share of streams, a client gets only the status.
 fn charged_refusal(call: &Call, response: Response<Body>) -> Response<Body> {
-    match call.account.try_acquire(Resource::Streams, 1) {
+    match call.account.try_acquire(BudgetResource::Streams, 1) {
         Some(open) => holding(response, open).map(Body::new),
         None => response.map(|_| Body::empty()),
     }
@@ -403,7 +403,8 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
         call.account.admit_wait()?;
     }
     // A call keeps its token.
-    let open = call.account.acquire_now(Resource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;
+    let open =
+        call.account.acquire_now(BudgetResource::Streams, 1 + call.caller.token().len() / limits::UNCOUNTED_BYTES)?;
     let authorized = call.service.keys.authorized();
     if authorized.access().may_be_on() {
         Box::pin(authorized.wait_for_token(&call.caller)).await?;

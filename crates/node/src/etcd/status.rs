@@ -131,8 +131,8 @@ impl Status {
 }
 
 /// Clients try another server after this code. The words for a missing leader would end their watches.
-impl From<crate::budget::admission::NearlyFull> for Status {
-    fn from(full: crate::budget::admission::NearlyFull) -> Status {
+impl From<crate::budget::admission::MemoryNearlyFull> for Status {
+    fn from(full: crate::budget::admission::MemoryNearlyFull) -> Status {
         Status::new(Code::Unavailable, full.to_string())
     }
 }

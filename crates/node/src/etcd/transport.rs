@@ -20,7 +20,7 @@ use serde_json::json;
 use super::json::Json;
 use super::status::{Code, Status};
 use super::{Call, Service};
-use crate::budget::{Permit, Resource};
+use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
 use crate::serve::body::with_whole_permit;
@@ -53,7 +53,7 @@ pub(super) fn frame(message: &impl prost::Message, length: usize) -> Vec<u8> {
 }
 
 /// The response of a call, and its permit if the handler has needed that to make it.
-pub(super) struct ChargedResponse<M>(pub M, pub Option<Permit>);
+pub(super) struct ChargedResponse<M>(pub M, pub Option<BudgetPermit>);
 
 impl<M: Message> From<M> for ChargedResponse<M> {
     fn from(message: M) -> Self {
@@ -90,7 +90,7 @@ impl Format {
         let length = self.length(&message, BARE)?;
         let permit = match reserved {
             Some(reserved) => reserved,
-            None => call.account.acquire_queued(Resource::Responses, length).await?,
+            None => call.account.acquire_queued(BudgetResource::Responses, length).await?,
         };
         let bytes = self.encode(&call.service, (message, length), BARE, permit).await?;
         Ok(self.respond_once(bytes))
@@ -120,7 +120,7 @@ impl Format {
     pub fn stream_charged<M: Message>(
         self,
         call: &Call,
-        messages: BoxStream<'static, Result<(M, Permit), Status>>,
+        messages: BoxStream<'static, Result<(M, BudgetPermit), Status>>,
     ) -> Response<Body> {
         let service = call.service.clone();
         let encoded = messages.and_then(move |(message, permit)| {
@@ -169,7 +169,7 @@ impl Format {
                     let length = self.length(&message, LINE)?;
                     // The response to a keep-alive must not wait for a budget.
                     let charge = if is_event { account.event_charge(length) } else { length };
-                    let permit = account.acquire_eventually(Resource::Responses, charge).await;
+                    let permit = account.acquire_eventually(BudgetResource::Responses, charge).await;
                     self.encode(&service, (message, length), LINE, permit).await.map(Outgoing::Whole)
                 };
                 Some((bytes.await, (service, account, messages)))
@@ -250,7 +250,7 @@ impl Format {
         service: &Service,
         (message, length): (M, usize),
         [before, after]: [&'static str; 2],
-        permit: Permit,
+        permit: BudgetPermit,
     ) -> Result<Bytes, Status> {
         // The work continues if the client leaves, so it holds the permit.
         let encode = move || {

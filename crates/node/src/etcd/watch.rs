@@ -28,7 +28,7 @@ use super::status::{self, Code, Status};
 use super::transport::{Format, Outgoing};
 use super::{Call, Service};
 use crate::budget::eviction::KeptView;
-use crate::budget::{Permit, Resource};
+use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::yield_now;
 use crate::state::State;
@@ -62,7 +62,7 @@ fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgo
         next_id: 0,
         tick,
         owes_progress: false,
-        queued: Permit::default(),
+        queued: BudgetPermit::default(),
         kept: None,
         is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
@@ -87,7 +87,7 @@ struct Watches {
     /// Whether a request for progress is not served yet.
     owes_progress: bool,
     /// For the events in the queue, and in the last message.
-    queued: Permit,
+    queued: BudgetPermit,
     /// For their values, which a stream that is not read keeps after the history has dropped them.
     kept: Option<KeptView>,
     /// Whether the client may have no permission at all, and can still send more.
@@ -103,7 +103,7 @@ struct Open {
     is_quiet: bool,
     wakes: AbortHandle,
     _counted: OpenWatch,
-    _permit: Permit,
+    _permit: BudgetPermit,
 }
 
 #[derive(Clone, Copy)]
@@ -127,7 +127,7 @@ impl Watches {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
-                (self.queued, self.kept) = (Permit::default(), None);
+                (self.queued, self.kept) = (BudgetPermit::default(), None);
                 self.end.take().map_or(Ok(()), Err)?;
             }
             if self.queue.is_empty() && self.owes_progress {
@@ -174,10 +174,10 @@ impl Watches {
     /// Fills the empty queue from the newest state, once the client has room for events.
     async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> Result<T, Status> {
         debug_assert!(self.queue.is_empty(), "events are prepared before the last ones are sent");
-        self.call.account.room(Resource::Decoded).await;
+        self.call.account.room(BudgetResource::Decoded).await;
         self.call.refresh_token().await?;
         let filled = self.call.service.clone().store().here(|state| fill(self, state));
-        self.queued = self.call.account.charge(Resource::Decoded, self.queued_bytes(0));
+        self.queued = self.call.account.charge(BudgetResource::Decoded, self.queued_bytes(0));
         let rows = self.queued_events(0).flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let has_values = rows.map(|row| row.value.len()).sum::<usize>() > limits::UNCOUNTED_BYTES;
         self.kept = has_values.then(|| KeptView::new(&self.call.account, || {}));
@@ -200,7 +200,7 @@ impl Watches {
 
     /// Whether no further watch may add to a queue with so many bytes.
     fn is_full(&self, prepared: usize) -> bool {
-        prepared > 0 && prepared > self.call.account.available(Resource::Decoded).min(limits::ETCD_PREPARED_BYTES)
+        prepared > 0 && prepared > self.call.account.available(BudgetResource::Decoded).min(limits::ETCD_PREPARED_BYTES)
     }
 
     async fn handle(&mut self, request: WatchRequest) -> Result<(), Status> {
@@ -242,7 +242,7 @@ impl Watches {
         let Call { service, caller, account, .. } = &self.call;
         let kept = request.key.len() + request.range_end.len();
         account.admit_wait()?;
-        let _permit = account.acquire_now(Resource::Waits, 1 + kept / limits::WAIT_BYTES)?;
+        let _permit = account.acquire_now(BudgetResource::Waits, 1 + kept / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
         let (watch, revision) = service.keys.watch(caller, range, start).await?;

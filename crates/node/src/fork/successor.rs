@@ -13,7 +13,7 @@ use quorate_base::probe;
 use crate::enrollment::{Duty, Inviter, while_leading};
 use crate::error::Result;
 use crate::gossip::successor::set_declared;
-use crate::gossip::{Gossip, Life, Member};
+use crate::gossip::{Gossip, GossipMember, MemberStatus};
 use crate::limits;
 use crate::serve::missing::missing_agents;
 use crate::state::State;
@@ -62,7 +62,8 @@ impl Caller {
     /// The gossip addresses of some hosts that have not followed. The catalog has no ports, so they are taken to be this server's.
     fn next_hosts(&mut self, state: &State, row: &ForkRow) -> Vec<SocketAddr> {
         let (members, port) = (self.gossip.members(), self.gossip.address().port());
-        let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == Life::Alive).map(|it| it.address));
+        let alive =
+            BTreeSet::from_iter(members.iter().filter(|it| it.life == MemberStatus::Alive).map(|it| it.address));
         let listed =
             missing_agents(state, &members).filter_map(|address| Some(SocketAddr::new(address.parse().ok()?, port)));
         let mut missing = BTreeSet::from_iter(listed.chain(row.remembered.lan.iter().filter_map(|it| it.parse().ok())));
@@ -79,7 +80,7 @@ impl Caller {
         }
         probe!("a declared successor calls the hosts of its original");
         if let Some(inviter) = &self.inviter {
-            let servers = Vec::from_iter(self.gossip.members().iter().filter_map(Member::server));
+            let servers = Vec::from_iter(self.gossip.members().iter().filter_map(GossipMember::server));
             join_all(Vec::from_iter(hosts.iter().map(|host| inviter.invite(*host, &servers)))).await;
         }
         // An agent without a roll refuses this attempt, and calls back.

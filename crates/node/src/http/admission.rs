@@ -18,7 +18,7 @@ use super::server::reply::Failure;
 use super::{Call, Edge, Incoming};
 use crate::acl::{AccessLevel, AclResource, Authorizer, CommandAuthorization, PermissionDenied};
 use crate::api::decode;
-use crate::budget::{self, Account, Connection, Permit};
+use crate::budget::{self, BudgetAccount, BudgetConnection, BudgetPermit};
 use crate::context::Backend;
 use crate::filter::{self, Filter, Filterable};
 use crate::limits;
@@ -28,13 +28,13 @@ use crate::limits;
 pub(super) struct Source {
     /// The address of the client, unless another agent sent the request here.
     pub peer: Option<IpAddr>,
-    pub connection: Connection,
+    pub connection: BudgetConnection,
     /// Whether the body is in memory, and somebody holds its permits.
     pub is_charged: bool,
 }
 
 /// The permits for the bytes of a body, and for what is made of them.
-pub(super) type BodyPermits = [Permit; 2];
+pub(super) type BodyPermits = [BudgetPermit; 2];
 
 impl Edge {
     /// Reads a body that another node may respond. That node decides about the permissions.
@@ -59,12 +59,12 @@ impl Edge {
 
     async fn read_charged(
         &self,
-        account: &Account,
+        account: &BudgetAccount,
         (route, headers): (&Route, &HeaderMap),
         body: Body,
         limit: &Limit,
     ) -> Result<(Bytes, BodyPermits), Failure> {
-        let raw = match account.acquire_queued(budget::Resource::Requests, expected(&body, limit)).await {
+        let raw = match account.acquire_queued(budget::BudgetResource::Requests, expected(&body, limit)).await {
             Ok(permit) => permit,
             Err(busy) => return Err(body::refuse(&self.world, headers, body, busy.into()).await),
         };
@@ -76,7 +76,7 @@ impl Edge {
             return Err(Failure::new(StatusCode::PAYLOAD_TOO_LARGE, text));
         }
         let decoded =
-            account.acquire(budget::Resource::Decoded, document + bytes.len() * limits::REQUEST_COPIES).await?;
+            account.acquire(budget::BudgetResource::Decoded, document + bytes.len() * limits::REQUEST_COPIES).await?;
         Ok((bytes, [raw, decoded]))
     }
 }
@@ -110,7 +110,7 @@ impl Call {
     /// 500 for an invalid one, as in Consul. 503 if the client's share has no room in time.
     pub(super) async fn filter<T: Filterable>(&self) -> Result<Filter<T>, Failure> {
         let text = self.query.text("filter").unwrap_or_default();
-        let permit = self.account.acquire(budget::Resource::Decoded, filter::parse_memory(&text)).await?;
+        let permit = self.account.acquire(budget::BudgetResource::Decoded, filter::parse_memory(&text)).await?;
         let (parsed, memory) = if text.is_empty() {
             (Filter::parse(""), 0)
         } else {

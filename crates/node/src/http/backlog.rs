@@ -12,7 +12,7 @@ use http_body_util::{BodyExt, StreamBody};
 use hyper::body::Frame;
 use tokio::sync::mpsc;
 
-use crate::budget::Permit;
+use crate::budget::BudgetPermit;
 use crate::error::Result;
 use crate::limits;
 use crate::world::World;
@@ -23,7 +23,7 @@ type Item = Result<Frame<Bytes>, axum::Error>;
 /// client can resume it after its last whole record.
 pub(super) fn charged<F>(world: &World, body: Body, acquire: impl Fn() -> F + Send + 'static) -> Body
 where
-    F: Future<Output = Result<Permit>> + Send,
+    F: Future<Output = Result<BudgetPermit>> + Send,
 {
     let (own, (sender, mut receiver)) = (world.clone(), mpsc::channel(1));
     // A body that nobody reads is not polled, so only a task can notice the backlog.
@@ -41,7 +41,7 @@ where
 
 async fn forward<F>(world: &World, mut body: Body, sender: &mpsc::Sender<Item>, acquire: impl Fn() -> F) -> Result<()>
 where
-    F: Future<Output = Result<Permit>>,
+    F: Future<Output = Result<BudgetPermit>>,
 {
     while let Some(first) = body.frame().await {
         let mut draining = pin!(drain(first, &mut body, sender));

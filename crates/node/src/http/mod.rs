@@ -46,7 +46,7 @@ use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 
 use crate::agent::Agent;
 use crate::api::json::Style;
-use crate::budget::{Account, Client, Host, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetClient, BudgetPermit, BudgetResource, ClientHost};
 use crate::context::Context;
 use crate::error::Error;
 use crate::forward::{ResponseCache, SharedQueries};
@@ -201,7 +201,7 @@ pub(crate) struct Call {
     caller: Caller,
     /// Whether the request may wait: a blocking query, a request for a lock, or a stream.
     waits: bool,
-    account: Account,
+    account: BudgetAccount,
     /// See [`Source::is_charged`].
     is_charged: bool,
     body_permits: OnceLock<BodyPermits>,
@@ -230,7 +230,8 @@ impl Call {
         let waits = may_wait(&head.uri);
         // A poll has no token of its own, and must not compete with the anonymous clients.
         let is_poll = peer.is_none() && lists::is_poll(&head.headers);
-        let client = if is_poll { Client::Host(Host::new(None, caller.agent())) } else { edge.client(&caller) };
+        let client =
+            if is_poll { BudgetClient::Host(ClientHost::new(None, caller.agent())) } else { edge.client(&caller) };
         let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(client));
         Call {
             edge,
@@ -249,12 +250,12 @@ impl Call {
     }
 
     /// Charges a request that may wait to its client.
-    fn wait_permit(&self) -> Result<Permit, Failure> {
+    fn wait_permit(&self) -> Result<BudgetPermit, Failure> {
         match admission::waits_of(&self.head, self.waits, &self.query) {
-            0 => Ok(Permit::default()),
+            0 => Ok(BudgetPermit::default()),
             waits => {
                 self.account.admit_wait()?;
-                Ok(self.account.acquire_now(Resource::Waits, waits)?)
+                Ok(self.account.acquire_now(BudgetResource::Waits, waits)?)
             }
         }
     }

@@ -18,7 +18,7 @@ use super::server::rendered::{Question, Rendered};
 use super::server::reply::{self, Encoded, Failure, Gzip};
 use super::server::shared_body::SharedBody;
 use super::{Call, Outcome};
-use crate::budget::{Permit, Resource};
+use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 
 /// Which other requests can have the same body.
@@ -58,7 +58,7 @@ struct Long {
     chunks: Chunks,
     /// What it takes until its last chunk.
     memory: usize,
-    permit: Permit,
+    permit: BudgetPermit,
 }
 
 /// Why a request has not rendered the shared body. The next one that waits for it tries on its own.
@@ -169,7 +169,7 @@ impl<'a> Responder<'a> {
             let compressor = if gzip { limits::GZIP_MEMORY } else { 0 };
             let memory = selection.memory() + first.len() + second.len() + compressor;
             let chunks = Box::new([first, second].into_iter().chain(chunks));
-            Ok(Begun::Long(Long { selection, chunks, memory, permit: Permit::default() }))
+            Ok(Begun::Long(Long { selection, chunks, memory, permit: BudgetPermit::default() }))
         };
         self.call.offload().run_if(self.is_long, begin).await?
     }
@@ -179,13 +179,15 @@ impl<'a> Responder<'a> {
         let (account, mut awaited) = (&self.call.account, None);
         loop {
             let memory = match self.begin().await? {
-                Begun::Long(long) => match awaited.or_else(|| account.try_acquire(Resource::Decoded, long.memory)) {
-                    Some(permit) => return Ok(Begun::Long(Long { permit, ..long })),
-                    None => long.memory,
-                },
+                Begun::Long(long) => {
+                    match awaited.or_else(|| account.try_acquire(BudgetResource::Decoded, long.memory)) {
+                        Some(permit) => return Ok(Begun::Long(Long { permit, ..long })),
+                        None => long.memory,
+                    }
+                }
                 whole => return Ok(whole),
             };
-            awaited = Some(account.acquire(Resource::Decoded, memory).await?);
+            awaited = Some(account.acquire(BudgetResource::Decoded, memory).await?);
         }
     }
 
@@ -198,9 +200,9 @@ impl<'a> Responder<'a> {
             Begun::Whole(body) => return Ok(rendered(Some(body))),
             Begun::Long(long) => long,
         };
-        let permit = account.try_acquire(Resource::Decoded, memory).ok_or(NotRendered::NoRoom)?;
+        let permit = account.try_acquire(BudgetResource::Decoded, memory).ok_or(NotRendered::NoRoom)?;
         let (reservation, gzip, most) =
-            (Reservation::new(account, Resource::Responses), self.gzip, edge.max_whole_body);
+            (Reservation::new(account, BudgetResource::Responses), self.gzip, edge.max_whole_body);
         let body = self.call.offload().run(move || join(chunks, gzip, most, reservation)).await?;
         if !matches!(body, Ok(Some(_))) {
             *own = Some(Long { chunks: selection.chunks(self.call.style(), self.chunk), selection, memory, permit });

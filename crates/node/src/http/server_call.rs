@@ -15,7 +15,7 @@ use super::server::reply::{self, Failure};
 use super::{Call, Outcome, extract};
 use crate::acl::{Authorizer, CatalogVisibility};
 use crate::api::json;
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::limits;
 use crate::state::{Command, Reply, State, Subject};
 use crate::store::authorized::AuthorizedWriter;
@@ -56,7 +56,7 @@ impl ServerCall {
     ) -> Result<ReadResponse<T>, Failure> {
         let scopes = if options.index > 0 { scopes } else { &scopes[..1] };
         // The request is charged for its first wait.
-        let _waits = self.account.acquire_now(Resource::Waits, scopes.len() - 1)?;
+        let _waits = self.account.acquire_now(BudgetResource::Waits, scopes.len() - 1)?;
         let reads = Vec::from_iter(scopes.iter().map(|scope| Box::pin(self.read(options, scope.clone(), &evaluate))));
         select_all(reads).await.0
     }

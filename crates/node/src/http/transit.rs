@@ -10,8 +10,8 @@ use super::middleware::gate;
 use super::server::held::Charged;
 use super::server::reply::Response;
 use super::{ENDLESS, Edge, Incoming, backlog, may_wait};
-use crate::budget::Resource::{self, Responses, Waits};
-use crate::budget::{Account, Client, Connection, Permit};
+use crate::budget::BudgetResource::{self, Responses, Waits};
+use crate::budget::{BudgetAccount, BudgetClient, BudgetConnection, BudgetPermit};
 use crate::error::Result;
 use crate::limits;
 use crate::store::Caller;
@@ -20,7 +20,7 @@ use crate::store::Caller;
 pub(super) struct Transit<'a> {
     edge: &'a Edge,
     caller: Caller,
-    connection: Connection,
+    connection: BudgetConnection,
     waits: usize,
     is_endless: bool,
 }
@@ -48,7 +48,7 @@ impl<'a> Transit<'a> {
         again: Option<impl Future<Output = Result<Response>>>,
     ) -> Result<Response> {
         let wait = match self.waits {
-            0 => Permit::default(),
+            0 => BudgetPermit::default(),
             waits => {
                 self.account().admit_wait()?;
                 self.try_acquire(Waits, waits).await.ok_or_else(|| self.account().refuse(Waits))?
@@ -60,7 +60,7 @@ impl<'a> Transit<'a> {
         let (response, memory) = match again {
             _ if buffered <= limits::UNCOUNTED_BYTES => return Ok(response),
             _ if response.extensions().get::<Charged>().is_some() => return Ok(response),
-            _ if self.is_endless => (response.map(|body| self.stream(body, buffered)), Permit::default()),
+            _ if self.is_endless => (response.map(|body| self.stream(body, buffered)), BudgetPermit::default()),
             None => (response, self.account().charge(Responses, buffered)),
             Some(again) => match self.try_acquire(Responses, buffered).await {
                 Some(permit) => (response, permit),
@@ -93,16 +93,16 @@ impl<'a> Transit<'a> {
         })
     }
 
-    pub fn client(&self) -> Client {
+    pub fn client(&self) -> BudgetClient {
         self.edge.client(&self.caller)
     }
 
-    pub fn account(&self) -> Account {
+    pub fn account(&self) -> BudgetAccount {
         self.connection.clone().account(self.client())
     }
 
     /// A token is resolved only if the anonymous clients have no room left.
-    async fn try_acquire(&self, resource: Resource, amount: usize) -> Option<Permit> {
+    async fn try_acquire(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         if let Some(permit) = self.account().try_acquire(resource, amount) {
             return Some(permit);
         }

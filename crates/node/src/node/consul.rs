@@ -17,7 +17,7 @@ use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::config::Config;
 use crate::error::{Error, Result};
-use crate::gossip::Keyring;
+use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::limits;
 use crate::secret::Secret;
@@ -110,7 +110,7 @@ pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result
         Tokens::import(world, source.tokens().await?, &dir.join(TOKENS)).await?;
     }
     if config.encrypt.keyring_file && lacks(KEYRING_FILE) {
-        Keyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
+        GossipKeyring::import(world, &source.keys().await?, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
     }
     let (mut lan, mut wan) = (String::new(), String::new());
     if lacks("gossip") {

@@ -9,11 +9,11 @@ use tokio::sync::watch;
 
 use super::obstacles::{Importers, RuleGaps, delayed_locks, lost_secrets};
 use super::unsafe_settings::ExposedPort;
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::connection_limiter::ConnectionLimiter;
 use crate::context::{Backend, Context};
 use crate::fork::former;
-use crate::gossip::{Life, Member, Members};
+use crate::gossip::{GossipMember, GossipMembers, MemberStatus};
 use crate::identity::OLDEST_RUNNING_RELEASE;
 use crate::limits;
 use crate::rpc::enrollment::hosts::HostTrustStore;
@@ -32,7 +32,7 @@ const MIB: u64 = limits::MIB as u64;
 
 pub(super) struct Monitor {
     pub context: Arc<Context>,
-    pub members: Option<watch::Receiver<Members>>,
+    pub members: Option<watch::Receiver<GossipMembers>>,
     pub wan: Option<WeakWan>,
     /// The connections of each port, by its name in `ports`.
     pub ports: Vec<(&'static str, Arc<ConnectionLimiter>)>,
@@ -154,7 +154,7 @@ impl Monitor {
 
     fn missing_server(&self) -> Option<(String, String)> {
         let members = self.members.as_ref()?.borrow().clone();
-        let cause = if members.iter().any(|one| one.server_port.is_some() && one.life == Life::Alive) {
+        let cause = if members.iter().any(|one| one.server_port.is_some() && one.life == MemberStatus::Alive) {
             "the live servers run a release that is too old"
         } else if members.len() > 1 {
             "no member is a live server"
@@ -184,8 +184,8 @@ impl Monitor {
             lists.extend(wan.datacenters().iter().map(|datacenter| datacenter.servers.borrow().clone()));
         }
         for member in lists.iter().flat_map(|members| members.iter()) {
-            if member.life == Life::Alive && member.is_outdated() && (leads || member.server_port.is_some()) {
-                let Member { name, datacenter, version, .. } = member;
+            if member.life == MemberStatus::Alive && member.is_outdated() && (leads || member.server_port.is_some()) {
+                let GossipMember { name, datacenter, version, .. } = member;
                 let role = if member.server_port.is_some() { "server" } else { "client agent" };
                 let cause = format!(
                     "this {role} of {datacenter} runs quorate {version}, which is older than {OLDEST_RUNNING_RELEASE}"
@@ -252,9 +252,11 @@ impl Monitor {
             check("memory", usage.anonymous / MIB, limit / MIB, "MiB", "limits.memory");
         }
         // Requests wait for the other budgets, so a burst may fill them.
-        for (resource, unit) in
-            [(Resource::Streams, "requests"), (Resource::Waits, "waits"), (Resource::Watches, "bytes")]
-        {
+        for (resource, unit) in [
+            (BudgetResource::Streams, "requests"),
+            (BudgetResource::Waits, "waits"),
+            (BudgetResource::Watches, "bytes"),
+        ] {
             let capacity = budgets.memory().capacity(resource) as u64;
             check(resource.name(), budgets.usage(resource).used as u64, capacity, unit, "limits.memory");
         }

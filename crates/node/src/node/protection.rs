@@ -10,7 +10,7 @@ use crate::config::Config;
 use crate::config::enrollment::in_place::is_in_place;
 use crate::config::secrets::{has_been_member, has_met_others};
 use crate::error::{Error, Result};
-use crate::gossip::Keyring;
+use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::http::Secure;
 use crate::rpc::{Guard, Own};
@@ -29,7 +29,7 @@ pub(super) struct Protection {
     pub(super) wan: Guard,
     /// The guard of gossip, which has only the keys.
     gossip: Guard,
-    pub(super) keyring: Keyring,
+    pub(super) keyring: GossipKeyring,
     expiry: Arc<ExpiryMonitor>,
 }
 
@@ -114,7 +114,7 @@ impl Protection {
         config: &Config,
         dir: &Path,
         guard: &Guard,
-    ) -> Result<(Protection, Keyring)> {
+    ) -> Result<(Protection, GossipKeyring)> {
         let Renewed { configured, expiries } = Renewed::read(machine, config, serves_https(config)).await?;
         let wan = Guard::default();
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
@@ -122,9 +122,9 @@ impl Protection {
         let guards = vec![guard.clone(), wan.clone(), Guard::default()];
         let is_new = !has_been_member(world, dir).await;
         if !has_met_others(world, dir).await {
-            Keyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
+            GossipKeyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
         }
-        let keyring = Keyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
+        let keyring = GossipKeyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
         if let Some(risk) = expose(config, is_new, guard.is_closed(), keyring.guard().is_closed())? {
             world.problems().report(ProblemKind::UnsafeSetting, "encrypt", risk);
         }

@@ -10,9 +10,9 @@ use super::service::Service;
 use super::{OpenCheckpoint, Stopping, data};
 use crate::config::Config;
 use crate::error::Result;
-use crate::gossip::Members;
+use crate::gossip::GossipMembers;
 use crate::identity::Identity;
-use crate::leader::{self, Leader, Nodes, StateUpdates};
+use crate::leader::{self, DatacenterMembers, LeaderDuties, StateUpdates};
 use crate::raft::{Checkpoints, Cluster, Discovery, Member, Observer, Options, Raft};
 use crate::state::AutopilotConfig;
 use crate::state::acl::Change;
@@ -33,7 +33,7 @@ pub(super) struct Bound {
 /// A server that takes part in raft.
 pub(super) struct Server {
     pub(super) raft: Raft,
-    leader: Leader,
+    leader: LeaderDuties,
     pub(super) store: Store,
     pub(super) service: Service,
     _restore_wait: Stopping,
@@ -74,7 +74,7 @@ impl Bound {
         world: &World,
         config: &Config,
         identity: &Identity,
-        nodes: Option<Nodes>,
+        nodes: Option<DatacenterMembers>,
         (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
         (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn Observer>>),
     ) -> Result<Server> {
@@ -110,7 +110,7 @@ impl Bound {
         };
         let domain = config.mesh.authority.as_ref().and_then(|authority| authority.settings().ok()?.cluster_id);
         let leader =
-            Leader::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &updates, domain);
+            LeaderDuties::start(world, identity.clone(), leading(config, world), nodes, raft.clone(), &updates, domain);
         let store = Store::new(world, identity.clone(), settings, (raft.clone(), leader.clone()), watch);
         let _restore_wait = Stopping(world.spawn(store.clone().report_restore_wait()));
         Ok(Server { raft, leader, store, _restore_wait, checkpoint, service: self.service, rpc: self.rpc })
@@ -123,7 +123,7 @@ impl Server {
         self.rpc.as_ref().map(|rpc| rpc.addr)
     }
 
-    pub(super) fn admit_by_memory(&self, budgets: &Arc<crate::budget::Budgets>) {
+    pub(super) fn admit_by_memory(&self, budgets: &Arc<crate::budget::ClientBudgets>) {
         self.rpc.iter().for_each(|rpc| crate::rpc::server::admit_by_memory(rpc, budgets));
     }
 
@@ -144,9 +144,9 @@ impl Server {
 }
 
 /// The settings that the cluster gets from this server if it leads.
-fn leading(config: &Config, world: &World) -> leader::Settings {
+fn leading(config: &Config, world: &World) -> leader::LeaderSettings {
     let (history, autopilot) = (&config.history, &config.autopilot);
-    leader::Settings {
+    leader::LeaderSettings {
         history: Bounds { revisions: history.revisions, bytes: history.bytes },
         autopilot: AutopilotConfig {
             cleanup_dead_servers: autopilot.cleanup_dead_servers,
@@ -168,7 +168,7 @@ pub(super) fn initial_acl(config: &Config, world: &World) -> Option<Change> {
 }
 
 /// How this server finds others: by gossip, or else at the configured addresses.
-fn discovery(config: &Config, members: Option<watch::Receiver<Members>>) -> Discovery {
+fn discovery(config: &Config, members: Option<watch::Receiver<GossipMembers>>) -> Discovery {
     let join = &config.join;
     let told: Vec<String> = join.retry_join.iter().chain(&join.start_join).cloned().collect();
     let gossips = members.is_some();

@@ -13,7 +13,7 @@ use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::fork::WAN_MEMBERS;
 use crate::forward::ORIGIN;
-use crate::gossip::{self, Gossip, Keyring};
+use crate::gossip::{self, Gossip, GossipKeyring};
 use crate::identity::Identity;
 use crate::limits;
 use crate::replication::Source;
@@ -28,12 +28,12 @@ pub(super) async fn start(
     config: &Config,
     own: &Identity,
     server: &Server,
-    (known_as, keyring, lan): (rpc::RpcIdentity, Keyring, Option<Gossip>),
+    (known_as, keyring, lan): (rpc::RpcIdentity, GossipKeyring, Option<Gossip>),
 ) -> Result<Wan> {
     let (wan, known) = (&config.wan, config.data_dir.as_ref().map(|dir| dir.join(WAN_MEMBERS)));
     let service = Arc::new(WanService { service: server.service.clone(), identity: known_as.clone(), lan });
     let setup = config.ports.serf_wan.map(|port| {
-        let settings = gossip::Settings {
+        let settings = gossip::GossipSettings {
             listen: SocketAddr::new(wan.bind.unwrap_or_else(|| server::listen(config)), port),
             advertise: wan.advertise.get("wan").copied().unwrap_or(own.advertise),
             join: wan.join.clone(),

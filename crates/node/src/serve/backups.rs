@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 use super::view;
 use crate::backup::AsyncBackupEncoder;
-use crate::budget::Account;
+use crate::budget::BudgetAccount;
 use crate::busy;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -68,7 +68,7 @@ impl Credit {
 /// state and its permit must be freed all the same.
 pub fn send(
     world: &World,
-    account: &Account,
+    account: &BudgetAccount,
     encoder: AsyncBackupEncoder,
     permits: &Permits,
     permit: OwnedSemaphorePermit,

@@ -9,7 +9,7 @@ use http::header::EXPECT;
 use http_body_util::BodyExt;
 
 use super::Response;
-use crate::budget::Permit;
+use crate::budget::BudgetPermit;
 use crate::limits;
 use crate::world::World;
 
@@ -48,13 +48,13 @@ pub async fn drain(world: &World, mut body: Pin<&mut Body>) {
 }
 
 /// Bytes that keep a permit until the connection has written them. A few bytes need none.
-pub(crate) fn with_permit(bytes: Bytes, permit: Permit) -> Bytes {
+pub(crate) fn with_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
     if bytes.len() <= limits::UNCOUNTED_BYTES { bytes } else { with_whole_permit(bytes, permit) }
 }
 
 /// The same for any number of bytes.
-pub(crate) fn with_whole_permit(bytes: Bytes, permit: Permit) -> Bytes {
-    struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] Permit);
+pub(crate) fn with_whole_permit(bytes: Bytes, permit: BudgetPermit) -> Bytes {
+    struct Owner(Bytes, #[expect(dead_code, reason = "it is dropped with the bytes")] BudgetPermit);
     impl AsRef<[u8]> for Owner {
         fn as_ref(&self) -> &[u8] {
             &self.0

@@ -24,7 +24,7 @@ use super::browser::HostCheck;
 use super::idle_deadline::{IdleDeadline, Watched};
 use super::rejections::Limit;
 use super::{Accepted, Port, Response, Tracked, http2};
-use crate::budget::Connection;
+use crate::budget::BudgetConnection;
 use crate::budget::eviction::evicted;
 use crate::budget::pace::paced;
 use crate::world::{BoxListener, BoxStream, ProblemKind, World};
@@ -72,7 +72,7 @@ pub(crate) trait RequestHandler: Send + Sync + 'static {
 #[derive(Clone)]
 pub(crate) struct Client {
     pub address: IpAddr,
-    pub connection: Connection,
+    pub connection: BudgetConnection,
     /// That of its listener.
     pub host_check: HostCheck,
 }

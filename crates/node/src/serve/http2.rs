@@ -31,9 +31,9 @@ use super::authority::AnyAuthority;
 use super::body::holding;
 use super::cork::Cork;
 use super::{Client, RequestHandler};
-use crate::budget::Connection;
+use crate::budget::BudgetConnection;
 use crate::budget::admission::is_still_late;
-use crate::budget::backlog::{Unsent, stalled_for};
+use crate::budget::backlog::{UnsentChunk, stalled_for};
 use crate::budget::eviction::evicted;
 use crate::budget::pace::{must_pause, paced};
 use crate::connection_limiter::ConnectionPermit;
@@ -66,7 +66,7 @@ impl<F: Future + Send + 'static> Executor<F> for Accepted {
 
 /// Makes a [`FuturesUnordered`] yield when the task has used up its turn. tokio's own deferred wakes would let it poll
 /// all its other members in vain, and reverse their order. It also yields when the connection must pause.
-fn cooperative<'a>(connection: &'a Connection, mut member: BoxFuture<'a, Ended>) -> impl Future<Output = Ended> {
+fn cooperative<'a>(connection: &'a BudgetConnection, mut member: BoxFuture<'a, Ended>) -> impl Future<Output = Ended> {
     poll_fn(move |cx| {
         if has_budget_remaining() && !must_pause(connection) {
             return member.poll_unpin(cx);
@@ -139,7 +139,7 @@ async fn run_connection<R: RequestHandler>(
             let response = holding(if is_head { response.map(|_| Body::empty()) } else { response }, open);
             // The socket cannot tell whether the client reads, because pings go on while flow control holds all
             // responses back.
-            let unsent = move |frame: Frame<Bytes>| frame.map_data(|bytes| Unsent::new(&connection, bytes));
+            let unsent = move |frame: Frame<Bytes>| frame.map_data(|bytes| UnsentChunk::new(&connection, bytes));
             Ok::<_, Infallible>(response.map(|body| body.map_frame(unsent)))
         }
     });
@@ -211,7 +211,7 @@ mod tests {
     use tokio::io::{AsyncRead, AsyncReadExt, ReadBuf};
 
     use super::*;
-    use crate::budget::Budgets;
+    use crate::budget::ClientBudgets;
     use crate::forward::Tasks;
     use crate::serve::Response;
     use crate::world::real::block_on;
@@ -223,7 +223,7 @@ mod tests {
     fn client(world: &World) -> Client {
         Client {
             address: [127, 0, 0, 1].into(),
-            connection: Budgets::new(world).connection(),
+            connection: ClientBudgets::new(world).connection(),
             host_check: crate::serve::browser::HostCheck::AllClients,
         }
     }

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::gossip::{Life, Member};
+use crate::gossip::{GossipMember, MemberStatus};
 use crate::state::State;
 use crate::state::session::SERF_HEALTH;
 
 /// The addresses of the nodes in the catalog that have an agent, which is no live member.
-pub(crate) fn missing_agents<'a>(state: &'a State, members: &[Member]) -> impl Iterator<Item = &'a str> + use<'a> {
-    let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == Life::Alive).map(|it| it.id));
+pub(crate) fn missing_agents<'a>(
+    state: &'a State,
+    members: &[GossipMember],
+) -> impl Iterator<Item = &'a str> + use<'a> {
+    let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == MemberStatus::Alive).map(|it| it.id));
     let agents = state
         .catalog()
         .nodes()

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 
 use super::rejections::{Limit, Rejections};
 use crate::budget::admission::{is_nearly_full, late_connections, mark_late};
-use crate::budget::{Budgets, Connection, client_connections};
+use crate::budget::{BudgetConnection, ClientBudgets, client_connections};
 use crate::connection_limiter::{Admission, ConnectionLimiter, ConnectionPermit, affordable};
 use crate::context::Context;
 use crate::error::{Error, Result};
@@ -87,7 +87,7 @@ pub(crate) async fn listen(world: &World, addr: SocketAddr, protocol: &str) -> R
 pub(crate) struct Port {
     pub(super) world: World,
     pub(super) protocol: &'static str,
-    budgets: Arc<Budgets>,
+    budgets: Arc<ClientBudgets>,
     limiter: Arc<ConnectionLimiter>,
     /// For the connections that come while the node is nearly out of memory.
     late: Arc<ConnectionLimiter>,
@@ -109,7 +109,7 @@ pub(crate) struct Accepted {
     /// has a request or a session. That is enough to renew, to delete and to diagnose.
     pub late: Option<ConnectionPermit>,
     /// What its requests are charged to.
-    pub connection: Connection,
+    pub connection: BudgetConnection,
     /// See [`Port::stopping`].
     pub stopping: watch::Receiver<bool>,
     /// The connection counts until this is dropped.
@@ -119,7 +119,7 @@ pub(crate) struct Accepted {
 impl Port {
     pub(super) fn new(
         world: &World,
-        budgets: Arc<Budgets>,
+        budgets: Arc<ClientBudgets>,
         protocol: &'static str,
         capacity: Capacity,
         affordable: usize,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use crate::budget::{Account, Budgets, Client, Host};
+use crate::budget::{BudgetAccount, BudgetClient, ClientBudgets, ClientHost};
 use crate::world::{Clock, Instant, MemoryDisk, Sleep, WallTime, World, real};
 
 /// A clock that stands still until a test calls [`HandClock::advance`].
@@ -49,6 +49,6 @@ pub fn test_world() -> (World, Arc<HandClock>) {
 }
 
 /// A client on a connection of its own node.
-pub fn test_account(world: &World) -> Account {
-    Budgets::new(world).connection().account(Client::Host(Host::new(None, "")))
+pub fn test_account(world: &World) -> BudgetAccount {
+    ClientBudgets::new(world).connection().account(BudgetClient::Host(ClientHost::new(None, "")))
 }

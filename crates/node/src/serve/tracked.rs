@@ -7,26 +7,26 @@ use std::task::{Context, Poll};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-use crate::budget::Connection;
-use crate::budget::backlog::Unsent;
+use crate::budget::BudgetConnection;
+use crate::budget::backlog::UnsentChunk;
 use crate::world::BoxStream;
 
 /// A stream whose connection has a backlog while a write waits. It belongs below TLS, which has a buffer of its own.
 pub(crate) struct Tracked {
     stream: BoxStream,
-    connection: Connection,
-    blocked: Option<Unsent>,
+    connection: BudgetConnection,
+    blocked: Option<UnsentChunk>,
 }
 
 impl Tracked {
-    pub fn new(stream: BoxStream, connection: Connection) -> Tracked {
+    pub fn new(stream: BoxStream, connection: BudgetConnection) -> Tracked {
         Tracked { stream, connection, blocked: None }
     }
 
     fn note<T>(&mut self, written: Poll<T>) -> Poll<T> {
         match written {
             Poll::Ready(_) => self.blocked = None,
-            Poll::Pending => _ = self.blocked.get_or_insert_with(|| Unsent::new(&self.connection, Bytes::new())),
+            Poll::Pending => _ = self.blocked.get_or_insert_with(|| UnsentChunk::new(&self.connection, Bytes::new())),
         }
         written
     }

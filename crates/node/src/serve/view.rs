@@ -6,7 +6,7 @@ use std::task::{Poll, Waker};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 
-use crate::budget::Account;
+use crate::budget::BudgetAccount;
 use crate::budget::eviction::KeptView;
 use crate::busy;
 use crate::error::{Error, Result};
@@ -17,7 +17,7 @@ use crate::world::ProblemKind;
 ///
 /// Nobody polls the body of a client that has stopped reading, so the backstop itself drops the chunks.
 pub(crate) fn evictable<T: Send + 'static>(
-    account: &Account,
+    account: &BudgetAccount,
     chunks: BoxStream<'static, Result<T>>,
 ) -> impl Stream<Item = Result<T>> + Send + use<T> {
     let open = Arc::new(Mutex::new(Some((chunks, Waker::noop().clone()))));

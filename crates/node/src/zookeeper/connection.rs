@@ -20,7 +20,7 @@ use super::{Service, words};
 use crate::budget::admission::{admit_work, is_still_late};
 use crate::budget::eviction::evicted;
 use crate::budget::pace::paced;
-use crate::budget::{self, Account, Permit, Resource};
+use crate::budget::{self, BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -76,7 +76,7 @@ pub(super) async fn serve(service: Opaque<Service>, transport: Transport, accept
 async fn run(
     service: &Opaque<Service>,
     transport: Transport,
-    (stream, budget): (BoxStream, budget::Connection),
+    (stream, budget): (BoxStream, budget::BudgetConnection),
     peer: SocketAddr,
     probes_only: bool,
     stopping: watch::Receiver<bool>,
@@ -194,7 +194,7 @@ fn identify(
     service: &Service,
     address: IpAddr,
     names: Option<Names>,
-    budget: &budget::Connection,
+    budget: &budget::BudgetConnection,
 ) -> (ZooKeeperCaller, ImplicitToken) {
     let implicit_token = ImplicitToken::new(names.as_ref().and_then(|names| names.common.as_deref()));
     let token = implicit_token.current(&service.context, &service.certificate_tokens);
@@ -229,7 +229,7 @@ async fn receive(
     (mut input, mut frames): (ReadHalf<BoxStream>, Frames),
     lease: &ConnectionLease,
     stats: &ConnectionStats,
-    account: watch::Receiver<Account>,
+    account: watch::Receiver<BudgetAccount>,
     inbox: mpsc::Sender<Vec<Queued>>,
 ) -> Result<(), Closed> {
     let (world, most) = (&service.world, service.settings.max_request_bytes);
@@ -238,7 +238,7 @@ async fn receive(
         account.acquire_eventually(resource, amount).await
     };
     // The memory for a large frame, and when that must be complete.
-    let (mut reserved, mut arrived) = (None::<(Permit, Instant)>, world.clock.now());
+    let (mut reserved, mut arrived) = (None::<(BudgetPermit, Instant)>, world.clock.now());
     loop {
         let (mut whole, mut bytes) = (Vec::new(), 0);
         while let Some(frame) = frames.take(most)? {
@@ -248,7 +248,8 @@ async fn receive(
         if !whole.is_empty() {
             // Small pieces count too, because many can wait.
             let permit =
-                acquire(Resource::Decoded, bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES).await;
+                acquire(BudgetResource::Decoded, bytes * limits::ZOOKEEPER_REQUEST_COPIES + limits::UNCOUNTED_BYTES)
+                    .await;
             let queued = |frame: Bytes| Ok(Queued::new(service, Request::decode(&frame)?, frame.len(), arrived));
             let mut piece = whole.into_iter().map(queued).collect::<Result<Vec<Queued>, Malformed>>()?;
             piece.last_mut().into_iter().zip([permit]).for_each(|(last, permit)| last.permit = permit);
@@ -259,7 +260,7 @@ async fn receive(
         match (&reserved, frames.length(most)?) {
             (Some((_, deadline)), _) if arrived > *deadline => return Err(Closed::Silent),
             (None, Some(length)) if length > limits::ZOOKEEPER_READ => {
-                reserved = Some((acquire(Resource::Requests, length).await, world.clock.now() + lease.timeout()));
+                reserved = Some((acquire(BudgetResource::Requests, length).await, world.clock.now() + lease.timeout()));
             }
             _ => {}
         }

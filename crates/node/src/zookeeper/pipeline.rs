@@ -22,7 +22,7 @@ use super::replies::{self, ReplyTo};
 use super::requests::{Body, Request};
 use super::sasl::Challenge;
 use super::wire::{Writer, opcode};
-use crate::budget::{self, Account, Permit, Resource};
+use crate::budget::{self, BudgetAccount, BudgetPermit, BudgetResource};
 use crate::config::ZooKeeperUser;
 use crate::context::Audited;
 use crate::error::Error;
@@ -39,13 +39,13 @@ pub(super) struct Queued {
     /// The length of its frame.
     pub bytes: usize,
     /// The last request of those that arrived together holds the memory of all.
-    pub permit: Permit,
+    pub permit: BudgetPermit,
     outstanding: Outstanding,
 }
 
 impl Queued {
     pub fn new(service: &Service, request: Request, bytes: usize, arrived: Instant) -> Queued {
-        Queued { request, bytes, permit: Permit::default(), outstanding: service.counters.receive(arrived) }
+        Queued { request, bytes, permit: BudgetPermit::default(), outstanding: service.counters.receive(arrived) }
     }
 }
 
@@ -55,7 +55,7 @@ struct Begun {
     opcode: i32,
     audited: Option<Audited>,
     outstanding: Outstanding,
-    _permit: Permit,
+    _permit: BudgetPermit,
 }
 
 impl Drop for Begun {
@@ -71,7 +71,7 @@ pub(super) struct Output<'a> {
     lease: &'a ConnectionLease,
     stats: &'a ConnectionStats,
     pub frames: Writer,
-    permits: Vec<Permit>,
+    permits: Vec<BudgetPermit>,
     /// Whether the client has closed its end.
     is_closed: bool,
 }
@@ -137,12 +137,12 @@ impl<'a> Output<'a> {
     }
 
     /// Charges the memory for a reply.
-    async fn reserve(&mut self, account: &Account, size: usize) -> Result<(), Closed> {
-        let permit = match account.try_acquire(Resource::Responses, size) {
+    async fn reserve(&mut self, account: &BudgetAccount, size: usize) -> Result<(), Closed> {
+        let permit = match account.try_acquire(BudgetResource::Responses, size) {
             Some(permit) => permit,
             None => {
                 self.flush().await?;
-                account.acquire(Resource::Responses, size).await?
+                account.acquire(BudgetResource::Responses, size).await?
             }
         };
         self.permits.push(permit);
@@ -160,9 +160,9 @@ pub(super) struct Pipeline<'a> {
     confirmed: usize,
     /// The client has got all events up to this zxid. It resumes its watches after the zxid of its last reply.
     promised: u64,
-    budget: budget::Connection,
+    budget: budget::BudgetConnection,
     /// Tells the receiving side who pays.
-    account: watch::Sender<Account>,
+    account: watch::Sender<BudgetAccount>,
     /// `None` once the client has sent a token.
     implicit_token: Option<ImplicitToken>,
     /// Those that the client has logged in as, as they were then.
@@ -178,7 +178,7 @@ impl<'a> Pipeline<'a> {
         session: ZooKeeperSession,
         output: Output<'a>,
         promised: u64,
-        (budget, account): (budget::Connection, watch::Sender<Account>),
+        (budget, account): (budget::BudgetConnection, watch::Sender<BudgetAccount>),
         implicit_token: ImplicitToken,
     ) -> Pipeline<'a> {
         Pipeline {
@@ -327,7 +327,7 @@ impl<'a> Pipeline<'a> {
             pending.push((to, begun));
         }
         let size = requests.iter().map(replies::written_size).sum();
-        let permit = self.session.client.account.acquire(Resource::Responses, size).await?;
+        let permit = self.session.client.account.acquire(BudgetResource::Responses, size).await?;
         if self.is_over {
             self.output.lease.release();
         }

@@ -5,7 +5,7 @@ use std::iter::once;
 
 use super::Service;
 use super::metrics::Traffic;
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Result;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -20,8 +20,8 @@ const WORDS: &str = "conf, cons, dump, envi, isro, mntr, ruok, srvr, stat, wchc,
 /// A response in chunks. The first is no larger than a connection's buffer, and those of lists are charged before they
 /// are made.
 pub(super) struct Text {
-    account: Account,
-    pub chunks: Vec<(Vec<u8>, Permit)>,
+    account: BudgetAccount,
+    pub chunks: Vec<(Vec<u8>, BudgetPermit)>,
 }
 
 impl Text {
@@ -30,7 +30,7 @@ impl Text {
         match self.chunks.last_mut() {
             // Some clients read only once, so a short response is one write.
             Some((chunk, _)) if chunk.len() + text.len() <= limits::ZOOKEEPER_WRITE => chunk.extend(text.bytes()),
-            _ => self.chunks.push((text.into(), Permit::default())),
+            _ => self.chunks.push((text.into(), BudgetPermit::default())),
         }
     }
 
@@ -50,7 +50,7 @@ impl Text {
             Some((chunk, _)) if chunk.len() + line.len() <= limits::ZOOKEEPER_WRITE => chunk.extend_from_slice(line),
             _ => {
                 let capacity = line.len().max(limits::ZOOKEEPER_WRITE);
-                let permit = self.account.acquire_now(Resource::Responses, capacity)?;
+                let permit = self.account.acquire_now(BudgetResource::Responses, capacity)?;
                 let mut chunk = Vec::with_capacity(capacity);
                 chunk.extend_from_slice(line);
                 self.chunks.push((chunk, permit));

@@ -1,7 +1,8 @@
 //! The health of the servers: which ones are healthy or dead, and since when.
 //!
-//! [`Health`] is a value that gets the facts at regular intervals. It begins empty on a new leader, and again after a
-//! pause of the process. So a server counts as dead only if this leader itself has missed it for the whole time.
+//! [`ServerHealthTracker`] is a value that gets the facts at regular intervals. It begins empty on a new leader, and
+//! again after a pause of the process. So a server counts as dead only if this leader itself has missed it for the
+//! whole time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use uuid::Uuid;
 
 use super::plan::ServerStatus;
-use crate::gossip::Life;
+use crate::gossip::MemberStatus;
 use crate::limits;
 use crate::raft::Contact;
 use crate::state::AutopilotConfig;
@@ -17,8 +18,8 @@ use crate::world::Instant;
 
 /// What the leader remembers of the servers.
 #[derive(Debug, Default)]
-pub struct Health {
-    servers: BTreeMap<Uuid, Record>,
+pub struct ServerHealthTracker {
+    servers: BTreeMap<Uuid, ServerHealthRecord>,
     looked: Option<Instant>,
     /// The leader's last entry at the previous look. Newer entries may still be on their way to the others.
     sent: u64,
@@ -26,7 +27,7 @@ pub struct Health {
 
 /// What the leader remembers of one server.
 #[derive(Debug, Clone)]
-struct Record {
+struct ServerHealthRecord {
     /// When it was last found in order.
     well: Option<Instant>,
     healthy: bool,
@@ -43,12 +44,12 @@ pub struct Look<'a> {
     /// What the leader knows from its heartbeats.
     pub contact: &'a Contact,
     /// What gossip says. `None` if the nodes do not gossip.
-    pub life: Option<Life>,
+    pub life: Option<MemberStatus>,
     /// Whether it is a read replica. `None` if it has not responded yet.
     pub replica: Option<bool>,
 }
 
-impl Health {
+impl ServerHealthTracker {
     /// Takes the facts about all servers. `heartbeat` is the interval of the leader's heartbeats.
     pub fn look(&mut self, config: &AutopilotConfig, heartbeat: Duration, looks: &[Look<'_>], now: Instant) {
         if self.looked.replace(now).is_some_and(|looked| now.since(looked) > limits::HEALTH_GAP) {
@@ -59,11 +60,12 @@ impl Health {
         self.servers.retain(|id, _| looks.iter().any(|look| look.contact.server.id == *id));
         for Look { contact, life, .. } in looks {
             let silent = |longest| contact.silence.is_none_or(|silence| silence > longest);
-            let (gone, stranger) = (matches!(life, Some(Life::Failed | Life::Left)), *life == Some(Life::Unknown));
+            let (gone, stranger) =
+                (matches!(life, Some(MemberStatus::Failed | MemberStatus::Left)), *life == Some(MemberStatus::Unknown));
             let late = silent(heartbeat.saturating_add(config.last_contact_threshold));
             let behind = contact.server.last_index.saturating_add(config.max_trailing_logs) < sent;
             let well = contact.server.leader || !(late || behind || gone);
-            let new = Record { well: None, healthy: false, since: now, missed: None, stranger };
+            let new = ServerHealthRecord { well: None, healthy: false, since: now, missed: None, stranger };
             let record = self.servers.entry(contact.server.id).or_insert(new);
             if well {
                 record.well = Some(now);
@@ -82,7 +84,7 @@ impl Health {
     pub fn of(&self, Look { contact, replica, .. }: &Look<'_>, now: Instant) -> ServerStatus {
         let server = &contact.server;
         let record = self.servers.get(&server.id);
-        let dead = |record: &Record| {
+        let dead = |record: &ServerHealthRecord| {
             // After a common restart, the leader's gossip does not know all members at once.
             let grace = if record.stranger { limits::UNKNOWN_NODE_GRACE } else { Duration::ZERO };
             now.since(record.missed?).checked_sub(grace)
@@ -119,7 +121,7 @@ mod tests {
 
     /// A leader that gets 1,000 entries per second, and one other server.
     #[derive(Default)]
-    struct Watched(Health);
+    struct Watched(ServerHealthTracker);
 
     impl Watched {
         /// One look. Returns for how many seconds the server has been healthy and dead, rounded down.
@@ -128,7 +130,7 @@ mod tests {
             millis: u64,
             silence: Option<u64>,
             behind: u64,
-            life: Option<Life>,
+            life: Option<MemberStatus>,
         ) -> (Option<u64>, Option<u64>) {
             let last = 10_000 + millis;
             let contact = |id: u128, last_index, silence: Option<u64>| Contact {
@@ -145,7 +147,7 @@ mod tests {
             let (leader, other) = (contact(1, last, Some(0)), contact(2, last - behind, silence));
             let look = |contact, life| Look { contact, life, replica: Some(false) };
             let now = Instant(0) + Duration::from_millis(millis);
-            let looks = [look(&leader, life.map(|_| Life::Alive)), look(&other, life)];
+            let looks = [look(&leader, life.map(|_| MemberStatus::Alive)), look(&other, life)];
             self.0.look(&CONFIG, HEARTBEAT, &looks, now);
             assert!(self.0.of(&looks[0], now).healthy.is_some(), "a leader is healthy");
             let ServerStatus { healthy, dead, .. } = self.0.of(&looks[1], now);
@@ -157,7 +159,7 @@ mod tests {
             &mut self,
             seconds: std::ops::Range<u64>,
             silence: Option<u64>,
-            life: Option<Life>,
+            life: Option<MemberStatus>,
         ) -> (Option<u64>, Option<u64>) {
             (seconds.start * 2..=seconds.end * 2).map(|half| self.at(half * 500, silence, 0, life)).last().unwrap()
         }
@@ -165,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_server_is_healthy_while_it_answers_and_keeps_up() {
-        let (alive, mut watched) = (Some(Life::Alive), Watched::default());
+        let (alive, mut watched) = (Some(MemberStatus::Alive), Watched::default());
         assert_eq!(watched.during(0..4, Some(50), alive), (Some(4), None));
         assert_eq!(watched.at(4_500, Some(900), 0, alive), (Some(4), None), "one late answer says nothing");
         assert_eq!(
@@ -185,13 +187,13 @@ mod tests {
     #[test]
     fn a_server_is_dead_only_if_neither_its_leader_nor_the_nodes_hear_it() {
         let dead = |silence, life| Watched::default().during(0..80, silence, life).1;
-        assert_eq!(dead(None, Some(Life::Failed)), Some(80));
-        assert_eq!(dead(Some(9_000), Some(Life::Failed)), Some(80));
-        assert_eq!(dead(Some(9_000), Some(Life::Left)), Some(80));
-        assert_eq!(dead(Some(50), Some(Life::Failed)), None, "its leader hears it");
-        assert_eq!(dead(Some(9_000), Some(Life::Alive)), None, "the nodes hear it");
+        assert_eq!(dead(None, Some(MemberStatus::Failed)), Some(80));
+        assert_eq!(dead(Some(9_000), Some(MemberStatus::Failed)), Some(80));
+        assert_eq!(dead(Some(9_000), Some(MemberStatus::Left)), Some(80));
+        assert_eq!(dead(Some(50), Some(MemberStatus::Failed)), None, "its leader hears it");
+        assert_eq!(dead(Some(9_000), Some(MemberStatus::Alive)), None, "the nodes hear it");
         assert_eq!(
-            dead(None, Some(Life::Unknown)),
+            dead(None, Some(MemberStatus::Unknown)),
             Some(80 - limits::UNKNOWN_NODE_GRACE.as_secs()),
             "nobody may know it yet"
         );
@@ -201,10 +203,10 @@ mod tests {
     #[test]
     fn what_a_leader_has_not_seen_itself_does_not_count() {
         let mut watched = Watched::default();
-        assert_eq!(watched.during(0..8, None, Some(Life::Failed)), (None, Some(8)));
-        assert_eq!(watched.at(60_000, None, 0, Some(Life::Failed)), (None, Some(0)), "it stood still for 52 s");
-        assert_eq!(watched.during(61..65, None, Some(Life::Failed)), (None, Some(5)));
-        assert_eq!(watched.at(65_500, Some(10), 0, Some(Life::Failed)).1, None, "it is back");
-        assert_eq!(watched.at(66_000, Some(9_000), 0, Some(Life::Failed)).1, Some(0));
+        assert_eq!(watched.during(0..8, None, Some(MemberStatus::Failed)), (None, Some(8)));
+        assert_eq!(watched.at(60_000, None, 0, Some(MemberStatus::Failed)), (None, Some(0)), "it stood still for 52 s");
+        assert_eq!(watched.during(61..65, None, Some(MemberStatus::Failed)), (None, Some(5)));
+        assert_eq!(watched.at(65_500, Some(10), 0, Some(MemberStatus::Failed)).1, None, "it is back");
+        assert_eq!(watched.at(66_000, Some(9_000), 0, Some(MemberStatus::Failed)).1, Some(0));
     }
 }

@@ -20,18 +20,18 @@ use std::time::Duration;
 use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 
-use super::Inner;
+use super::LeaderDutiesInner;
 use super::told::Told;
 use crate::api::NO_LEADER;
 use crate::codec::stored;
 use crate::error::{Error, Result};
-use crate::gossip::{Life, Members};
+use crate::gossip::{GossipMembers, MemberStatus};
 use crate::limits;
 use crate::raft::{Roster, Server};
 use crate::sync::{Mutex, MutexExt};
 
-use health::{Health, Look};
-use plan::{ServerStatus, Step};
+use health::{Look, ServerHealthTracker};
+use plan::{AutopilotStep, ServerStatus};
 
 /// The health of all servers, as their leader sees it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -59,9 +59,9 @@ pub struct Condition {
 
 /// The last report of this leader. `None` if this server does not lead.
 #[derive(Debug, Default)]
-pub(super) struct Reported(Mutex<Option<ServerHealthResponse>>);
+pub(super) struct LastHealthReport(Mutex<Option<ServerHealthResponse>>);
 
-impl Reported {
+impl LastHealthReport {
     /// The last report.
     ///
     /// # Errors
@@ -78,21 +78,21 @@ impl Reported {
 
 /// What a leader remembers.
 #[derive(Default)]
-struct Pilot {
-    health: Health,
+struct AutopilotState {
+    health: ServerHealthTracker,
     replicas: Told<bool>,
 }
 
 /// Runs autopilot while this server leads. Ends when the node stops.
-pub(super) async fn run(inner: Arc<Inner>) {
-    let Inner { world, raft, .. } = &*inner;
+pub(super) async fn run(inner: Arc<LeaderDutiesInner>) {
+    let LeaderDutiesInner { world, raft, .. } = &*inner;
     loop {
         let Some(term) = raft.leads_in() else {
             inner.reported.set(None);
             raft.leads_no_more_in(None).await;
             continue;
         };
-        let mut pilot = Pilot::default();
+        let mut pilot = AutopilotState::default();
         while raft.leads_in() == Some(term) {
             match pilot.look(&inner).await {
                 // The servers have changed, so the report is outdated.
@@ -111,10 +111,10 @@ pub(super) async fn run(inner: Arc<Inner>) {
     }
 }
 
-impl Pilot {
+impl AutopilotState {
     /// Checks the servers and executes the next step. Returns whether there was one.
-    async fn look(&mut self, inner: &Inner) -> Result<bool> {
-        let Inner { world, raft, settings, .. } = inner;
+    async fn look(&mut self, inner: &LeaderDutiesInner) -> Result<bool> {
+        let LeaderDutiesInner { world, raft, settings, .. } = inner;
         let config = raft.view().state.autopilot().config().map_or(settings.autopilot, |row| row.config);
         let Some(roster) = raft.roster() else { return Ok(false) };
         let servers = || roster.servers.iter().map(|contact| &contact.server);
@@ -143,7 +143,7 @@ impl Pilot {
         }
     }
 
-    fn report(&self, inner: &Inner, looks: &[Look<'_>], statuses: &[ServerStatus]) -> ServerHealthResponse {
+    fn report(&self, inner: &LeaderDutiesInner, looks: &[Look<'_>], statuses: &[ServerStatus]) -> ServerHealthResponse {
         let (now, wall) = (inner.world.clock.now(), inner.world.clock.wall().0);
         let condition = |(look, status): (&Look<'_>, &ServerStatus)| {
             let lasts = self.health.since(status.id).map(|since| now.since(since)).unwrap_or_default();
@@ -155,11 +155,11 @@ impl Pilot {
                 last_contact: look.contact.silence.unwrap_or(lasts),
                 last_term: look.contact.last_term,
                 status: match look.life {
-                    Some(Life::Failed) => "failed",
-                    Some(Life::Left) => "left",
-                    Some(Life::Unknown) => "none",
+                    Some(MemberStatus::Failed) => "failed",
+                    Some(MemberStatus::Left) => "left",
+                    Some(MemberStatus::Unknown) => "none",
                     None if status.healthy.is_none() => "none",
-                    Some(Life::Alive) | None => "alive",
+                    Some(MemberStatus::Alive) | None => "alive",
                 }
                 .into(),
             }
@@ -169,15 +169,15 @@ impl Pilot {
 }
 
 /// The status of a server in gossip. One that runs as a client agent now has left.
-fn life(members: &Members, server: &Server) -> Life {
+fn life(members: &GossipMembers, server: &Server) -> MemberStatus {
     match members.iter().find(|member| member.id == server.id) {
-        Some(member) if member.server_port.is_none() && !server.leader => Life::Left,
-        member => member.map_or(Life::Unknown, |member| member.life),
+        Some(member) if member.server_port.is_none() && !server.leader => MemberStatus::Left,
+        member => member.map_or(MemberStatus::Unknown, |member| member.life),
     }
 }
 
-async fn execute(inner: &Inner, roster: &Roster, step: Step) -> Result<()> {
-    let Step::Change { promote, remove } = step else {
+async fn execute(inner: &LeaderDutiesInner, roster: &Roster, step: AutopilotStep) -> Result<()> {
+    let AutopilotStep::Change { promote, remove } = step else {
         tracing::info!("this leader is a read replica now: handing over to another server");
         return inner.raft.hand_over(None).await;
     };

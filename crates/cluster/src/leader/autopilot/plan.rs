@@ -30,7 +30,7 @@ pub struct ServerStatus {
 
 /// The next step of autopilot.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Step {
+pub enum AutopilotStep {
     /// Another server becomes the leader.
     HandOver,
     /// A change of the membership.
@@ -43,7 +43,7 @@ pub enum Step {
 }
 
 /// The next step. `None` if nothing has to change.
-pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<Step> {
+pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<AutopilotStep> {
     let some = |which: &dyn Fn(&ServerStatus) -> bool| -> BTreeSet<Uuid> {
         servers.iter().filter(|server| which(server)).map(|server| server.id).collect()
     };
@@ -59,7 +59,11 @@ pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<Step> 
     let replica = servers.iter().find(|server| server.replica == Some(true) && (server.voter || server.leader));
     if let Some(replica) = replica.filter(|replica| works(&without(&voters, replica.id))) {
         let remove = BTreeSet::from([replica.id]);
-        return Some(if replica.leader { Step::HandOver } else { Step::Change { promote: BTreeSet::new(), remove } });
+        return Some(if replica.leader {
+            AutopilotStep::HandOver
+        } else {
+            AutopilotStep::Change { promote: BTreeSet::new(), remove }
+        });
     }
 
     let stable = |time: Option<Duration>| time.is_some_and(|time| time >= config.server_stabilization_time);
@@ -107,7 +111,7 @@ pub fn next(config: &AutopilotConfig, servers: &[ServerStatus]) -> Option<Step> 
         "the leader loses its vote"
     );
     debug_assert!(next.len() % 2 == 1 || newcomers.is_empty(), "the number of voters stays even without need");
-    (!promote.is_empty() || !remove.is_empty()).then_some(Step::Change { promote, remove })
+    (!promote.is_empty() || !remove.is_empty()).then_some(AutopilotStep::Change { promote, remove })
 }
 
 #[cfg(test)]
@@ -141,12 +145,12 @@ mod tests {
         (1..).zip(line.split_whitespace()).map(server).collect()
     }
 
-    fn said(step: Option<Step>) -> String {
+    fn said(step: Option<AutopilotStep>) -> String {
         let list = |ids: &BTreeSet<Uuid>| ids.iter().map(|id| id.as_u128().to_string()).collect::<Vec<_>>().join(" ");
         match step {
             None => "nothing".into(),
-            Some(Step::HandOver) => "hand over".into(),
-            Some(Step::Change { promote, remove }) => {
+            Some(AutopilotStep::HandOver) => "hand over".into(),
+            Some(AutopilotStep::Change { promote, remove }) => {
                 format!("promote [{}] remove [{}]", list(&promote), list(&remove))
             }
         }
@@ -225,7 +229,7 @@ mod tests {
             let place = |place: u32| words[number / words.len().pow(place) % words.len()];
             let line = ["V+", place(0), place(1), place(2), place(3), place(4)].join(" ");
             let before = servers(&line);
-            let Some(Step::Change { promote, remove }) = next(&config(0), &before) else { continue };
+            let Some(AutopilotStep::Change { promote, remove }) = next(&config(0), &before) else { continue };
             let spare = |after: bool| {
                 let votes = |server: &&ServerStatus| match after {
                     true => (server.voter || promote.contains(&server.id)) && !remove.contains(&server.id),

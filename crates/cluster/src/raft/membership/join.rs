@@ -21,7 +21,7 @@ use uuid::Uuid;
 
 use super::max_silence;
 use crate::error::{Error, Result};
-use crate::gossip::Members;
+use crate::gossip::GossipMembers;
 use crate::limits;
 use crate::raft::Raft;
 use crate::raft::message::{BootstrapHello, JoinRequest, JoinResponse, call};
@@ -49,7 +49,7 @@ pub struct Discovery {
     /// Whether a server that has left its cluster joins it again by itself. Otherwise it uses only `addresses`.
     pub rejoin: bool,
     /// The members of the datacenter, if the node uses gossip. The server also sends hellos to the servers among them.
-    pub members: Option<watch::Receiver<Members>>,
+    pub members: Option<watch::Receiver<GossipMembers>>,
 }
 
 /// This server, and the servers that it knows while it looks for a cluster.

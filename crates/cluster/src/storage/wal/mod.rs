@@ -107,7 +107,7 @@ use self::segment::{MIN_CAPACITY, SegmentCommand, SegmentManager};
 use self::shared::SharedWalState;
 use self::tail::InMemoryLog;
 use self::writer::WalWriter;
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::{MeterDistribution, MeterSummary};
@@ -156,7 +156,7 @@ pub(crate) struct WalUsage {
 
 /// The most memory for the entries of a log.
 pub(crate) fn memory_limit(world: &World) -> u64 {
-    (Memory::of(world).bytes() / limits::LOG_MEMORY_DIVISOR).min(limits::MAX_LOG_BYTES)
+    (NodeMemory::of(world).bytes() / limits::LOG_MEMORY_DIVISOR).min(limits::MAX_LOG_BYTES)
 }
 
 /// What the bytes of an entry contain. The log only stores this.

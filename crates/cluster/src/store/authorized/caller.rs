@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::DenialReporter;
 use crate::acl::{CommandAuthorization, FilteredByAclFlag};
-use crate::budget::Host;
+use crate::budget::ClientHost;
 use crate::secret::Secret;
 use crate::state::{Fence, State};
 use crate::world::World;
@@ -111,8 +111,8 @@ impl Caller {
     }
 
     /// What tells it from other clients without a token.
-    pub(crate) fn host(&self) -> Host {
-        Host::new(self.address, &self.agent)
+    pub(crate) fn host(&self) -> ClientHost {
+        ClientHost::new(self.address, &self.agent)
     }
 
     /// The name of the agent that the client asked, or of the agent that syncs.

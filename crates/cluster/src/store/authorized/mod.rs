@@ -30,7 +30,7 @@ use tokio::sync::watch;
 
 use super::{ReadConsistency, ReadOptions, Store};
 use crate::acl::{AccessControl, Authorizer, PermissionDenied, Permissions, UnknownToken};
-use crate::budget::Client;
+use crate::budget::BudgetClient;
 use crate::error::Error;
 use crate::limits;
 use crate::opaque::Opaque;
@@ -123,12 +123,12 @@ impl AuthorizedStore {
     }
 
     /// Who is charged for the caller's requests, according to this server's state.
-    pub fn client(&self, caller: &Caller) -> Client {
+    pub fn client(&self, caller: &Caller) -> BudgetClient {
         let host = || caller.host();
         let is_on =
             self.0.access.is_on() || (caller.may_be_user && self.0.store.here(|state| caller.must_authenticate(state)));
         if !is_on || caller.is_agent() {
-            return Client::Host(host());
+            return BudgetClient::Host(host());
         }
         let accessor = |state: &State| {
             if let Some(user) = self.user(caller, state) {
@@ -138,9 +138,9 @@ impl AuthorizedStore {
             (accessor != ANONYMOUS && !row.has_expired(state, || self.0.access.time())).then_some(accessor)
         };
         match self.0.store.here(accessor) {
-            Some(accessor) => Client::Token(accessor),
-            None if self.has_recovery_token(caller) => Client::Host(host()),
-            None => Client::Anonymous(host()),
+            Some(accessor) => BudgetClient::Token(accessor),
+            None if self.has_recovery_token(caller) => BudgetClient::Host(host()),
+            None => BudgetClient::Anonymous(host()),
         }
     }
 

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use super::*;
 use crate::acl::{self, AccessLevel, AclResource, CommandAuthorization};
 use crate::identity::Identity;
-use crate::leader::{self, Leader, StateUpdates};
+use crate::leader::{self, LeaderDuties, StateUpdates};
 use crate::raft::{Cluster, Member, Options, Raft};
 use crate::secret::Secret;
 use crate::state::acl::{Change, Grants, Policy, Token};
@@ -52,7 +52,7 @@ fn run(test: impl AsyncFnOnce(&Server)) {
     .unwrap();
 }
 
-async fn start(world: &World) -> (Raft, Leader, Server) {
+async fn start(world: &World) -> (Raft, LeaderDuties, Server) {
     let identity = Identity {
         id: Uuid::from_u128(1),
         name: "s1".into(),
@@ -84,8 +84,8 @@ async fn start(world: &World) -> (Raft, Leader, Server) {
         server_stabilization_time: Duration::from_secs(10),
     };
     let initial_acl = Some(acl::initial_acl(None, 0));
-    let settings = leader::Settings { history: Default::default(), autopilot, initial_acl };
-    let leader = Leader::start(world, identity.clone(), settings, None, raft.clone(), &updates, None);
+    let settings = leader::LeaderSettings { history: Default::default(), autopilot, initial_acl };
+    let leader = LeaderDuties::start(world, identity.clone(), settings, None, raft.clone(), &updates, None);
     let store = Store::new(world, identity, Default::default(), (raft.clone(), leader.clone()), waits);
     let (access, (stop, stopping)) = (AccessControl::new(AccessLevel::Deny, false, "dc1"), watch::channel(false));
     let recovers = Arc::new(AtomicBool::new(true));

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use self::snapshots::RevisionSnapshotCache;
 use super::{AccessError, AuthorizedStore, Caller, ReadConsistency, ReadOptions, Store};
 use crate::acl::{self, AccessLevel, PermissionDenied};
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::state::etcd::{
     End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
@@ -114,7 +114,7 @@ impl EtcdStore {
     /// account pays for the memory of long work. It need not wait, because the turns bound that work.
     async fn results(
         &self,
-        (caller, account): (&Caller, Option<&Account>),
+        (caller, account): (&Caller, Option<&BudgetAccount>),
         txn: &Txn,
         consistency: ReadConsistency,
         executed: Option<&mut Executed>,
@@ -197,7 +197,7 @@ impl EtcdStore {
     async fn read(
         &self,
         caller: &Caller,
-        account: Option<&Account>,
+        account: Option<&BudgetAccount>,
         txn: &Txn,
         consistency: ReadConsistency,
     ) -> Result<ChargedResult<EtcdTxnResult>, EtcdError> {
@@ -213,7 +213,7 @@ impl EtcdStore {
         }
         let (txn, account, revision) = (txn.clone(), account.cloned(), keys.revision());
         let read = move |keys: &KeySpace, past: &PastSnapshot<'_>| {
-            let working = account.map(|account| account.charge(Resource::Decoded, cost::read_bytes(keys, &txn)));
+            let working = account.map(|account| account.charge(BudgetResource::Decoded, cost::read_bytes(keys, &txn)));
             let is_compacted = Cell::new(false);
             let past = |revision| past(revision).or_else(|| (None, is_compacted.set(true)).0);
             match keys.read(&txn, keys.read_budget(&txn), &past).map_err(EtcdError::Refused)?.results {
@@ -229,14 +229,14 @@ impl EtcdStore {
     async fn evaluate(
         &self,
         caller: &Caller,
-        account: Option<Account>,
+        account: Option<BudgetAccount>,
         txn: Txn,
         executed: Executed,
     ) -> Option<ChargedResult<Vec<OpResult>>> {
         let view = self.store().look(&ReadOptions::default()).await.ok()?.view;
         let evaluate = move |keys: &KeySpace, past: &PastSnapshot<'_>| {
             let working =
-                account.map(|own| own.charge(Resource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
+                account.map(|own| own.charge(BudgetResource::Decoded, cost::evaluation_bytes(keys, &txn, &executed)));
             let results = cost::deletion_results(keys, &txn, &executed);
             Some((results.or_else(|| KeySpace::evaluate(&txn, &executed, past))?, working))
         };
@@ -280,7 +280,7 @@ fn response_lost() -> Error {
 }
 
 /// Results, with the charge for the long work that has made them. Keep it until the results have a charge of their own.
-type ChargedResult<T> = (T, Option<Permit>);
+type ChargedResult<T> = (T, Option<BudgetPermit>);
 
 /// The keys at an earlier revision, if the history reaches back to it.
 type PastSnapshot<'a> = dyn Fn(u64) -> Option<Snapshot> + 'a;

@@ -1,7 +1,7 @@
 //! Transactions and other changes of a caller. The files of leases, locks and elections add theirs to [`EtcdWriter`].
 
 use super::{EtcdError, EtcdStore, EtcdTxnResult, response_lost};
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
 use crate::state::etcd::{Change, Executed, OpResult, Txn};
 use crate::state::{Command, Reply, users};
@@ -33,25 +33,25 @@ impl EtcdWriter<'_> {
     /// take. Results without room are dropped, and made again when there is. So waiting responses use no memory.
     ///
     /// # Errors
-    /// The same, or as [`Account::acquire`].
+    /// The same, or as [`BudgetAccount::acquire`].
     pub async fn transact_charged(
         &self,
-        account: &Account,
+        account: &BudgetAccount,
         txn: Txn,
         consistency: ReadConsistency,
         size: &(dyn Fn(&[OpResult]) -> usize + Sync),
-    ) -> Result<(EtcdTxnResult, Permit), WriteError<EtcdError>> {
+    ) -> Result<(EtcdTxnResult, BudgetPermit), WriteError<EtcdError>> {
         self.keys.check(self.caller, &txn)?;
         let (mut executed, mut reserved) = (self.commit(&txn).await?, None);
         loop {
             let (done, working) =
                 self.keys.results((self.caller, Some(account)), &txn, consistency, executed.as_mut()).await?;
             let size = size(&done.results);
-            if let Some(permit) = reserved.or_else(|| account.try_acquire(Resource::Responses, size)) {
+            if let Some(permit) = reserved.or_else(|| account.try_acquire(BudgetResource::Responses, size)) {
                 return Ok((done, permit));
             }
             drop((done, working));
-            let acquired = account.acquire(Resource::Responses, size).await;
+            let acquired = account.acquire(BudgetResource::Responses, size).await;
             reserved = Some(acquired.map_err(|busy| if executed.is_some() { response_lost() } else { busy })?);
         }
     }

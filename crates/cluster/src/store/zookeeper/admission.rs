@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use super::ZooKeeperStore;
 use crate::acl::{AccessLevel, AclResource};
-use crate::budget::Host;
+use crate::budget::ClientHost;
 use crate::error::{Error, Result};
 use crate::lru::Lru;
 use crate::state::zookeeper::{Batch, Change, Credentials, Op, Outcome, Request, Session};
@@ -113,7 +113,12 @@ impl ZooKeeperStore {
 
     /// Proposes a batch whose operations are authorized. If none of them writes, a read responds to them, and only the
     /// end of the session can get an entry.
-    pub(super) async fn propose_batch(&self, host: Host, origin: Origin, mut batch: Batch) -> Result<Option<Outcome>> {
+    pub(super) async fn propose_batch(
+        &self,
+        host: ClientHost,
+        origin: Origin,
+        mut batch: Batch,
+    ) -> Result<Option<Outcome>> {
         let command = |batch| Command::ZooKeeper(Change::Write(batch).into());
         if batch.requests.iter().any(writes) {
             return self.propose_for(Some(host), origin, &command(batch)).await;

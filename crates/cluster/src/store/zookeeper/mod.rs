@@ -22,7 +22,7 @@ use futures_util::future::{join, join_all};
 use self::lease::LeaseRenewalBatcher;
 use self::watches::ZnodeWatchTable;
 use super::{AccessError, AuthorizedStore, Caller, Store, WatchScope};
-use crate::budget::{Account, Host};
+use crate::budget::{BudgetAccount, ClientHost};
 use crate::error::{Error, Result};
 use crate::state::zookeeper::{Change, Credentials, Handshake, Outcome};
 use crate::state::{Command, Key, Origin, Quota, Reply, State, Subject};
@@ -51,7 +51,7 @@ pub struct ZooKeeperCaller {
     pub caller: Caller,
     pub credentials: Credentials,
     /// Pays for its watches.
-    pub account: Account,
+    pub account: BudgetAccount,
 }
 
 impl ZooKeeperStore {
@@ -130,7 +130,12 @@ impl ZooKeeperStore {
     }
 
     /// The same for a client. Without a token, it takes the turns of its `host`.
-    async fn propose_for(&self, host: Option<Host>, origin: Origin, command: &Command) -> Result<Option<Outcome>> {
+    async fn propose_for(
+        &self,
+        host: Option<ClientHost>,
+        origin: Origin,
+        command: &Command,
+    ) -> Result<Option<Outcome>> {
         let raft = &self.store().inner.raft;
         let response = raft.propose_repeatable(host, origin, command).await?;
         raft.reach(response.revision).await?;

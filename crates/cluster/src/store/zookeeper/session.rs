@@ -14,7 +14,7 @@ use super::{
     Permissions, ResumedWatches, ZnodeRead, ZnodeReadResult, ZnodeWatchKinds, ZooKeeperCaller, ZooKeeperStore,
 };
 use crate::acl::AccessLevel;
-use crate::budget::{Permit, Resource};
+use crate::budget::{BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
 use crate::state::cursor::{Cursor, ephemerals};
 use crate::state::zookeeper::{self, Batch, Code, Credentials, Event, Failure, Op, Outcome, Request, Written};
@@ -29,7 +29,7 @@ pub struct ZooKeeperSession {
     pub client: ZooKeeperCaller,
     watcher: ZnodeWatcher,
     /// Watches of an earlier connection that wait for the client's credentials, with their memory.
-    deferred: Vec<(ResumedWatches, Permit)>,
+    deferred: Vec<(ResumedWatches, BudgetPermit)>,
 }
 
 impl ZooKeeperSession {
@@ -200,7 +200,7 @@ impl ZooKeeperSession {
         let mut readable = resumed.clone();
         let deferred = readable.take_unreadable(&self.reader(&view.state)?);
         if let bytes @ 1.. = deferred.bytes() {
-            self.deferred.push((deferred, self.client.account.acquire_now(Resource::Watches, bytes)?));
+            self.deferred.push((deferred, self.client.account.acquire_now(BudgetResource::Watches, bytes)?));
         }
         self.set_watches(&readable)
     }

@@ -16,7 +16,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use quorate_base::probe::expensive_check;
 use tokio::sync::Notify;
 
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
 use crate::raft::View;
 use crate::state::cursor::znode_events_after;
@@ -113,15 +113,15 @@ struct WatchingConnection {
 
 /// Charges an account in steps, so that most changes take no lock of the budget.
 struct WatchMemoryCharge {
-    account: Account,
+    account: BudgetAccount,
     used: usize,
-    permits: Vec<Permit>,
+    permits: Vec<BudgetPermit>,
 }
 
 impl WatchMemoryCharge {
     fn take(&mut self, bytes: usize) -> Result<(), Code> {
         while self.used + bytes > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
-            let permit = self.account.acquire_now(Resource::Watches, limits::ZOOKEEPER_WATCH_STEP);
+            let permit = self.account.acquire_now(BudgetResource::Watches, limits::ZOOKEEPER_WATCH_STEP);
             self.permits.push(permit.map_err(|_| Code::QuotaExceeded)?);
         }
         self.used += bytes;
@@ -132,7 +132,7 @@ impl WatchMemoryCharge {
     fn inherit(&mut self, bytes: usize) {
         self.used += bytes;
         while self.used > self.permits.len() * limits::ZOOKEEPER_WATCH_STEP {
-            self.permits.push(self.account.charge(Resource::Watches, limits::ZOOKEEPER_WATCH_STEP));
+            self.permits.push(self.account.charge(BudgetResource::Watches, limits::ZOOKEEPER_WATCH_STEP));
         }
     }
 
@@ -414,7 +414,7 @@ impl ZnodeWatcher {
     }
 
     /// Locks the table at the newest state. That takes only a moment after [`ZnodeWatcher::catch_up`].
-    pub fn lock(&self, account: &Account) -> Result<(Arc<View>, LockedWatches<'_>)> {
+    pub fn lock(&self, account: &BudgetAccount) -> Result<(Arc<View>, LockedWatches<'_>)> {
         let mut inner = self.table.lock();
         let view = loop {
             if let Some(view) = self.table.advance(&mut inner) {
@@ -500,11 +500,11 @@ fn lost() -> Error {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::budget::{Budgets, Client, Host};
+    use crate::budget::{BudgetClient, ClientBudgets, ClientHost};
     use crate::world::real::block_on;
 
-    fn connect(table: &mut ZnodeWatchTableInner, budgets: &Arc<Budgets>, id: u64) {
-        let account = budgets.connection().account(Client::Host(Host::new(None, "")));
+    fn connect(table: &mut ZnodeWatchTableInner, budgets: &Arc<ClientBudgets>, id: u64) {
+        let account = budgets.connection().account(BudgetClient::Host(ClientHost::new(None, "")));
         let memory = WatchMemoryCharge { account, used: 0, permits: Vec::new() };
         let (session, paths, events, ready) = Default::default();
         table.connections.insert(id, WatchingConnection { session, paths, events, memory, ready });
@@ -513,7 +513,7 @@ mod tests {
     #[test]
     fn an_event_visits_only_the_watches_that_it_fires() {
         let run = block_on(async |world| {
-            let (budgets, mut table) = (Budgets::new(&world), ZnodeWatchTableInner::default());
+            let (budgets, mut table) = (ClientBudgets::new(&world), ZnodeWatchTableInner::default());
             for id in 1..=500 {
                 connect(&mut table, &budgets, id);
                 let others = [
@@ -537,7 +537,7 @@ mod tests {
     #[test]
     fn a_path_is_stored_and_charged_once_whoever_comes_or_leaves() {
         let run = block_on(async |world| {
-            let budgets = Budgets::new(&world);
+            let budgets = ClientBudgets::new(&world);
             let path = || Key::from(&[b'/'; 100][..]);
             let mut table = ZnodeWatchTableInner::default();
             for id in [2, 3, 1] {

@@ -24,7 +24,7 @@ use super::guards::Guards;
 use super::leader::while_leading;
 use super::messages::{Base64Encoded, EnrollError};
 use super::rivals;
-use crate::gossip::{Gossip, Keyring, Life};
+use crate::gossip::{Gossip, GossipKeyring, MemberStatus};
 use crate::limits;
 use crate::rpc::enrollment::hosts::FederationHandler;
 use crate::state::State;
@@ -42,7 +42,7 @@ use crate::world::retry::Retry;
 pub(super) struct OtherDatacenters {
     store: Store,
     wan: Wan,
-    keyring: Keyring,
+    keyring: GossipKeyring,
     guards: Arc<Guards>,
     /// `None` in the primary datacenter.
     primary: Option<String>,
@@ -68,7 +68,7 @@ impl OtherDatacenters {
     pub(super) fn start(
         store: &Store,
         wan: &Wan,
-        keyring: &Keyring,
+        keyring: &GossipKeyring,
         guards: &Arc<Guards>,
         primary: Option<String>,
     ) -> Arc<OtherDatacenters> {
@@ -130,7 +130,9 @@ impl OtherDatacenters {
             retry.succeed();
             let (members, datacenters) = (pool.members(), self.store.here(callable));
             let is_missing = |row: &&DatacenterRow| {
-                !members.iter().any(|it| it.life == Life::Alive && row.datacenter.roll.servers.contains_key(&it.id))
+                !members
+                    .iter()
+                    .any(|it| it.life == MemberStatus::Alive && row.datacenter.roll.servers.contains_key(&it.id))
             };
             let joins = Vec::from_iter(datacenters.iter().filter(is_missing).map(|it| pool.join(&it.datacenter.wan)));
             for error in join_all(joins).await.into_iter().filter_map(Result::err) {

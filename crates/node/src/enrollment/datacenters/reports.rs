@@ -17,7 +17,7 @@ use crate::enrollment::leader::Duty;
 use crate::enrollment::messages::{Base64Encoded, EnrollError};
 use crate::enrollment::server_name;
 use crate::error::{Error, Result};
-use crate::gossip::Life;
+use crate::gossip::MemberStatus;
 use crate::limits;
 use crate::rpc::enrollment::endorsements::{is_rebuilt_from, server_in};
 use crate::rpc::enrollment::exchange::enroll_host;
@@ -123,7 +123,7 @@ impl OtherDatacenters {
 
     fn addresses_in_pool(&self, roll: &Roll) -> BTreeSet<SocketAddr> {
         let members = self.wan.pool().map(|pool| pool.members()).unwrap_or_default();
-        let servers = members.iter().filter(|it| it.life != Life::Left && roll.servers.contains_key(&it.id));
+        let servers = members.iter().filter(|it| it.life != MemberStatus::Left && roll.servers.contains_key(&it.id));
         servers.take(limits::MAX_SERVERS).map(|it| it.address).collect()
     }
 

@@ -14,7 +14,7 @@ use crate::enrollment::datacenters::messages::{Application, DatacenterRequest, D
 use crate::enrollment::messages::{self, Base64Encoded, EnrollError};
 use crate::enrollment::{leader, server_name};
 use crate::error::{Error, Result};
-use crate::gossip::Keyring;
+use crate::gossip::GossipKeyring;
 use crate::limits;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::enroll_host;
@@ -33,7 +33,7 @@ use crate::tls::issue::Issued;
 
 impl Host {
     /// One attempt of a host to join, with any kind of token.
-    pub(super) async fn try_to_join(&mut self, keyring: &Keyring) -> Result<(), EnrollError> {
+    pub(super) async fn try_to_join(&mut self, keyring: &GossipKeyring) -> Result<(), EnrollError> {
         let token = self.settings.join_token.clone();
         let Some((token, primary)) = token.as_ref().and_then(|token| Some((token, primary_of(token)?))) else {
             return self.enroll(keyring, Via::Servers(None)).await.map(drop);

@@ -19,7 +19,7 @@ use crate::config::{Config, HostIdentity, Managed};
 use crate::enrollment::messages::Base64Encoded;
 use crate::enrollment::{leader, messages};
 use crate::error::{Error, Result};
-use crate::gossip::Keyring;
+use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::secret::Secret;
@@ -149,7 +149,7 @@ impl Host {
         }
         let mut key = vec![0; 32];
         self.world.entropy.fill(&mut key);
-        Keyring::import(&self.world, &[key], &config.encrypt, &self.path(KEYRING_FILE)).await
+        GossipKeyring::import(&self.world, &[key], &config.encrypt, &self.path(KEYRING_FILE)).await
     }
 
     fn rebuild_key(&self) -> Option<HostKey> {

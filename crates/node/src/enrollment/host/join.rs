@@ -12,7 +12,7 @@ use crate::enrollment::messages::{Base64Encoded, EnrollError, EnrollRequest, Enr
 use crate::error::{Error, Result};
 use crate::gossip::keyring::{KEYRING_FILE, adopt_keys};
 use crate::gossip::known::FormerCluster;
-use crate::gossip::{Encrypt, Keyring};
+use crate::gossip::{Encrypt, GossipKeyring};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::enrollment::SecretHash;
@@ -40,7 +40,7 @@ impl Host {
     pub(super) async fn join(&mut self, join: &Join) -> Result<()> {
         let world = self.world.clone();
         let encrypt = Encrypt { key: None, accepts_plain: false, connects_plain: false, keyring_file: true };
-        let keyring = Keyring::open(&world, Vec::new(), &encrypt, Some(self.path(KEYRING_FILE))).await?;
+        let keyring = GossipKeyring::open(&world, Vec::new(), &encrypt, Some(self.path(KEYRING_FILE))).await?;
         let mut backoff = Backoff::new(limits::ENROLLMENT_RETRY, limits::ENROLLMENT_PAUSE);
         let started = world.clock.now();
         let timeout = join.retry_interval.saturating_mul(join.retry_max);
@@ -65,7 +65,7 @@ impl Host {
 
     /// Tries each server once, and stores the first response. The credentials come last, and complete a join. Returns the
     /// version of the roll, or 0.
-    pub(super) async fn enroll(&mut self, keyring: &Keyring, via: Via) -> Result<u64, EnrollError> {
+    pub(super) async fn enroll(&mut self, keyring: &GossipKeyring, via: Via) -> Result<u64, EnrollError> {
         let (Claim { secret, key }, response) = Box::pin(self.authenticate(via)).await?;
         let roll = response.roll.clone().map(|roll| roll.0);
         // Before any write, because a full disk must not keep a revoked server trusted.

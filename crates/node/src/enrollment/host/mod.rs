@@ -39,7 +39,7 @@ use crate::config::secrets::has_met_others;
 use crate::config::{Config, HostIdentity, Managed};
 use crate::context::Context;
 use crate::error::{Error, Result};
-use crate::gossip::{Gossip, Keyring};
+use crate::gossip::{Gossip, GossipKeyring};
 use crate::http::OriginalCheck;
 use crate::raft::membership::cluster::NODE_ID_FILE;
 use crate::raft::{self, Observer};
@@ -165,7 +165,7 @@ impl Host {
     }
 
     /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.
-    pub fn guard(&self, server: &Guard, keyring: &Keyring) -> Result<()> {
+    pub fn guard(&self, server: &Guard, keyring: &GossipKeyring) -> Result<()> {
         self.guards.set_ports(server.clone(), keyring.guard())
     }
 
@@ -181,7 +181,12 @@ impl Host {
 
     /// Lets this server enroll hosts, and serve other datacenters. There is no issuer unless the server has the CA's
     /// key, or finds that in its state.
-    pub fn start_server(&mut self, config: &Config, store: &Store, (gossip, wan, keyring): (&Gossip, &Wan, &Keyring)) {
+    pub fn start_server(
+        &mut self,
+        config: &Config,
+        store: &Store,
+        (gossip, wan, keyring): (&Gossip, &Wan, &GossipKeyring),
+    ) {
         self.datacenters =
             Some(OtherDatacenters::start(store, wan, keyring, &self.guards, config.other_primary.clone()));
         if self.credentials.signer().is_some() || self.is_in_place() {
@@ -191,7 +196,7 @@ impl Host {
     }
 
     /// The background work of a running host. Runs until it is dropped.
-    pub async fn run(self: Box<Self>, gossip: Gossip, keyring: Keyring, context: Arc<Context>) {
+    pub async fn run(self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, context: Arc<Context>) {
         let (guards, datacenters, ttl) = (self.guards.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
         let as_server = async {
             if let Some((store, datacenters)) = context.backend.store().zip(datacenters.as_deref()) {

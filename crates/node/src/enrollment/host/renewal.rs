@@ -8,7 +8,7 @@ use super::Host;
 use super::join::Via;
 use crate::enrollment::messages::EnrollError;
 use crate::enrollment::names::other_servers;
-use crate::gossip::{Gossip, Keyring, Life, Member};
+use crate::gossip::{Gossip, GossipKeyring, GossipMember, MemberStatus};
 use crate::limits;
 use crate::rpc::enrollment::hosts::Notice;
 use crate::tokens::Tokens;
@@ -16,7 +16,7 @@ use crate::world::{Instant, ProblemKind};
 
 impl Host {
     /// Runs until it is dropped.
-    pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: Keyring, tokens: Arc<Tokens>) {
+    pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, tokens: Arc<Tokens>) {
         let (world, mut notices) = (self.world.clone(), self.guards.hosts.notices());
         notices.mark_changed();
         // Until when it counts that other servers have recognized this host.
@@ -45,7 +45,7 @@ impl Host {
     async fn renew_once(
         &mut self,
         gossip: &Gossip,
-        keyring: &Keyring,
+        keyring: &GossipKeyring,
         notice: Option<Notice>,
         confirmed: &mut Option<Instant>,
     ) -> Result<Option<u64>, EnrollError> {
@@ -53,7 +53,7 @@ impl Host {
         let members = gossip.members();
         let is_isolated = !members.iter().any(|member| member.id != self.id && member.server().is_some());
         // The last server forgets those that have left. A client agent keeps them, because new ones may come there.
-        let has_left = |member: &Member| member.server_port.is_some() && member.life == Life::Left;
+        let has_left = |member: &GossipMember| member.server_port.is_some() && member.life == MemberStatus::Left;
         if !is_isolated || (is_server && members.iter().any(has_left)) {
             let servers = other_servers(&members, self.id);
             // A full disk must not keep this host from hearing of a revocation.

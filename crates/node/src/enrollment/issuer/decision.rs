@@ -7,7 +7,7 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use crate::enrollment::messages::{Base64Encoded, EnrollError, EnrollRequest};
-use crate::gossip::{Life, Member};
+use crate::gossip::{GossipMember, MemberStatus};
 use crate::limits;
 use crate::secret::Secret;
 use crate::state::catalog::Status;
@@ -57,7 +57,7 @@ fn rejected<T>(reason: impl Into<String>) -> Result<T, EnrollError> {
 /// The next step for an applicant. The leader has confirmed `state`, which is that of `cluster`.
 pub(super) fn decide(
     state: &State,
-    (cluster, members): (Option<Uuid>, &[Member]),
+    (cluster, members): (Option<Uuid>, &[GossipMember]),
     applicant: &Applicant<'_>,
 ) -> Result<Decision, EnrollError> {
     let (view, claimed) = (EnrollmentView::of(state), &applicant.host.row);
@@ -111,7 +111,7 @@ fn not_enrolled(view: EnrollmentView<'_>, id: Uuid, key: Option<&PublicKey>) -> 
 /// The command that adds a host by its join token.
 fn admit(
     state: &State,
-    members: &[Member],
+    members: &[GossipMember],
     Applicant { host, source, request, .. }: &Applicant<'_>,
     key: Option<&PublicKey>,
 ) -> Result<Command, EnrollError> {
@@ -146,7 +146,7 @@ fn admit(
 /// The next step for a host that has proven to be the one of `row`.
 fn serve(
     state: &State,
-    members: &[Member],
+    members: &[GossipMember],
     applicant: &Applicant<'_>,
     (row, key): (&HostRow, Option<&PublicKey>),
 ) -> Result<Decision, EnrollError> {
@@ -157,7 +157,7 @@ fn serve(
     let has_new_id = row.id != id && (view.roll().is_some() || key.is_some());
     let is_unlisted = server && view.roll().is_some_and(|row| row.roll.servers.get(&id) != key);
     if has_new_id || is_unlisted || view.key_of(row) != key {
-        if row.id != id && members.iter().any(|member| member.id == row.id && member.life == Life::Alive) {
+        if row.id != id && members.iter().any(|member| member.id == row.id && member.life == MemberStatus::Alive) {
             return rejected(format!(
                 "another running host has the credentials of {name:?}: start this copy with an empty directory"
             ));
@@ -212,13 +212,15 @@ fn check_id(view: EnrollmentView<'_>, claimed: &HostRow) -> Result<(), EnrollErr
 }
 
 /// Fails if a node with this name may be alive, other than the requesting one. The host waits while that is uncertain.
-fn check_name(state: &State, members: &[Member], host: &HostRow, source: IpAddr) -> Result<(), EnrollError> {
+fn check_name(state: &State, members: &[GossipMember], host: &HostRow, source: IpAddr) -> Result<(), EnrollError> {
     let taken = Refusal::HostNameTaken { name: host.name.clone() };
     let namesakes = Vec::from_iter(members.iter().filter(|member| member.name.eq_ignore_ascii_case(&host.name)));
     let owner = state.enrolled_host(&host.name);
 
     // A live node keeps its name. It may be the applicant itself: a running host that was revoked, or that a backup lacks.
-    if let Some(alive) = namesakes.iter().find(|member| !matches!(member.life, Life::Failed | Life::Left)) {
+    if let Some(alive) =
+        namesakes.iter().find(|member| !matches!(member.life, MemberStatus::Failed | MemberStatus::Left))
+    {
         // Behind NAT, a host could never move in place. Until the roll, its gossip key lets it pose as any member anyway.
         let is_there = alive.address.ip() == source || EnrollmentView::of(state).is_moving();
         let is_applicant = owner.is_none() && alive.id == host.id && is_there;
@@ -246,7 +248,7 @@ fn check_name(state: &State, members: &[Member], host: &HostRow, source: IpAddr)
 /// Refuses a host with a valid join token that would disturb a cluster, its own or this one.
 fn check_move_in_place(
     state: &State,
-    (cluster, members): (Option<Uuid>, &[Member]),
+    (cluster, members): (Option<Uuid>, &[GossipMember]),
     request: &EnrollRequest,
 ) -> Result<(), EnrollError> {
     let (view, identity) = (EnrollmentView::of(state), &request.identity);

@@ -19,7 +19,7 @@ use super::attestation::Attestation;
 use super::guards::Guards;
 use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::names::{common_names, other_servers};
-use crate::gossip::{Gossip, Keyring, Member, Members};
+use crate::gossip::{Gossip, GossipKeyring, GossipMember, GossipMembers};
 use crate::lineage::lineage;
 use crate::rpc::enrollment::hosts::EnrollmentHandler;
 use crate::secret::Secret;
@@ -34,8 +34,8 @@ use crate::store::{ReadOptions, Store};
 
 pub(crate) struct Issuer {
     store: Store,
-    members: watch::Receiver<Members>,
-    keyring: Keyring,
+    members: watch::Receiver<GossipMembers>,
+    keyring: GossipKeyring,
     domain: String,
     primary: Option<String>,
     guards: Arc<Guards>,
@@ -61,7 +61,7 @@ impl Issuer {
     pub(super) fn start(
         store: &Store,
         gossip: &Gossip,
-        keyring: &Keyring,
+        keyring: &GossipKeyring,
         guards: &Arc<Guards>,
         (domain, primary): (String, Option<String>),
     ) -> Arc<Issuer> {
@@ -112,7 +112,7 @@ impl Issuer {
             Grant::Server { ca_key: ca.key }
         } else {
             // With an address of its choice, a client agent could pose as a server to the clients of HTTPS.
-            let is_server = |member: &Member| member.server().is_some_and(|at| at.ip() == source);
+            let is_server = |member: &GossipMember| member.server().is_some_and(|at| at.ip() == source);
             let is_own = source == request.advertise && !self.members.borrow().iter().any(is_server);
             let wanted = common_names(&request.identity, &self.domain, is_own.then_some(source));
             let world = self.store.raft().world_with_cluster_time();

@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use super::Duty;
 use crate::error::Result;
-use crate::gossip::{Gossip, Life, Member, Members};
+use crate::gossip::{Gossip, GossipMember, GossipMembers, MemberStatus};
 use crate::limits;
 use crate::state::enrollment::view::EnrollmentView;
 use crate::store::Store;
@@ -26,10 +26,10 @@ pub(super) struct Notices {
 
 impl Notices {
     /// The live members that have yet to acknowledge this version of the roll.
-    pub fn waiting_for(&self, members: &Members, version: u64) -> Vec<Member> {
+    pub fn waiting_for(&self, members: &GossipMembers, version: u64) -> Vec<GossipMember> {
         let acknowledged = self.acknowledged.locked();
-        let is_waiting = |member: &&Member| acknowledged.get(&member.id).is_none_or(|own| *own < version);
-        members.iter().filter(|member| member.life == Life::Alive).filter(is_waiting).cloned().collect()
+        let is_waiting = |member: &&GossipMember| acknowledged.get(&member.id).is_none_or(|own| *own < version);
+        members.iter().filter(|member| member.life == MemberStatus::Alive).filter(is_waiting).cloned().collect()
     }
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Announcer<'a> {
     gossip: &'a Gossip,
     notices: &'a Notices,
     /// The members that have all acknowledged this version.
-    settled: (Members, u64),
+    settled: (GossipMembers, u64),
 }
 
 #[async_trait]
@@ -83,7 +83,7 @@ impl<'a> Announcer<'a> {
         self.store.here(|state| EnrollmentView::of(state).roll().map(|row| row.roll.version))
     }
 
-    async fn notify(&self, member: &Member, version: u64) {
+    async fn notify(&self, member: &GossipMember, version: u64) {
         match self.gossip.notify(member, version).await {
             Ok(_) => drop(self.notices.acknowledged.locked().insert(member.id, version)),
             Err(error) => tracing::debug!(node = %member.name, %error, "a host has not heard of the new roll yet"),

@@ -22,7 +22,7 @@ use super::rows::{self, Delta, Rows};
 use super::{ListQuery, NOT_SELECTING, Part, target};
 use crate::acl::{Authorizer, CatalogVisibility, FilteredByAclFlag, Permissions};
 use crate::api::json::Style;
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::error::Error;
 use crate::http::ServerCall;
 use crate::http::server::document::Chunked;
@@ -181,7 +181,7 @@ impl ListQuery {
         let list = &mut *locked.list;
         let position = list.advance(call, self, permissions).await.map_err(|reason| match reason {
             NoRows::TooLarge => too_large(),
-            NoRows::NoRoom => call.account.refuse(Resource::Responses).into(),
+            NoRows::NoRoom => call.account.refuse(BudgetResource::Responses).into(),
             NoRows::Failed(failure) => failure,
         })?;
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
@@ -310,7 +310,7 @@ impl List {
         let query = query.clone();
         let permissions = permissions.clone();
         let (style, most) = (call.style(), call.edge.max_whole_body);
-        let mut reservation = Reservation::new(&call.account, Resource::Responses);
+        let mut reservation = Reservation::new(&call.account, BudgetResource::Responses);
         let encode = move || {
             let mut keys = keys;
             keys.extend(if is_rebuilt { query.table.keys(view.state.catalog()) } else { Vec::new() });

@@ -21,7 +21,7 @@ use super::messages::{self, Class, Grant, NewSubscription, POLL, PollRequest, Po
 use super::rows::Delta;
 use super::{ListQuery, Table};
 use crate::acl::Permissions;
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::error::Error;
 use crate::http::server::held::Reservation;
 use crate::http::server::reply::{self, Failure};
@@ -108,7 +108,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     let key = (id, call.head.uri.path().into());
     call.edge.subscriptions.insert(key, shared.clone(), subscription.members(), call.edge.world.clock.now());
     let mut updates = BTreeMap::new();
-    let (mut reservation, mut bytes) = (Reservation::new(&call.account, Resource::Responses), 0);
+    let (mut reservation, mut bytes) = (Reservation::new(&call.account, BudgetResource::Responses), 0);
     for (class, (permissions, _)) in &subscription.classes {
         let update = Box::pin(query.update(call, permissions, request.digests.get(class).copied())).await?;
         bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
@@ -116,7 +116,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
             return Err(too_large());
         }
         if !reservation.grow_to(bytes) {
-            return Err(call.account.refuse(Resource::Responses).into());
+            return Err(call.account.refuse(BudgetResource::Responses).into());
         }
         updates.insert(*class, update);
     }

@@ -22,7 +22,7 @@ use super::messages::{Class, POLL, PollResponse};
 use super::rows::{Delta, InvalidDelta, Rows};
 use super::subscriber::{self, Poll, Query, Reply, Subscriber};
 use super::{REARRANGING, parameters, target};
-use crate::budget::Account;
+use crate::budget::BudgetAccount;
 use crate::error::Error;
 use crate::forward::line::{Line, Registration};
 use crate::forward::{self, Content, Forwarder, OtherDatacenter};
@@ -161,7 +161,7 @@ impl Views {
         forwarder: &Forwarder,
         request: &ViewRequest,
         head: &mut http::request::Parts,
-        account: Account,
+        account: BudgetAccount,
     ) -> Option<Response> {
         let (sender, receiver) = oneshot::channel();
         let _registration = Views::register(edge, forwarder, request, sender)?;

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::held::Reservation;
 use super::reply::Failure;
 use crate::api::json::{self, Style, Writer};
-use crate::budget::{Account, Resource};
+use crate::budget::{BudgetAccount, BudgetResource};
 use crate::busy;
 use crate::world::ProblemKind;
 
@@ -157,7 +157,10 @@ impl Document {
     ///
     /// # Errors
     /// 503 as soon as the client's share has no room.
-    pub fn built<T: Serialize>(account: &Account, values: impl IntoIterator<Item = T>) -> Result<Document, Failure> {
+    pub fn built<T: Serialize>(
+        account: &BudgetAccount,
+        values: impl IntoIterator<Item = T>,
+    ) -> Result<Document, Failure> {
         Document::charged(account, ARRAY, &mut values.into_iter().map(|value| (None, Document::value(&value))))
     }
 
@@ -166,7 +169,7 @@ impl Document {
     /// # Errors
     /// The same.
     pub fn built_map<T: Serialize>(
-        account: &Account,
+        account: &BudgetAccount,
         fields: impl IntoIterator<Item = (String, T)>,
     ) -> Result<Document, Failure> {
         let mut fields = fields.into_iter().map(|(name, value)| (Some(name), Document::value(&value)));
@@ -174,17 +177,17 @@ impl Document {
     }
 
     fn charged(
-        account: &Account,
+        account: &BudgetAccount,
         brackets: [u8; 2],
         items: &mut dyn Iterator<Item = (Option<String>, Document)>,
     ) -> Result<Document, Failure> {
-        let mut reservation = Reservation::new(account, Resource::Decoded);
+        let mut reservation = Reservation::new(account, BudgetResource::Decoded);
         let (mut kept, mut bytes) = (Vec::new(), 0);
         for item in items {
             // The vector can have twice the capacity that it needs.
             bytes += 2 * size_of_val(&item) + item.0.as_ref().map_or(0, String::len) + item.1.memory;
             if !reservation.grow_to(bytes) {
-                account.refuse(Resource::Decoded);
+                account.refuse(BudgetResource::Decoded);
                 let text = "This response needs more memory than this client's share has left (limits.memory): ask for \
                             fewer rows, or repeat the request later";
                 return Err(busy::reported_as(ProblemKind::LimitReached, text).into());
@@ -271,7 +274,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::budget::{Budgets, Client, Host};
+    use crate::budget::{BudgetClient, ClientBudgets, ClientHost};
     use crate::limits;
     use crate::serve::testing::test_world;
 
@@ -340,9 +343,9 @@ mod tests {
 
     #[test]
     fn values_without_handles_are_charged_until_the_share_ends_them() {
-        let budgets = Budgets::new(&test_world().0.with_memory_limit(256 << 20));
-        let account = budgets.connection().account(Client::Host(Host::new(None, "")));
-        let (value, used) = ("x".repeat(limits::LIST_CHUNK), || budgets.usage(Resource::Decoded).used);
+        let budgets = ClientBudgets::new(&test_world().0.with_memory_limit(256 << 20));
+        let account = budgets.connection().account(BudgetClient::Host(ClientHost::new(None, "")));
+        let (value, used) = ("x".repeat(limits::LIST_CHUNK), || budgets.usage(BudgetResource::Decoded).used);
         let document = Document::built(&account, std::iter::repeat_n(&value, 10)).unwrap();
         assert!(used() + document.memory() >= 10 * limits::LIST_CHUNK && used() > 0);
         let refusal = Document::built(&account, std::iter::repeat(&value)).err().unwrap();

@@ -15,8 +15,8 @@ use http_body_util::BodyExt;
 use hyper::body::{Body as _, Frame, SizeHint};
 
 use super::reply::{Failure, Response};
-use crate::budget::Resource::{self, Responses};
-use crate::budget::{Account, Permit};
+use crate::budget::BudgetResource::{self, Responses};
+use crate::budget::{BudgetAccount, BudgetPermit};
 use crate::limits;
 use crate::serve::body::{with_permit, with_whole_permit};
 
@@ -29,7 +29,7 @@ pub struct Charged;
 ///
 /// # Errors
 /// 503 if there is no room for [`limits::BUDGET_WAIT`].
-pub async fn make(account: &Account, make: impl Fn() -> Response) -> Result<Response, Failure> {
+pub async fn make(account: &BudgetAccount, make: impl Fn() -> Response) -> Result<Response, Failure> {
     make_with(account, || std::future::ready(Ok(make()))).await
 }
 
@@ -37,7 +37,7 @@ pub async fn make(account: &Account, make: impl Fn() -> Response) -> Result<Resp
 ///
 /// # Errors
 /// The same, and those of `make`.
-pub async fn make_with<F>(account: &Account, make: impl Fn() -> F) -> Result<Response, Failure>
+pub async fn make_with<F>(account: &BudgetAccount, make: impl Fn() -> F) -> Result<Response, Failure>
 where
     F: Future<Output = Result<Response, Failure>>,
 {
@@ -60,7 +60,7 @@ fn size(response: &Response) -> usize {
     usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX)
 }
 
-fn charged(response: Response, permit: Permit) -> Result<Response, Failure> {
+fn charged(response: Response, permit: BudgetPermit) -> Result<Response, Failure> {
     if size(&response) <= limits::UNCOUNTED_BYTES || response.extensions().get::<Charged>().is_some() {
         return Ok(response);
     }
@@ -73,14 +73,14 @@ fn charged(response: Response, permit: Permit) -> Result<Response, Failure> {
 
 /// Charges memory that grows, one step after the other. Its first chunk is free.
 pub struct Reservation {
-    account: Account,
-    resource: Resource,
+    account: BudgetAccount,
+    resource: BudgetResource,
     bytes: usize,
-    permits: Vec<Permit>,
+    permits: Vec<BudgetPermit>,
 }
 
 impl Reservation {
-    pub fn new(account: &Account, resource: Resource) -> Reservation {
+    pub fn new(account: &BudgetAccount, resource: BudgetResource) -> Reservation {
         Reservation { account: account.clone(), resource, bytes: 0, permits: Vec::new() }
     }
 
@@ -117,7 +117,7 @@ impl Reservation {
 
 /// Charges each piece of a response, and makes the next one only while the share has room. Without room, a large
 /// response that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
-pub fn metered(response: Response, account: Account, wait: Permit, is_read: bool) -> Response {
+pub fn metered(response: Response, account: BudgetAccount, wait: BudgetPermit, is_read: bool) -> Response {
     let exact = response.body().size_hint().exact();
     if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
         || response.extensions().get::<Charged>().is_some()
@@ -132,9 +132,9 @@ pub fn metered(response: Response, account: Account, wait: Permit, is_read: bool
 
 struct Metered {
     body: Body,
-    account: Account,
+    account: BudgetAccount,
     room: Option<BoxFuture<'static, ()>>,
-    _wait: Permit,
+    _wait: BudgetPermit,
 }
 
 impl hyper::body::Body for Metered {
@@ -178,17 +178,17 @@ mod tests {
     use futures_util::stream;
 
     use super::*;
-    use crate::budget::{Budgets, Client, Host};
+    use crate::budget::{BudgetClient, ClientBudgets, ClientHost};
     use crate::serve::testing::test_world;
 
-    fn account(budgets: &Arc<Budgets>) -> Account {
-        budgets.connection().account(Client::Host(Host::new(None, "")))
+    fn account(budgets: &Arc<ClientBudgets>) -> BudgetAccount {
+        budgets.connection().account(BudgetClient::Host(ClientHost::new(None, "")))
     }
 
     #[tokio::test]
     async fn large_answers_wait_for_each_other_and_not_for_ever() {
         let (world, clock) = test_world();
-        let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
+        let budgets = ClientBudgets::new(&world.with_memory_limit(4 << 30));
         let (account, held) = (account(&budgets), || budgets.usage(Responses).used);
         let memory = Arc::new(vec![7; limits::RESPONSE_BYTES]);
         struct Shared(Arc<Vec<u8>>);
@@ -217,8 +217,8 @@ mod tests {
     #[tokio::test]
     async fn a_stream_waits_for_other_clients_only_for_a_while() {
         let (world, clock) = test_world();
-        let budgets = Budgets::new(&world.with_memory_limit(4 << 30));
-        let other = budgets.connection().account(Client::Host(Host::new(None, "other")));
+        let budgets = ClientBudgets::new(&world.with_memory_limit(4 << 30));
+        let other = budgets.connection().account(BudgetClient::Host(ClientHost::new(None, "other")));
         let _all = Vec::from_iter((0..300).map(|_| other.charge(Responses, limits::MIB)));
         let own = account(&budgets);
         let [mut first, mut again] = [&own, &other].map(|it| it.acquire_eventually(Responses, limits::MIB).boxed());
@@ -229,14 +229,14 @@ mod tests {
 
     #[test]
     fn a_stream_pauses_while_its_unsent_pieces_fill_the_share() {
-        let budgets = Budgets::new(&test_world().0.with_memory_limit(4 << 30));
+        let budgets = ClientBudgets::new(&test_world().0.with_memory_limit(4 << 30));
         let (account, piece) = (account(&budgets), Bytes::from(vec![0; limits::MIB]));
         let large = || Response::new(Body::from(piece.clone()));
         let endless = Body::from_stream(stream::repeat(Ok::<_, Infallible>(piece.clone())));
-        let mut body = metered(Response::new(endless), account.clone(), Permit::default(), true).into_body();
+        let mut body = metered(Response::new(endless), account.clone(), BudgetPermit::default(), true).into_body();
         let mut unsent = Vec::from_iter(std::iter::from_fn(|| body.frame().now_or_never()).take(1000));
         assert_eq!(unsent.len(), 96);
-        let status = |is_read| metered(large(), account.clone(), Permit::default(), is_read).status().as_u16();
+        let status = |is_read| metered(large(), account.clone(), BudgetPermit::default(), is_read).status().as_u16();
         assert_eq!([status(true), status(false)], [503, 200]);
         unsent.pop();
         assert!(body.frame().now_or_never().is_some());

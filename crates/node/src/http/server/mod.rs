@@ -27,7 +27,7 @@ use super::router::Router;
 use super::v1::folder::Canaries;
 use super::v1::{activity, metrics};
 use super::{Edge, NodeParts, Settings};
-use crate::budget::Memory;
+use crate::budget::NodeMemory;
 use crate::budget::eviction::{evicted, on_pressure};
 use crate::budget::pace::paced;
 use crate::config::Config;
@@ -124,7 +124,8 @@ impl Edge {
         let memory = usize::try_from(context.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
         let shared_body_capacity = memory / limits::SHARED_BODY_MEMORY_DIVISOR;
-        let scaled = |bound: usize| (bound as u128 * memory as u128 / u128::from(Memory::default().bytes())) as usize;
+        let scaled =
+            |bound: usize| (bound as u128 * memory as u128 / u128::from(NodeMemory::default().bytes())) as usize;
         Edge {
             domain: ArcSwap::from_pointee(config.domain.clone()),
             log_level: ArcSwap::from_pointee(config.log_level),

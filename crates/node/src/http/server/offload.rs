@@ -16,7 +16,7 @@ use quorate_api::steps;
 use quorate_cluster::turns::Turns;
 
 use super::reply::Failure;
-use crate::budget::{Account, Client, Host};
+use crate::budget::{BudgetAccount, BudgetClient, ClientHost};
 use crate::error::Error;
 use crate::http::Call;
 use crate::serve::view;
@@ -38,7 +38,7 @@ fn exhausted() -> Error {
 #[derive(Clone)]
 pub struct Offload {
     pool: Arc<Pool>,
-    client: Client,
+    client: BudgetClient,
     /// The steps that the request has left. Without a request, each piece has a whole budget.
     steps: Option<Arc<AtomicU64>>,
     /// Whether the request has a filter that can take long for a single row.
@@ -82,7 +82,7 @@ impl Offload {
     pub fn on(pool: &World, threads: usize) -> Offload {
         let turns = Turns::new(2 * threads.max(1), threads.saturating_sub(1).max(1));
         let pool = Arc::new(Pool { world: pool.clone(), turns });
-        Offload { pool, client: Client::Host(Host::new(None, "")), steps: None, is_costly: false }
+        Offload { pool, client: BudgetClient::Host(ClientHost::new(None, "")), steps: None, is_costly: false }
     }
 
     /// Runs one piece of work.
@@ -125,7 +125,7 @@ impl Offload {
     }
 
     /// A body of chunks. Each chunk is made after the client has taken the one before.
-    pub fn body(&self, account: &Account, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
+    pub fn body(&self, account: &BudgetAccount, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) -> Body {
         let offload = self.clone();
         let chunks = stream::try_unfold(chunks, move |mut chunks| {
             let offload = offload.clone();
@@ -170,7 +170,11 @@ mod tests {
     use crate::serve::testing::{test_account, test_world};
 
     fn request(node: &Offload, client: &str, steps: u64) -> Offload {
-        Offload { client: Client::Host(Host::new(None, client)), steps: Some(Arc::new(steps.into())), ..node.clone() }
+        Offload {
+            client: BudgetClient::Host(ClientHost::new(None, client)),
+            steps: Some(Arc::new(steps.into())),
+            ..node.clone()
+        }
     }
 
     #[tokio::test]

@@ -16,8 +16,8 @@ use super::offload::Offload;
 use crate::acl::{PermissionDenied, UnknownToken};
 use crate::api::fence::FENCED_OFF;
 use crate::api::phrase::NO_LEADER;
-use crate::budget::Account;
-use crate::budget::admission::NearlyFull;
+use crate::budget::BudgetAccount;
+use crate::budget::admission::MemoryNearlyFull;
 use crate::error::Error;
 use crate::forward::ELSEWHERE;
 use crate::http::extract;
@@ -182,8 +182,8 @@ impl From<AccessError> for Failure {
 }
 
 /// An agent tries another server.
-impl From<NearlyFull> for Failure {
-    fn from(full: NearlyFull) -> Self {
+impl From<MemoryNearlyFull> for Failure {
+    fn from(full: MemoryNearlyFull) -> Self {
         Failure { elsewhere: true, ..Error::from(full).into() }
     }
 }
@@ -291,7 +291,7 @@ pub fn json(request: &HeaderMap, headers: HeaderMap, body: Vec<u8>) -> Response 
 
 /// A JSON document whose chunks are made as the client reads them.
 pub fn json_chunks(
-    (offload, account): (&Offload, &Account),
+    (offload, account): (&Offload, &BudgetAccount),
     gzip: bool,
     headers: HeaderMap,
     chunks: impl Iterator<Item = Vec<u8>> + Send + 'static,

@@ -11,7 +11,7 @@ use crate::api::agent::{AgentConfig, AgentSelf, BUILD_DATE, CONSUL_VERSION, Debu
 use crate::api::coordinate::Coord;
 use crate::api::json;
 use crate::context::Backend;
-use crate::gossip::{Gossip, Life};
+use crate::gossip::{Gossip, MemberStatus};
 use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::ui;
@@ -136,11 +136,11 @@ fn stats(edge: &Edge) -> Stats {
     stats.insert("runtime", runtime.into_iter().map(|(name, text)| (name, text.to_string())).collect());
     if let Some(gossip) = &edge.node.gossip {
         let members = gossip.members();
-        let count = |life: Life| members.iter().filter(|member| member.life == life).count().to_string();
+        let count = |life: MemberStatus| members.iter().filter(|member| member.life == life).count().to_string();
         let figures = [
             ("members", members.len().to_string()),
-            ("failed", count(Life::Failed)),
-            ("left", count(Life::Left)),
+            ("failed", count(MemberStatus::Failed)),
+            ("left", count(MemberStatus::Left)),
             ("event_time", gossip.events().next_time().to_string()),
         ];
         stats.insert("serf_lan", figures.into());

@@ -10,7 +10,7 @@ use crate::api::coordinate::{Datacenter, Place, Update};
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::coordinate::Coordinate;
-use crate::gossip::{Gossip, Life};
+use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::{FRESH, SEGMENT, WAIT};
 use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -95,9 +95,9 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
 /// The servers of each datacenter that have a coordinate in the WAN pool.
 fn of_wan(pool: &Gossip, authorizer: &Authorizer) -> Vec<Datacenter> {
     let mut datacenters: BTreeMap<String, Vec<Place>> = BTreeMap::new();
-    for member in pool.members().iter().filter(|member| member.life != Life::Left) {
+    for member in pool.members().iter().filter(|member| member.life != MemberStatus::Left) {
         let name = super::members::node_name(member);
-        let place = pool.coordinate_of(member.id).or((member.life == Life::Alive).then(Coordinate::default));
+        let place = pool.coordinate_of(member.id).or((member.life == MemberStatus::Alive).then(Coordinate::default));
         let places = datacenters.entry(member.datacenter.clone()).or_default();
         places.extend(place.filter(|_| authorizer.node(name)).map(|at| to_api(name, &at)));
     }

@@ -10,7 +10,7 @@ use crate::agent::pattern;
 use crate::api::event::UserEvent;
 use crate::api::exec::EVENT;
 use crate::api::json;
-use crate::gossip::Event;
+use crate::gossip::GossipUserEvent;
 use crate::http::parameters::{FRESH, WAIT, text};
 use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::Limit;
@@ -73,7 +73,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     let gossip = call.edge.node.gossip.as_ref();
     let gossip = gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
     let id = call.edge.world.entropy.uuid();
-    let event = Event { id, time: gossip.events().next_time(), name, payload, node, service, tag };
+    let event = GossipUserEvent { id, time: gossip.events().next_time(), name, payload, node, service, tag };
     gossip.fire(event.clone()).await?;
     let fired = UserEvent { time: 0, ..to_api(&event) };
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&fired, call.style())))
@@ -90,7 +90,8 @@ pub async fn list(call: Call) -> Outcome {
         let authorizer = call.demand(&|_| Ok(())).await?;
         let heard = events.borrow_and_update().clone();
         // Internal messages of `quorate exec` are not shown.
-        let wanted = |event: &Event| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
+        let wanted =
+            |event: &GossipUserEvent| event.name != EVENT && name.as_ref().is_none_or(|name| event.name == *name);
         let visible = heard.iter().filter(|event| wanted(event) && authorizer.event(&event.name));
         let visible: Vec<UserEvent> = visible.map(|event| to_api(event)).collect();
         // Agents receive different events, so the index comes from the newest event of this agent.
@@ -113,8 +114,8 @@ fn index_of(id: uuid::Uuid) -> u64 {
     high ^ low
 }
 
-fn to_api(event: &Event) -> UserEvent {
-    let Event { id, time, name, payload, node, service, tag } = event.clone();
+fn to_api(event: &GossipUserEvent) -> UserEvent {
+    let GossipUserEvent { id, time, name, payload, node, service, tag } = event.clone();
     UserEvent {
         id,
         name,

@@ -11,7 +11,7 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::operator::{Key, Keyring};
 use crate::error::Error;
-use crate::gossip::{Gossip, KeyStep};
+use crate::gossip::{Gossip, KeyringOperation};
 use crate::http::parameters::{Parameter, flag, text};
 use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::body::{self, Limit};
@@ -44,7 +44,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The key."),
         needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
         by: By::Server,
-        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Install, body))),
+        handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Install, body))),
     },
     Route {
         method: Method::PUT,
@@ -54,7 +54,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The key."),
         needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
         by: By::Server,
-        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Use, body))),
+        handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Use, body))),
     },
     Route {
         method: Method::DELETE,
@@ -64,7 +64,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json("The key."),
         needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
         by: By::Server,
-        handler: Handler::Server(|call, body| boxed(change(call, KeyStep::Remove, body))),
+        handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Remove, body))),
     },
 ];
 
@@ -114,7 +114,7 @@ fn counted(datacenter: &str, wan: bool, members: &ListKeysResponse) -> Keyring {
 }
 
 /// `POST`, `PUT` and `DELETE /v1/operator/keyring`
-pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
+pub async fn change(call: ServerCall, step: KeyringOperation, body: Body) -> Outcome {
     check(&call)?;
     if call.query.switch("local-only")? {
         return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));
@@ -128,7 +128,7 @@ pub async fn change(call: ServerCall, step: KeyStep, body: Body) -> Outcome {
     if key.is_empty() {
         return Err(Failure::internal("The key is empty: send it in the field Key"));
     }
-    if step != KeyStep::Install {
+    if step != KeyringOperation::Install {
         // A datacenter that has not got the new key would be shut out for good.
         let unsure =
             |error| Failure::internal(format!("Nothing was changed, because a datacenter may lack the key: {error}"));

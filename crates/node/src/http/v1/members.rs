@@ -10,7 +10,7 @@ use crate::api::agent::{Member, Protocol};
 use crate::api::{json, operator};
 use crate::context::Backend;
 use crate::error::Error;
-use crate::gossip::{self, Gossip, Life};
+use crate::gossip::{self, Gossip, MemberStatus};
 use crate::http::parameters::{FILTER, flag};
 use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::document::Document;
@@ -99,7 +99,7 @@ pub async fn members(call: Call) -> Outcome {
 }
 
 /// The name of a member of the WAN pool within its datacenter.
-pub fn node_name(member: &gossip::Member) -> &str {
+pub fn node_name(member: &gossip::GossipMember) -> &str {
     member.name.strip_suffix(&member.datacenter).and_then(|name| name.strip_suffix('.')).unwrap_or(&member.name)
 }
 
@@ -123,16 +123,16 @@ fn without_gossip(edge: &Edge) -> Result<&Store, Failure> {
 
 /// One member for each name, because the old id of a rebuilt host is still remembered. If several of them are alive, the operator
 /// must see them all.
-fn current(members: &[gossip::Member]) -> impl Iterator<Item = &gossip::Member> {
+fn current(members: &[gossip::GossipMember]) -> impl Iterator<Item = &gossip::GossipMember> {
     members.chunk_by(|one, other| one.name == other.name).flat_map(|same| {
-        let one_lives = same.iter().any(|member| member.life == Life::Alive);
+        let one_lives = same.iter().any(|member| member.life == MemberStatus::Alive);
         let listed = if one_lives { same } else { &same[same.len() - 1..] };
-        listed.iter().filter(move |member| !one_lives || member.life == Life::Alive)
+        listed.iter().filter(move |member| !one_lives || member.life == MemberStatus::Alive)
     })
 }
 
 /// A member with Consul's names and tags.
-fn to_api(edge: &Edge, member: &gossip::Member) -> Member {
+fn to_api(edge: &Edge, member: &gossip::GossipMember) -> Member {
     // Consul's clients recognize a server by this role.
     let role = if member.server_port.is_some() { "consul" } else { "node" };
     let mut tags = BTreeMap::from([
@@ -162,10 +162,10 @@ fn to_api(edge: &Edge, member: &gossip::Member) -> Member {
         port: member.address.port(),
         tags: tags.into_iter().map(|(name, value)| (name.to_string(), value)).collect(),
         status: match member.life {
-            Life::Unknown => 0,
-            Life::Alive => 1,
-            Life::Left => 3,
-            Life::Failed => 4,
+            MemberStatus::Unknown => 0,
+            MemberStatus::Alive => 1,
+            MemberStatus::Left => 3,
+            MemberStatus::Failed => 4,
         },
         protocol: Protocol::default(),
     }
@@ -225,8 +225,8 @@ mod tests {
 
     #[test]
     fn a_host_that_was_built_anew_is_listed_once() {
-        let listed = |all: &[(&str, Life)]| {
-            let member = |(id, (name, life)): (u128, &(&str, Life))| gossip::Member {
+        let listed = |all: &[(&str, MemberStatus)]| {
+            let member = |(id, (name, life)): (u128, &(&str, MemberStatus))| gossip::GossipMember {
                 id: Uuid::from_u128(id),
                 name: (*name).into(),
                 address: "10.0.0.1:8301".parse().unwrap(),
@@ -238,7 +238,7 @@ mod tests {
             let all: Vec<_> = (0..).zip(all).map(member).collect();
             current(&all).map(|member| member.id.as_u128()).collect::<Vec<_>>()
         };
-        use Life::{Alive, Failed, Left};
+        use MemberStatus::{Alive, Failed, Left};
         assert_eq!(listed(&[("a", Failed), ("b", Failed), ("b", Alive), ("b", Left), ("c", Alive)]), [0, 2, 4]);
         assert_eq!(listed(&[("a", Failed), ("a", Left)]), [1]);
         assert_eq!(listed(&[("a", Alive), ("a", Alive)]), [0, 1], "two hosts have one name by mistake");

@@ -14,7 +14,7 @@ use crate::api::metrics::{self, Labels, Metrics};
 use crate::budget;
 use crate::context::Backend;
 use crate::convert::to_api;
-use crate::gossip::{Gossip, Life};
+use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::text;
 use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
 use crate::http::server::reply;
@@ -168,21 +168,25 @@ fn of_autopilot(edge: &Edge) -> Vec<Metric> {
 
 fn of_gossip(edge: &Edge) -> Vec<Metric> {
     let Some(members) = edge.node.gossip.as_ref().map(Gossip::members) else { return Vec::new() };
-    let count = |wanted: fn(Life, bool) -> bool| {
+    let count = |wanted: fn(MemberStatus, bool) -> bool| {
         Gauge(members.iter().filter(|one| wanted(one.life, one.server_port.is_some())).count() as u64)
     };
     vec![
         Metric::one(
             "quorate_gossip_servers",
             "Servers that are alive.",
-            count(|life, server| life == Life::Alive && server),
+            count(|life, server| life == MemberStatus::Alive && server),
         ),
         Metric::one(
             "quorate_gossip_clients",
             "Client agents that are alive.",
-            count(|life, server| life == Life::Alive && !server),
+            count(|life, server| life == MemberStatus::Alive && !server),
         ),
-        Metric::one("quorate_gossip_failed", "Members that have failed.", count(|life, _| life == Life::Failed)),
+        Metric::one(
+            "quorate_gossip_failed",
+            "Members that have failed.",
+            count(|life, _| life == MemberStatus::Failed),
+        ),
     ]
 }
 
@@ -214,10 +218,10 @@ fn of_agent(edge: &Edge) -> Vec<Metric> {
     ]
 }
 
-fn of_budgets(budgets: &budget::Budgets, memory: budget::Memory) -> [Metric; 5] {
-    let usages = budget::Resource::ALL.map(|resource| (resource, budgets.usage(resource)));
-    let metric = |name, help, value: &dyn Fn(budget::Resource, budget::Usage) -> Value| {
-        let sample = |(resource, usage): (budget::Resource, _)| {
+fn of_budgets(budgets: &budget::ClientBudgets, memory: budget::NodeMemory) -> [Metric; 5] {
+    let usages = budget::BudgetResource::ALL.map(|resource| (resource, budgets.usage(resource)));
+    let metric = |name, help, value: &dyn Fn(budget::BudgetResource, budget::BudgetUsage) -> Value| {
+        let sample = |(resource, usage): (budget::BudgetResource, _)| {
             (Labels::from([("resource", resource.name().into())]), value(resource, usage))
         };
         Metric { name, help, samples: usages.map(sample).into() }
@@ -241,9 +245,9 @@ fn of_http(edge: &Edge) -> Vec<Metric> {
     let mut metrics = vec![Metric::one(
         "quorate_http_held_bytes",
         help,
-        Gauge((edge.budgets.usage(budget::Resource::Responses).used + shared) as u64),
+        Gauge((edge.budgets.usage(budget::BudgetResource::Responses).used + shared) as u64),
     )];
-    metrics.extend(of_budgets(&edge.budgets, budget::Memory::of(&edge.world)));
+    metrics.extend(of_budgets(&edge.budgets, budget::NodeMemory::of(&edge.world)));
     metrics.extend(edge.traffic.metrics());
     metrics
 }

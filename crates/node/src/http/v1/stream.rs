@@ -13,7 +13,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use super::listing;
 use crate::api::json::{Style, Writer};
 use crate::budget::eviction::KeptView;
-use crate::budget::{Account, Permit, Resource};
+use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, duration, flag, number, text};
 use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
@@ -71,7 +71,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         budget: ScanBudget::new(call.edge.world.entropy.portion(limits::STREAM_SCAN)),
         offload: call.offload(),
         record: None,
-        permit: Permit::default(),
+        permit: BudgetPermit::default(),
         kept: None,
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
@@ -125,13 +125,13 @@ struct Text {
     /// The remaining changes of the current record.
     record: Option<std::vec::IntoIter<Arc<Change>>>,
     /// For those of a long revision.
-    permit: Permit,
+    permit: BudgetPermit,
     /// A record that spans chunks keeps its values after the history has dropped them, so the backstop must know of it.
     kept: Option<KeptView>,
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
     edge: Opaque<Edge>,
-    account: Account,
+    account: BudgetAccount,
 }
 
 impl Text {
@@ -140,7 +140,7 @@ impl Text {
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
             // One change wakes all streams of a client at once.
-            self.account.room(Resource::Responses).await;
+            self.account.room(BudgetResource::Responses).await;
             let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
             while self.writer.len() < size {
                 if self.write_change() {
@@ -177,7 +177,7 @@ impl Text {
     /// Begins the record of a long revision. `None` if that fails, and then the stream must end.
     async fn collect(&mut self, long: LongChanges) -> Option<()> {
         let (revision, _kept) = (long.revision, KeptView::new(&self.account, || {}));
-        let permit = self.account.acquire_eventually(Resource::Decoded, long.memory()).await;
+        let permit = self.account.acquire_eventually(BudgetResource::Decoded, long.memory()).await;
         let changes = self.offload.run_eventually(move || long.collect()).await?;
         if !changes.is_empty() {
             self.permit = permit;
@@ -192,7 +192,7 @@ impl Text {
         match changes.next() {
             Some(change) => change_object(&change, self.shape.prev, &mut self.writer),
             None => {
-                (self.record, self.kept, self.permit) = (None, None, Permit::default());
+                (self.record, self.kept, self.permit) = (None, None, BudgetPermit::default());
                 self.writer.end(b']');
                 self.end();
             }

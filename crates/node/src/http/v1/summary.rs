@@ -20,7 +20,7 @@ use super::{folder, kv};
 use crate::acl::{AccessLevel, AclResource, Authorizer};
 use crate::api::folder::KeyVersion;
 use crate::api::summary::{self as api, List};
-use crate::budget::Account;
+use crate::budget::BudgetAccount;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
@@ -431,7 +431,7 @@ struct Part {
     /// The largest number of rows.
     limit: usize,
     /// It is charged for them.
-    account: Account,
+    account: BudgetAccount,
 }
 
 impl Part {

@@ -17,7 +17,7 @@ use crate::api::txn::{
     self as api, CheckOperation, KvOperation, NodeOperation, ServiceOperation, SessionOperation, TxnAnswer, TxnError,
     TxnResult,
 };
-use crate::budget::Resource;
+use crate::budget::BudgetResource;
 use crate::convert::{to_api, to_state};
 use crate::http::middleware::fence;
 use crate::http::parameters::{FRESH, UNDER};
@@ -113,7 +113,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let size = measure(&call, seen, plan).await?.size;
     // The response is owed once the transaction is done, so its room comes first.
     let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
-    let _reserved = call.account.acquire(Resource::Responses, memory).await?;
+    let _reserved = call.account.acquire(BudgetResource::Responses, memory).await?;
     let command = Command::Txn(operations.clone());
     match call.writer()?.with_options(&call.write_options()?).write(command).await {
         // The write has seen a newer state, in which a permission is gone.

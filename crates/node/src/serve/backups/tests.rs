@@ -76,8 +76,8 @@ fn a_slow_download_goes_on_until_another_one_waits_or_it_has_stopped() {
 fn a_download_that_was_ended_frees_its_permit_and_ends_with_an_error() {
     let run = crate::world::real::block_on(async |_| {
         let ((world, clock), permits) = (world(), Permits::new(1));
-        let client = crate::budget::Client::Host(crate::budget::Host::new(None, ""));
-        let account = crate::budget::Budgets::new(&world).connection().account(client);
+        let client = crate::budget::BudgetClient::Host(crate::budget::ClientHost::new(None, ""));
+        let account = crate::budget::ClientBudgets::new(&world).connection().account(client);
         let download =
             async || send(&world, &account, encoder(&world), &permits, permits.acquire(&world).await.unwrap());
         let stalled = download().await;

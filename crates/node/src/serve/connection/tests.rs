@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, DuplexStream
 use tokio::sync::{Mutex, Notify, mpsc};
 
 use super::*;
-use crate::budget::Budgets;
+use crate::budget::ClientBudgets;
 use crate::serve::Capacity;
 use crate::serve::testing::{HandClock, test_world};
 use crate::world::{Listener, real};
@@ -76,7 +76,7 @@ fn bench(per_client: usize) -> Bench {
     let (connect, queue) = mpsc::unbounded_channel();
     let connections = limits::HTTP_CONNECTIONS;
     let capacity = Capacity { port: "http", connections, per_client, per_client_setting: None, files: 0 };
-    let server = Port::new(&world, Budgets::new(&world), "HTTP", capacity, connections, None);
+    let server = Port::new(&world, ClientBudgets::new(&world), "HTTP", capacity, connections, None);
     let acceptor = Acceptor { router: Arc::new(router), host_check: HostCheck::AllClients, tls: None };
     acceptor.spawn(&server, Box::new(Queue(Mutex::new(queue))));
     Bench { clock, connect, server, slow }
@@ -312,7 +312,7 @@ async fn no_bytes_bring_a_connection_down() {
         // Not spawned, so that a panic fails the test.
         let client = Client {
             address: [127, 0, 0, 1].into(),
-            connection: Budgets::new(&world).connection(),
+            connection: ClientBudgets::new(&world).connection(),
             host_check: HostCheck::AllClients,
         };
         let serving =

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use self::plan::{Observed, RaftMember, Step, next_steps};
 use super::Duty;
 use crate::error::Result;
-use crate::gossip::{Gossip, Life, Member, Members};
+use crate::gossip::{Gossip, GossipMember, GossipMembers, MemberStatus};
 use crate::limits;
 use crate::raft::Server;
 use crate::secret::Secret;
@@ -37,7 +37,7 @@ pub(super) struct RollUpdater<'a> {
     store: &'a Store,
     gossip: &'a Gossip,
     /// The members and the version of the roll among which no stranger was left. The search is repeated if either changes.
-    searched: (Members, u64),
+    searched: (GossipMembers, u64),
 }
 
 #[async_trait]
@@ -130,8 +130,8 @@ fn revoked_nodes(state: &State, roll: &Roll) -> Vec<String> {
 }
 
 /// The first live members of gossip that are neither enrolled nor revoked.
-fn strangers(state: &State, roll: &Roll, members: &[Member]) -> Vec<Uuid> {
-    let alive = members.iter().filter(|member| member.life == Life::Alive).map(|member| member.id);
+fn strangers(state: &State, roll: &Roll, members: &[GossipMember]) -> Vec<Uuid> {
+    let alive = members.iter().filter(|member| member.life == MemberStatus::Alive).map(|member| member.id);
     let unknown =
         alive.filter(|id| EnrollmentView::of(state).host_key(*id).is_none() && roll.revocation(*id).is_none());
     unknown.take(limits::STRANGERS_AT_ONCE).collect()

@@ -20,7 +20,7 @@ use super::notices::Notices;
 use crate::api::rotation::RotationStep;
 use crate::enrollment::datacenters::OtherDatacenters;
 use crate::error::{Error, Result};
-use crate::gossip::{Gossip, KeyStep, Life};
+use crate::gossip::{Gossip, KeyringOperation, MemberStatus};
 use crate::limits;
 use crate::state::State;
 use crate::state::enrollment::roll::Roll;
@@ -157,7 +157,7 @@ impl<'a> RotationDriver<'a> {
 
     fn progress(&self, state: &State, version: u64, wait: &StepWait) -> RotationProgress {
         let members = self.gossip.members();
-        let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == Life::Alive).map(|it| it.id));
+        let alive = BTreeSet::from_iter(members.iter().filter(|it| it.life == MemberStatus::Alive).map(|it| it.id));
         let mut behind = BTreeSet::from_iter(self.notices.waiting_for(&members, version).iter().map(|it| it.id));
         behind.extend(wait.without_keys.iter().flatten());
         let mut progress = RotationProgress::default();
@@ -188,9 +188,9 @@ impl<'a> RotationDriver<'a> {
             self.gossip.insist_on_key(key, &Vec::from_iter(others.cloned())).await?;
         }
         for (change, key) in key_changes(step, key, own) {
-            probe!(matches!(change, KeyStep::Install), "a rotation installs a gossip key");
-            probe!(matches!(change, KeyStep::Use), "a rotation switches to its gossip key");
-            probe!(matches!(change, KeyStep::Remove), "a rotation removes an old gossip key");
+            probe!(matches!(change, KeyringOperation::Install), "a rotation installs a gossip key");
+            probe!(matches!(change, KeyringOperation::Use), "a rotation switches to its gossip key");
+            probe!(matches!(change, KeyringOperation::Remove), "a rotation removes an old gossip key");
             match self.gossip.change_keys(change, key).await {
                 // Some members have not responded.
                 Ok(()) | Err(Error::Retry(_)) => {}

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::api::rotation::RotationStep;
-use crate::gossip::KeyStep;
+use crate::gossip::KeyringOperation;
 use crate::limits;
 use crate::state::enrollment::rotation::{RotationProgress, RotationRow};
 
@@ -60,17 +60,21 @@ pub(super) fn is_overlap_over(rotation: &RotationRow, now: u64) -> bool {
 }
 
 /// What a node with these keys lacks in a step. It uses the first of them.
-pub(super) fn key_changes<'a>(step: RotationStep, new: &'a [u8], held: &'a [Vec<u8>]) -> Vec<(KeyStep, &'a [u8])> {
+pub(super) fn key_changes<'a>(
+    step: RotationStep,
+    new: &'a [u8],
+    held: &'a [Vec<u8>],
+) -> Vec<(KeyringOperation, &'a [u8])> {
     let mut changes = Vec::new();
     if !held.iter().any(|key| key == new) {
-        changes.extend(held.iter().skip(limits::KEYS - 1).map(|unused| (KeyStep::Remove, &unused[..])));
-        changes.push((KeyStep::Install, new));
+        changes.extend(held.iter().skip(limits::KEYS - 1).map(|unused| (KeyringOperation::Remove, &unused[..])));
+        changes.push((KeyringOperation::Install, new));
     }
     if step >= RotationStep::Use && held.first().is_none_or(|first| first != new) {
-        changes.push((KeyStep::Use, new));
+        changes.push((KeyringOperation::Use, new));
     }
     if step >= RotationStep::Retire {
-        changes.extend(held.iter().filter(|key| *key != new).map(|old| (KeyStep::Remove, &old[..])));
+        changes.extend(held.iter().filter(|key| *key != new).map(|old| (KeyringOperation::Remove, &old[..])));
     }
     changes
 }
@@ -128,8 +132,12 @@ mod tests {
     fn a_full_keyring_makes_room_and_a_late_node_does_all_steps() {
         let full = Vec::from_iter((0..limits::KEYS as u8).map(|number| vec![number]));
         let (new, last) = (&[99][..], &full[limits::KEYS - 1][..]);
-        assert_eq!(key_changes(RotationStep::Trust, new, &full), [(KeyStep::Remove, last), (KeyStep::Install, new)]);
-        let all = [(KeyStep::Install, new), (KeyStep::Use, new), (KeyStep::Remove, &[0][..])];
+        assert_eq!(
+            key_changes(RotationStep::Trust, new, &full),
+            [(KeyringOperation::Remove, last), (KeyringOperation::Install, new)]
+        );
+        let all =
+            [(KeyringOperation::Install, new), (KeyringOperation::Use, new), (KeyringOperation::Remove, &[0][..])];
         assert_eq!(key_changes(RotationStep::Retire, new, &full[..1]), all);
         assert_eq!(key_changes(RotationStep::Retire, new, &[new.into()]), []);
     }

@@ -13,7 +13,7 @@ use crate::api::duration::GoDuration;
 use crate::api::join_token::{CreateJoinTokenRequest, EnrolledHost, JoinTokenInfo};
 use crate::api::json;
 use crate::api::time::date;
-use crate::budget::Account;
+use crate::budget::BudgetAccount;
 use crate::config::JoinToken;
 use crate::config::enrollment::join_token::with_primary;
 use crate::config::rules::datacenter_name;
@@ -266,7 +266,7 @@ fn revoked_hosts(state: &State) -> Vec<EnrolledHost> {
 
 async fn list(
     call: &ServerCall,
-    rows: impl Fn(&State, &Account) -> Result<Document, Failure> + Send + Sync + 'static,
+    rows: impl Fn(&State, &BudgetAccount) -> Result<Document, Failure> + Send + Sync + 'static,
 ) -> Outcome {
     let response = call.glance(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
     let account = call.account.clone();

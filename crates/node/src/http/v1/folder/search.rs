@@ -3,7 +3,7 @@
 use quorate_api::steps;
 use regex::bytes::{Regex, RegexBuilder};
 
-use crate::budget::{Permit, Resource};
+use crate::budget::{BudgetPermit, BudgetResource};
 use crate::http::Call;
 use crate::http::server::reply::Failure;
 use crate::limits;
@@ -16,7 +16,7 @@ pub(super) struct Search {
     beginning: Regex,
     /// A longer text, with its length. The search can take a step for each pair of bytes.
     whole: Option<(Regex, usize)>,
-    _permit: Permit,
+    _permit: BudgetPermit,
 }
 
 impl Search {
@@ -25,12 +25,12 @@ impl Search {
         let is_long = text.len() > limits::LINEAR_SEARCH;
         // The library has an automaton for each direction, their caches, and its trees while it builds them.
         let memory = 6 * (size(text.len()) + if is_long { size(limits::LINEAR_SEARCH) } else { 0 });
-        let permit = call.account.acquire(Resource::Decoded, memory).await?;
+        let permit = call.account.acquire(BudgetResource::Decoded, memory).await?;
         let search = call.offload().run_if(is_long, move || Search::compile(&text, permit)).await?;
         search.map_err(|_| Failure::bad_request("Invalid contains: the text is too long"))
     }
 
-    fn compile(text: &str, permit: Permit) -> Result<Search, regex::Error> {
+    fn compile(text: &str, permit: BudgetPermit) -> Result<Search, regex::Error> {
         let compile = |text: &str| {
             let (mut builder, size) = (RegexBuilder::new(&regex::escape(text)), size(text.len()));
             builder.case_insensitive(true).size_limit(size).dfa_size_limit(size).build()
@@ -61,7 +61,7 @@ mod tests {
     #[test]
     fn a_long_text_is_costly_only_where_its_beginning_occurs() {
         let text = "a".repeat(2 * limits::LINEAR_SEARCH) + "b";
-        let search = Search::compile(&text, Permit::default()).unwrap();
+        let search = Search::compile(&text, BudgetPermit::default()).unwrap();
         let finds = |value: String| steps::within(100_000, || search.is_match(value.as_bytes()));
         assert_eq!([text.to_uppercase(), text.replace('b', "c")].map(finds), [Some(true), Some(false)]);
         assert_eq!(["c", "a"].map(|letter| finds(letter.repeat(10_000))), [Some(false), None]);
