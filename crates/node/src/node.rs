@@ -48,7 +48,7 @@ use crate::gossip::{self, Gossip, GossipKeyring};
 use crate::http::ui::Ui;
 use crate::identity::{Identity, VERSION};
 use crate::leader::DatacenterMembers;
-use crate::raft::{Cluster, Member, Observer};
+use crate::raft::{ClusterIdStore, RaftNodeInfo, StateViewObserver};
 use crate::serve::Protocol;
 use crate::storage::checkpoint::{CheckpointStore, FjallCheckpoint, MemoryCheckpoint};
 use crate::store::Store;
@@ -161,7 +161,7 @@ pub fn start_observed(
     world: World,
     config: Config,
     open_checkpoint: OpenCheckpoint,
-    observers: Vec<Arc<dyn Observer>>,
+    observers: Vec<Arc<dyn StateViewObserver>>,
 ) -> BoxFuture<'static, Result<Node>> {
     Box::pin(launch(world.with_problems(), config, open_checkpoint, observers))
 }
@@ -170,7 +170,7 @@ async fn launch(
     mut world: World,
     mut config: Config,
     open_checkpoint: OpenCheckpoint,
-    mut observers: Vec<Arc<dyn Observer>>,
+    mut observers: Vec<Arc<dyn StateViewObserver>>,
 ) -> Result<Node> {
     // Reports mistakes in watches before anything is started.
     watches::read(&config.watches)?;
@@ -239,14 +239,14 @@ async fn launch(
     }
     address::store(&world, &config, advertise).await;
     let address = SocketAddr::new(advertise, config.ports.server.unwrap_or(0)).to_string();
-    let member = Member { name: config.node_name.clone(), address };
+    let member = RaftNodeInfo { name: config.node_name.clone(), address };
     let open_checkpoint =
         Box::pin(recovery::apply(&world, &config, &dir, member.clone(), &mut data, open_checkpoint)).await?;
     let (open_checkpoint, is_copy) =
         Box::pin(recovery::fork_copy(&world, &dir, member, &mut data, open_checkpoint)).await?;
     recovery::rejoin(&world, &mut config, &dir, &data).await?;
     let data::Data { id, wal, copied, lock } = data;
-    let cluster = Cluster::open(&world, &dir, id).await?.supporting(config.supported_version);
+    let cluster = ClusterIdStore::open(&world, &dir, id).await?.supporting(config.supported_version);
     let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(&world, &config).await.is_some();
     let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(&world, &dir).await;
     let cluster = cluster.expecting_restore(replaces_cluster);

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use quorate_node::raft::{Observer, View};
+use quorate_node::raft::{StateView, StateViewObserver};
 use quorate_node::state::refusal::Refusal;
 use quorate_node::state::{self, Command, Response, State, Touched, restore};
 use quorate_node::zookeeper::client::Reply;
@@ -20,7 +20,7 @@ use crate::zookeeper::{self, Visit};
 /// In entries.
 const RELOAD_EVERY: u64 = 97;
 
-/// The servers write the log into it as their [`Observer`], and the clients their requests.
+/// The servers write the log into it as their [`StateViewObserver`], and the clients their requests.
 pub struct History {
     now: Box<dyn Fn() -> Duration + Send + Sync>,
     record: Mutex<Record>,
@@ -213,8 +213,8 @@ impl History {
     }
 }
 
-impl Observer for History {
-    fn published(&self, _view: &std::sync::Arc<View>, _touched: Option<&[Touched]>) {}
+impl StateViewObserver for History {
+    fn published(&self, _view: &std::sync::Arc<StateView>, _touched: Option<&[Touched]>) {}
 
     fn applied(&self, term: u64, entry: &state::Entry, response: &Response, state: &State) {
         self.record_entry(term, entry, response, state);

@@ -13,7 +13,7 @@ use std::time::Duration;
 use quorate_node::config::{Config, Flags};
 use quorate_node::error::Result;
 use quorate_node::node::{self, Ask, Event, Node, OpenCheckpoint};
-use quorate_node::raft::Observer;
+use quorate_node::raft::StateViewObserver;
 use quorate_node::storage::CheckpointStore;
 use quorate_node::storage::checkpoint::MemoryCheckpoint;
 use quorate_node::store::Store;
@@ -96,7 +96,7 @@ impl Host {
         Ok(config)
     }
 
-    pub async fn start(&self, observers: Vec<Arc<dyn Observer>>) -> Result<()> {
+    pub async fn start(&self, observers: Vec<Arc<dyn StateViewObserver>>) -> Result<()> {
         let [before, after] = self.checkpoints.clone();
         let open: OpenCheckpoint = Box::new(|world, _| {
             Box::pin(async move {

@@ -22,7 +22,7 @@ use quorate_state::state;
 use quorate_world::world;
 
 mod raft {
-    pub use quorate_cluster::raft::{Observer, View};
+    pub use quorate_cluster::raft::{StateView, StateViewObserver};
 
     /// Only Raft reads it.
     pub struct Demand;

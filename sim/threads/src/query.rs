@@ -5,7 +5,7 @@ use std::sync::Arc;
 use shuttle::future::block_on;
 use shuttle::thread;
 
-use crate::raft::Observer;
+use crate::raft::StateViewObserver;
 use crate::state::{Subject, Touched};
 use crate::sync::Mutex;
 use crate::watch::{WatchIndex, WatchScope};

@@ -31,7 +31,7 @@ use crate::convert::to_state;
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::Lag;
+use crate::raft::LagReason;
 use crate::rpc::call::TypedCall;
 use crate::secret::Secret;
 use crate::state::catalog::{NodeDelta, watch_node};
@@ -306,7 +306,7 @@ impl SyncService {
                 Some(servers) => tokio::select! {
                     biased;
                     view = remote(servers) => return view,
-                    () = raft.wait_for_lag(|lag| !lag.is_some_and(Lag::is_stale)) => {}
+                    () = raft.wait_for_lag(|lag| !lag.is_some_and(LagReason::is_stale)) => {}
                 },
                 None => tokio::select! {
                     biased;

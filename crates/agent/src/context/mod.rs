@@ -26,7 +26,7 @@ use crate::budget::ClientBudgets;
 use crate::error::{Error, Result};
 use crate::forward::{Data, Forwarder, Relay};
 use crate::identity::Identity;
-use crate::raft::Lag;
+use crate::raft::LagReason;
 use crate::secret::Secret;
 use crate::store::{AuthorizedStore, Caller, Store};
 use crate::telemetry::audit::Audit;
@@ -149,13 +149,13 @@ impl Context {
 
     /// The way to another server, if that is current while the data of this one is stale (R9).
     pub fn diversion(&self) -> Option<&Forwarder> {
-        self.relay.as_ref()?.diversion(Lag::is_stale)
+        self.relay.as_ref()?.diversion(LagReason::is_stale)
     }
 
     /// Waits until there is a [`Context::diversion`]. A protocol that cannot forward then sends its clients away.
     pub async fn diverted(&self) {
         match &self.relay {
-            Some(relay) => relay.diverted(Lag::is_stale).await,
+            Some(relay) => relay.diverted(LagReason::is_stale).await,
             None => std::future::pending().await,
         }
     }

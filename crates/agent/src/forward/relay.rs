@@ -11,7 +11,7 @@ use quorate_base::probe;
 use super::health::Status;
 use super::question::with_wait;
 use super::{Forwarder, Servers};
-use crate::raft::Lag;
+use crate::raft::LagReason;
 use crate::store::Store;
 use crate::world::{Instant, World};
 
@@ -33,13 +33,13 @@ impl Relay {
     }
 
     /// The forwarder, if this server has a lag that `matters`, and another server is current.
-    pub(crate) fn diversion(&self, matters: fn(Lag) -> bool) -> Option<&Forwarder> {
+    pub(crate) fn diversion(&self, matters: fn(LagReason) -> bool) -> Option<&Forwarder> {
         let has_better = self.forwarder.inner.health.has(Status::Healthy);
         (has_better && self.store.raft().lag().is_some_and(matters)).then_some(&self.forwarder)
     }
 
     /// Waits until there is a [`Relay::diversion`].
-    pub(crate) async fn diverted(&self, matters: fn(Lag) -> bool) {
+    pub(crate) async fn diverted(&self, matters: fn(LagReason) -> bool) {
         loop {
             self.store.raft().wait_for_lag(|lag| lag.is_some_and(matters)).await;
             let changed = self.forwarder.inner.health.changed();

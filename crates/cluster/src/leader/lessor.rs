@@ -31,7 +31,7 @@ use crate::api::NO_LEADER;
 use crate::codec::{Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::{Observer, Raft, View};
+use crate::raft::{Raft, StateView, StateViewObserver};
 use crate::state::cursor::{etcd_timers_after, session_ids_after, zookeeper_timers_after};
 use crate::state::{self, Command, SessionRow, SessionStatus, State, Subject, Touched, etcd, zookeeper};
 use crate::sync::MutexExt;
@@ -270,7 +270,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     }
 
     /// Returns whether another step must follow.
-    fn load_step(&self, newest: impl FnOnce() -> Arc<View>) -> bool {
+    fn load_step(&self, newest: impl FnOnce() -> Arc<StateView>) -> bool {
         self.update(|leases| {
             // The state is read under the lock, so later states are learned after this. The clock is read after the
             // state, so no lease begins before its session was created.
@@ -369,8 +369,8 @@ impl<R: LeasedRow> SessionLessor<R> {
     }
 }
 
-impl<R: LeasedRow> Observer for SessionLessor<R> {
-    fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
+impl<R: LeasedRow> StateViewObserver for SessionLessor<R> {
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>) {
         // A later term loads this state, or a newer one.
         if self.hold().term().is_none() {
             return;
@@ -404,7 +404,7 @@ mod tests {
 
     #[test]
     fn no_step_of_a_new_leader_or_of_a_restore_grows_with_the_leases() {
-        let (mut view, count) = (View::default(), 4 * limits::LEASES_AT_ONCE + 1);
+        let (mut view, count) = (StateView::default(), 4 * limits::LEASES_AT_ONCE + 1);
         for lease in 1..=count as i64 {
             let command = Command::Etcd(etcd::Change::Grant { lease, ttl: 60 }.into());
             let entry = Entry::new(view.state.log_time(), command);

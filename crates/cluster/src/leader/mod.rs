@@ -32,7 +32,7 @@ use crate::error::Result;
 use crate::gossip::{ForceLeaveHandle, GossipMembers};
 use crate::identity::Identity;
 use crate::limits;
-use crate::raft::{Duties, Observer, Raft, View};
+use crate::raft::{LeaderRequestHandler, Raft, StateView, StateViewObserver};
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
 use crate::state::{AutopilotConfig, ClusterChange, Command, Touched, etcd, zookeeper};
@@ -104,8 +104,8 @@ impl StateUpdates {
     }
 }
 
-impl Observer for StateUpdates {
-    fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
+impl StateViewObserver for StateUpdates {
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>) {
         self.lessors.sessions.published(view, touched);
         self.lessors.etcd.published(view, touched);
         self.lessors.zookeeper.published(view, touched);
@@ -168,7 +168,7 @@ impl LeaderDuties {
             tasks: OnceLock::new(),
         });
         let world = &inner.world;
-        let duties: Arc<dyn Duties> = inner.clone();
+        let duties: Arc<dyn LeaderRequestHandler> = inner.clone();
         inner.raft.serve(&duties);
         let leases = world.spawn(inner.lessors.clone().run(inner.raft.clone()));
         let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), updates.locks.clone()));

@@ -16,7 +16,7 @@ use super::requests::{self, Request};
 use crate::codec::{self, Stored, stored};
 use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
-use crate::raft::{Duties, Raft};
+use crate::raft::{LeaderRequestHandler, Raft};
 
 /// A question to the leader. New questions are added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,7 +66,7 @@ pub struct Ack;
 stored!(Ack, "note of the leader", version 1);
 
 #[async_trait]
-impl Duties for LeaderDutiesInner {
+impl LeaderRequestHandler for LeaderDutiesInner {
     async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
         self.execute_unless_revoked(codec::decode(&question).map_err(unknown)?).await

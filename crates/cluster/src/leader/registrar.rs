@@ -19,7 +19,7 @@ use super::versions::ServerVersions;
 use crate::gossip::{self, ForceLeaveHandle, GossipMembers, MemberStatus};
 use crate::identity::Identity;
 use crate::limits;
-use crate::raft::{Raft, Server};
+use crate::raft::{Raft, RaftServerInfo};
 use crate::state::catalog::{Check, Node, Service, Status};
 use crate::state::cursor::instances_after;
 use crate::state::enrollment::view::EnrollmentView;
@@ -76,7 +76,7 @@ impl ServerRegistrar {
     fn reconcile(
         &mut self,
         own: &Identity,
-        servers: &[Server],
+        servers: &[RaftServerInfo],
         (alive, members): (&BTreeSet<Uuid>, &[gossip::GossipMember]),
         (catalog, index): (&Catalog, u64),
         now: Instant,
@@ -136,7 +136,11 @@ impl ServerRegistrar {
 
 /// Removes the nodes that leaving servers have synced again after their removal. Such a node has no `serfHealth`, so
 /// nothing else would ever fail or remove it.
-fn orphans(members: &[gossip::GossipMember], servers: &[Server], catalog: &Catalog) -> impl Iterator<Item = Command> {
+fn orphans(
+    members: &[gossip::GossipMember],
+    servers: &[RaftServerInfo],
+    catalog: &Catalog,
+) -> impl Iterator<Item = Command> {
     members
         .iter()
         .filter(|member| member.life == MemberStatus::Left && member.server_port.is_some())
@@ -188,7 +192,7 @@ fn index(state: &State) -> u64 {
 /// The registration of a server, unless the catalog has it already.
 fn registration(
     own: &Identity,
-    server: &Server,
+    server: &RaftServerInfo,
     lives: bool,
     catalog: &Catalog,
     version: Option<String>,
@@ -358,14 +362,14 @@ mod tests {
     use std::net::{IpAddr, Ipv4Addr};
 
     use super::*;
-    use crate::raft::Member;
+    use crate::raft::RaftNodeInfo;
     use crate::state::{Entry, LogTime};
 
     const OWN: Uuid = Uuid::from_u128(1);
 
-    fn server(id: u128, name: &str) -> Server {
-        let member = Member { name: name.into(), address: format!("10.0.0.{id}:8300") };
-        Server { id: Uuid::from_u128(id), member, leader: id == 1, voter: true, last_index: 1 }
+    fn server(id: u128, name: &str) -> RaftServerInfo {
+        let member = RaftNodeInfo { name: name.into(), address: format!("10.0.0.{id}:8300") };
+        RaftServerInfo { id: Uuid::from_u128(id), member, leader: id == 1, voter: true, last_index: 1 }
     }
 
     fn identity() -> Identity {
@@ -378,7 +382,7 @@ mod tests {
     fn round(
         registrar: &mut ServerRegistrar,
         state: &mut State,
-        servers: &[Server],
+        servers: &[RaftServerInfo],
         alive: &[u128],
         now: u64,
     ) -> usize {
@@ -428,7 +432,7 @@ mod tests {
     fn what_was_refused_is_not_proposed_again_until_the_catalog_changes() {
         let (mut registrar, mut state) = (ServerRegistrar::default(), State::default());
         let servers = [server(1, "one"), server(2, "two"), server(3, "two")];
-        let mut rounds = |servers: &[Server], now| round(&mut registrar, &mut state, servers, &[1, 2, 3], now);
+        let mut rounds = |servers: &[RaftServerInfo], now| round(&mut registrar, &mut state, servers, &[1, 2, 3], now);
         assert_eq!(rounds(&servers, 0), 3, "two are taken, and one is refused");
         // One more attempt, because the accepted registrations of the same round might have changed the response.
         assert_eq!([rounds(&servers, 1), rounds(&servers, 2), rounds(&servers, 3)], [1, 0, 0]);

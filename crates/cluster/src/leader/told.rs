@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 use crate::limits;
-use crate::raft::Server;
+use crate::raft::RaftServerInfo;
 use crate::world::Instant;
 
 /// The responses of the servers to one question.
@@ -27,10 +27,10 @@ impl<T> Told<T> {
     /// The live servers that must be asked now.
     pub(super) fn due<'a>(
         &mut self,
-        servers: impl Iterator<Item = &'a Server>,
+        servers: impl Iterator<Item = &'a RaftServerInfo>,
         alive: &BTreeSet<Uuid>,
         now: Instant,
-    ) -> Vec<&'a Server> {
+    ) -> Vec<&'a RaftServerInfo> {
         let all = self.asked.is_none_or(|asked| now.since(asked) >= limits::VERSION_POLL);
         if all {
             self.asked = Some(now);

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::registrar::SERVICE;
 use super::told::Told;
-use crate::raft::{Raft, Server};
+use crate::raft::{Raft, RaftServerInfo};
 use crate::state::Catalog;
 use crate::world::Instant;
 
@@ -19,20 +19,20 @@ pub(super) struct ServerVersions(Told<Option<String>>);
 
 impl ServerVersions {
     /// Asks the servers that are due.
-    pub(super) async fn look(&mut self, raft: &Raft, servers: &[Server], alive: &BTreeSet<Uuid>, now: Instant) {
+    pub(super) async fn look(&mut self, raft: &Raft, servers: &[RaftServerInfo], alive: &BTreeSet<Uuid>, now: Instant) {
         let due = self.0.due(servers.iter().filter(|server| !server.leader), alive, now);
         let responses = if due.is_empty() { Vec::new() } else { raft.versions(&due).await };
         self.0.learn(responses, |id| servers.iter().any(|server| server.id == *id));
     }
 
     /// The version of a server: its response, or else the one in the catalog.
-    pub(super) fn of(&self, server: &Server, catalog: &Catalog) -> Option<String> {
+    pub(super) fn of(&self, server: &RaftServerInfo, catalog: &Catalog) -> Option<String> {
         self.0.of(server.id).cloned().flatten().or_else(|| version(server, catalog).map(String::from))
     }
 }
 
 /// The version in the catalog.
-pub fn version<'a>(server: &Server, catalog: &'a Catalog) -> Option<&'a str> {
+pub fn version<'a>(server: &RaftServerInfo, catalog: &'a Catalog) -> Option<&'a str> {
     let name = &server.member.name;
     // If two servers have the same name, only one of them is registered.
     catalog.node(name).filter(|row| row.node.id == Some(server.id))?;

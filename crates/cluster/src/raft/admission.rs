@@ -1,13 +1,13 @@
 //! Lets clients take turns for the log, and bounds what is admitted but not applied yet.
 //!
-//! Small and large writes have a [`Lane`] each, so a small write never waits here for a large one. Within a lane, every
-//! client has its own queue, and the queues are served in turn. One client may have [`limits::CLIENT_WORK`] in a lane. So
-//! a write finds at most one heavy entry of each other client before it in the log.
+//! Small and large writes have a [`AdmissionLane`] each, so a small write never waits here for a large one. Within a
+//! lane, every client has its own queue, and the queues are served in turn. One client may have [`limits::CLIENT_WORK`]
+//! in a lane. So a write finds at most one heavy entry of each other client before it in the log.
 //!
 //! A burst waits, and overload is refused at once. The two differ in how long a queue stands: while its oldest write has
 //! waited for [`limits::BACKLOG_AGE`], no other one joins it. That refuses only the client whose queue it is.
 //!
-//! The leader's own entries, heartbeats and renewals do not come here. Start with [`Admission::admit`].
+//! The leader's own entries, heartbeats and renewals do not come here. Start with [`ProposalAdmission::admit`].
 //!
 //! A client may have only one very heavy entry in the log, and its permit returns only when that entry is applied or
 //! discarded. The end of a session or lease with 2,000 keys or more counts as very heavy, because counting further
@@ -33,7 +33,7 @@ use crate::{busy, limits};
 
 /// Whose turn a write takes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Proposer {
+pub(super) enum ProposalClient {
     Token(Uuid),
     /// A client without a token. See `Host::id`.
     Host(u64),
@@ -41,16 +41,16 @@ pub(super) enum Proposer {
     Server(Option<Uuid>),
 }
 
-impl Proposer {
-    pub(super) fn of(guard: Option<Guard>, host: Option<u64>, follower: Option<Uuid>) -> Proposer {
+impl ProposalClient {
+    pub(super) fn of(guard: Option<Guard>, host: Option<u64>, follower: Option<Uuid>) -> ProposalClient {
         let token = guard.and_then(|guard| guard.token).filter(|token| *token != ANONYMOUS);
-        token.map(Proposer::Token).or(host.map(Proposer::Host)).unwrap_or(Proposer::Server(follower))
+        token.map(ProposalClient::Token).or(host.map(ProposalClient::Host)).unwrap_or(ProposalClient::Server(follower))
     }
 }
 
 /// What writes take, or what a lane has room for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Cost {
+pub(super) struct ProposalCost {
     commands: usize,
     /// Rounded down, so that only `commands` limits the smallest writes.
     kib: usize,
@@ -58,22 +58,22 @@ pub(super) struct Cost {
     work: usize,
 }
 
-impl Cost {
-    pub(super) fn of(state: &State, command: &Command, size: usize) -> Cost {
-        Cost::new(size, state.own_work(command, limits::CLIENT_WORK))
+impl ProposalCost {
+    pub(super) fn of(state: &State, command: &Command, size: usize) -> ProposalCost {
+        ProposalCost::new(size, state.own_work(command, limits::CLIENT_WORK))
     }
 
-    fn new(bytes: usize, rows: usize) -> Cost {
+    fn new(bytes: usize, rows: usize) -> ProposalCost {
         let work = (rows + bytes / limits::APPLY_ROW_BYTES).min(limits::CLIENT_WORK);
-        Cost { commands: 1, kib: bytes / limits::KIB, work }
+        ProposalCost { commands: 1, kib: bytes / limits::KIB, work }
     }
 
     pub(super) fn is_large(self) -> bool {
         self.kib > limits::SMALL_WRITE_BYTES / limits::KIB || self.work > limits::SMALL_WRITE_ROWS
     }
 
-    fn zip(self, other: Cost, each: impl Fn(usize, usize) -> usize) -> Cost {
-        Cost {
+    fn zip(self, other: ProposalCost, each: impl Fn(usize, usize) -> usize) -> ProposalCost {
+        ProposalCost {
             commands: each(self.commands, other.commands),
             kib: each(self.kib, other.kib),
             work: each(self.work, other.work),
@@ -81,60 +81,60 @@ impl Cost {
     }
 }
 
-pub(super) struct Admission {
-    small: Arc<Lane>,
-    large: Arc<Lane>,
+pub(super) struct ProposalAdmission {
+    small: Arc<AdmissionLane>,
+    large: Arc<AdmissionLane>,
 }
 
-struct Lane {
-    capacity: Cost,
-    ledger: Mutex<Ledger>,
+struct AdmissionLane {
+    capacity: ProposalCost,
+    ledger: Mutex<AdmissionLedger>,
 }
 
 #[derive(Default)]
-struct Ledger {
-    used: Cost,
+struct AdmissionLedger {
+    used: ProposalCost,
     /// Only those with an admitted or a waiting write.
-    shares: BTreeMap<Proposer, Share>,
+    shares: BTreeMap<ProposalClient, ClientAdmissionQueue>,
     /// The clients with a waiting write. The first one is next.
-    turns: VecDeque<Proposer>,
+    turns: VecDeque<ProposalClient>,
     tickets: u64,
 }
 
 #[derive(Default)]
-struct Share {
+struct ClientAdmissionQueue {
     /// Of the admitted writes.
     work: usize,
     /// By ticket, so the oldest comes first.
-    queue: BTreeMap<u64, Waiter>,
+    queue: BTreeMap<u64, AdmissionWaiter>,
 }
 
-struct Waiter {
-    cost: Cost,
+struct AdmissionWaiter {
+    cost: ProposalCost,
     since: Instant,
     admitted: oneshot::Sender<()>,
 }
 
 /// A write's place in its queue, and then its part of the lane. Dropping it gives up either.
-pub(super) struct Permit {
-    lane: Arc<Lane>,
-    client: Proposer,
-    cost: Cost,
+pub(super) struct AdmissionPermit {
+    lane: Arc<AdmissionLane>,
+    client: ProposalClient,
+    cost: ProposalCost,
     ticket: u64,
 }
 
 /// A permit is not valid until this has come.
-type Wait = Option<oneshot::Receiver<()>>;
+type AdmissionReceiver = Option<oneshot::Receiver<()>>;
 
-impl Admission {
+impl ProposalAdmission {
     /// Has room for so many writes, with so many bytes.
-    pub(super) fn new(commands: usize, bytes: usize) -> Admission {
+    pub(super) fn new(commands: usize, bytes: usize) -> ProposalAdmission {
         let lane = |commands, bytes: usize, clients: usize| {
-            let capacity = Cost { commands, kib: bytes / limits::KIB, work: clients * limits::CLIENT_WORK };
-            Arc::new(Lane { capacity, ledger: Mutex::default() })
+            let capacity = ProposalCost { commands, kib: bytes / limits::KIB, work: clients * limits::CLIENT_WORK };
+            Arc::new(AdmissionLane { capacity, ledger: Mutex::default() })
         };
         let (large_commands, small_bytes) = (commands / 8, bytes / 4);
-        Admission {
+        ProposalAdmission {
             small: lane(commands - large_commands, small_bytes, limits::HEAVY_ENTRIES),
             large: lane(large_commands, bytes - small_bytes, limits::HEAVY_ENTRIES),
         }
@@ -142,7 +142,12 @@ impl Admission {
 
     /// # Errors
     /// [`Error::Busy`] if the client's queue stands, or if its turn does not come within [`limits::ADMISSION_WAIT`].
-    pub(super) async fn admit(&self, world: &World, client: Proposer, cost: Cost) -> Result<Permit> {
+    pub(super) async fn admit(
+        &self,
+        world: &World,
+        client: ProposalClient,
+        cost: ProposalCost,
+    ) -> Result<AdmissionPermit> {
         let (permit, wait) = self.join(client, cost, || world.clock.now()).ok_or_else(busy)?;
         if let Some(wait) = wait {
             world.timeout(limits::ADMISSION_WAIT, wait).await.and_then(Result::ok).ok_or_else(busy)?;
@@ -160,13 +165,18 @@ impl Admission {
         [&self.small, &self.large].iter().map(|lane| lane.ledger.locked().used.commands).sum()
     }
 
-    fn join(&self, client: Proposer, cost: Cost, now: impl FnOnce() -> Instant) -> Option<(Permit, Wait)> {
+    fn join(
+        &self,
+        client: ProposalClient,
+        cost: ProposalCost,
+        now: impl FnOnce() -> Instant,
+    ) -> Option<(AdmissionPermit, AdmissionReceiver)> {
         let lane = if cost.is_large() { &self.large } else { &self.small };
         // An entry can be larger than the lane. It then takes all of it.
         let cost = cost.zip(lane.capacity, usize::min);
         let mut ledger = lane.ledger.locked();
         ledger.tickets += 1;
-        let Ledger { used, shares, turns, tickets } = &mut *ledger;
+        let AdmissionLedger { used, shares, turns, tickets } = &mut *ledger;
         let (share, ticket) = (shares.entry(client).or_default(), *tickets);
         let mut wait = None;
         if turns.is_empty() && share.has_room(cost) && lane.has_room(*used, cost) {
@@ -179,27 +189,27 @@ impl Admission {
                 None => turns.push_back(client),
             }
             let (admitted, receiver) = oneshot::channel();
-            share.queue.insert(ticket, Waiter { cost, since, admitted });
+            share.queue.insert(ticket, AdmissionWaiter { cost, since, admitted });
             wait = Some(receiver);
             lane.serve(&mut ledger);
         }
         expensive_check(|| lane.assert_balanced(&ledger));
-        Some((Permit { lane: lane.clone(), client, cost, ticket }, wait))
+        Some((AdmissionPermit { lane: lane.clone(), client, cost, ticket }, wait))
     }
 }
 
-impl Lane {
-    fn has_room(&self, used: Cost, cost: Cost) -> bool {
+impl AdmissionLane {
+    fn has_room(&self, used: ProposalCost, cost: ProposalCost) -> bool {
         let sum = used.zip(cost, usize::saturating_add);
         sum.zip(self.capacity, usize::min) == sum
     }
 
     /// The sums equal a recount, and exactly the clients with a waiting write have a turn.
-    fn assert_balanced(&self, Ledger { used, shares, turns, .. }: &Ledger) {
+    fn assert_balanced(&self, AdmissionLedger { used, shares, turns, .. }: &AdmissionLedger) {
         assert_eq!(used.zip(self.capacity, usize::min), *used, "a lane exceeds its capacity");
         assert_eq!(used.work, shares.values().map(|share| share.work).sum::<usize>(), "the admitted work is wrong");
         assert!(
-            used.work > 0 || (*used == Cost::default() && turns.is_empty()),
+            used.work > 0 || (*used == ProposalCost::default() && turns.is_empty()),
             "an idle lane is charged, or lets a write wait"
         );
         for (client, share) in shares {
@@ -213,7 +223,7 @@ impl Lane {
     }
 
     /// Admits one write of each client in turn, while there is room.
-    fn serve(&self, Ledger { used, shares, turns, .. }: &mut Ledger) {
+    fn serve(&self, AdmissionLedger { used, shares, turns, .. }: &mut AdmissionLedger) {
         let (mut position, mut passed) = (0, 0);
         while let Some(&client) = turns.get(position)
             && let Some(share) = shares.get_mut(&client)
@@ -224,7 +234,7 @@ impl Lane {
                 continue;
             }
             // Smaller writes must not take what this one lacks, or there might never be room for it.
-            if !self.has_room(*used, Cost { kib: 0, ..cost }) || passed >= limits::BUDGET_SCAN {
+            if !self.has_room(*used, ProposalCost { kib: 0, ..cost }) || passed >= limits::BUDGET_SCAN {
                 return;
             }
             // Bulky writes can wait long for a checkpoint. A deletion needs none of their bytes, and so may pass.
@@ -242,21 +252,21 @@ impl Lane {
     }
 }
 
-impl Share {
-    fn has_room(&self, cost: Cost) -> bool {
+impl ClientAdmissionQueue {
+    fn has_room(&self, cost: ProposalCost) -> bool {
         self.work + cost.work <= limits::CLIENT_WORK
     }
 
-    fn charge(&mut self, used: &mut Cost, cost: Cost) {
+    fn charge(&mut self, used: &mut ProposalCost, cost: ProposalCost) {
         self.work += cost.work;
         *used = used.zip(cost, usize::saturating_add);
     }
 }
 
-impl Drop for Permit {
+impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         let mut ledger = self.lane.ledger.locked();
-        let Ledger { used, shares, turns, .. } = &mut *ledger;
+        let AdmissionLedger { used, shares, turns, .. } = &mut *ledger;
         debug_assert!(shares.contains_key(&self.client), "a permit has outlived its share");
         let Some(share) = shares.get_mut(&self.client) else { return };
         if share.queue.remove(&self.ticket).is_none() {

@@ -16,11 +16,11 @@ use crate::world::{Instant, ProblemKind, World};
 
 /// When each waiting write has come, in that order.
 #[derive(Default)]
-pub(super) struct Backlog(Mutex<BTreeMap<u64, Instant>>);
+pub(super) struct WriteBacklog(Mutex<BTreeMap<u64, Instant>>);
 
-struct Waiting<'a>(&'a Backlog, u64);
+struct WriteBacklogGuard<'a>(&'a WriteBacklog, u64);
 
-impl Backlog {
+impl WriteBacklog {
     /// # Errors
     /// [`Error::Busy`] if the queue stands, or if the turn does not come within [`limits::ADMISSION_WAIT`].
     pub async fn wait<T>(&self, world: &World, turn: impl Future<Output = T>) -> Result<T> {
@@ -32,7 +32,7 @@ impl Backlog {
         world.timeout(limits::ADMISSION_WAIT, turn).await.ok_or_else(busy)
     }
 
-    fn join(&self, now: Instant) -> Option<Waiting<'_>> {
+    fn join(&self, now: Instant) -> Option<WriteBacklogGuard<'_>> {
         let mut waiting = self.lock();
         if waiting.first_key_value().is_some_and(|(_, oldest)| now.since(*oldest) >= limits::BACKLOG_AGE) {
             return None;
@@ -40,7 +40,7 @@ impl Backlog {
         let place = waiting.last_key_value().map_or(0, |(last, _)| last + 1);
         debug_assert!(!waiting.contains_key(&place), "two writes have one position in the backlog");
         waiting.insert(place, now);
-        Some(Waiting(self, place))
+        Some(WriteBacklogGuard(self, place))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Instant>> {
@@ -48,7 +48,7 @@ impl Backlog {
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WriteBacklogGuard<'_> {
     fn drop(&mut self) {
         debug_assert!(self.0.lock().contains_key(&self.1), "a waiting write is not in the backlog");
         self.0.lock().remove(&self.1);
@@ -65,7 +65,7 @@ mod tests {
 
     #[test]
     fn a_queue_takes_no_write_while_its_oldest_has_waited_too_long() {
-        let (backlog, began) = (Backlog::default(), Instant(0));
+        let (backlog, began) = (WriteBacklog::default(), Instant(0));
         let oldest = backlog.join(began).unwrap();
         let _burst = backlog.join(began + limits::BACKLOG_AGE / 2).unwrap();
         assert!(backlog.join(began + limits::BACKLOG_AGE).is_none());

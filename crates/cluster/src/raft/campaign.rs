@@ -26,7 +26,7 @@ pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
 }
 
 #[derive(Default)]
-pub(super) struct Campaign {
+pub(super) struct ElectionCampaign {
     /// The pre-votes of this server that have no response yet, by their receivers.
     open: Mutex<BTreeMap<Uuid, Open>>,
     /// The last leader that has announced its successor, and when.
@@ -36,21 +36,21 @@ pub(super) struct Campaign {
 #[derive(Clone, Copy, PartialEq)]
 struct Open {
     term: u64,
-    rank: Rank,
+    rank: CandidateRank,
     /// A receiver that never responds must not be refused for ever.
     until: Instant,
 }
 
-type Rank = (Option<LogId>, Uuid);
+type CandidateRank = (Option<LogId>, Uuid);
 
-fn rank(request: &VoteRequest<TypeConfig>) -> Rank {
+fn rank(request: &VoteRequest<TypeConfig>) -> CandidateRank {
     (request.last_log_id, request.vote.leader_id.voted_for)
 }
 
 /// A pre-vote is open until this is dropped.
-pub(super) struct Sent<'a>(&'a Campaign, Uuid, Open);
+pub(super) struct PreVoteGuard<'a>(&'a ElectionCampaign, Uuid, Open);
 
-impl Campaign {
+impl ElectionCampaign {
     fn open(&self) -> MutexGuard<'_, BTreeMap<Uuid, Open>> {
         self.open.locked()
     }
@@ -67,10 +67,16 @@ impl Campaign {
     }
 
     /// Notes a pre-vote of this server. It counts for at most `time`.
-    pub(super) fn send(&self, to: Uuid, request: &VoteRequest<TypeConfig>, now: Instant, time: Duration) -> Sent<'_> {
+    pub(super) fn send(
+        &self,
+        to: Uuid,
+        request: &VoteRequest<TypeConfig>,
+        now: Instant,
+        time: Duration,
+    ) -> PreVoteGuard<'_> {
         let open = Open { term: request.vote.leader_id.term, rank: rank(request), until: now + time };
         self.open().insert(to, open);
-        Sent(self, to, open)
+        PreVoteGuard(self, to, open)
     }
 
     /// Whether another server's pre-vote has crossed one of this server, and this server is the better candidate.
@@ -80,7 +86,7 @@ impl Campaign {
     }
 }
 
-impl Drop for Sent<'_> {
+impl Drop for PreVoteGuard<'_> {
     fn drop(&mut self) {
         let mut open = self.0.open();
         if open.get(&self.1) == Some(&self.2) {
@@ -105,7 +111,7 @@ mod tests {
     #[test]
     fn only_the_leader_that_has_handed_over_is_ignored() {
         let [old, new] = [1, 2].map(|term| Vote::new_committed(term, Uuid::from_u128(1)));
-        let (campaign, now) = (Campaign::default(), Instant::default());
+        let (campaign, now) = (ElectionCampaign::default(), Instant::default());
         campaign.note_transfer(old, now);
         let later = now + limits::QUORUM_LOSS;
         assert!(!campaign.ignores(&old, now, 1), "its successor may need its last entries");
@@ -115,7 +121,7 @@ mod tests {
     #[test]
     fn of_two_crossing_pre_votes_the_better_candidate_gets_one() {
         let request = |id, term, last| VoteRequest::new(Vote::new(term, Uuid::from_u128(id)), Some(log_id((1, last))));
-        let (campaign, now, time) = (Campaign::default(), Instant::default(), Duration::from_secs(1));
+        let (campaign, now, time) = (ElectionCampaign::default(), Instant::default(), Duration::from_secs(1));
         let sent = [1, 3].map(|to| campaign.send(Uuid::from_u128(to), &request(2, 5, 10), now, time));
         assert!(campaign.outranks(&request(1, 5, 10), now), "the same log, and a smaller id");
         assert!(campaign.outranks(&request(3, 5, 9), now), "an older log");

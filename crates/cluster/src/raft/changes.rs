@@ -11,10 +11,10 @@ use super::types::{OpenRaft, TypeConfig};
 use crate::world::World;
 
 /// The server metrics without the time of the leader's last message. The channel closes when openraft ends.
-pub(super) type Changes = watch::Receiver<RaftServerMetrics<TypeConfig>>;
+pub(super) type ServerMetricsWatch = watch::Receiver<RaftServerMetrics<TypeConfig>>;
 
 /// Starts the task that passes the changes on.
-pub(super) fn watch(world: &World, raft: &OpenRaft) -> Changes {
+pub(super) fn watch(world: &World, raft: &OpenRaft) -> ServerMetricsWatch {
     let mut metrics = raft.server_metrics();
     let (sender, changes) = watch::channel(without_contact(&metrics.borrow_and_update()));
     world.spawn(async move {

@@ -21,10 +21,10 @@ use quorate_base::probe;
 use tokio::sync::Mutex;
 
 use super::Raft;
-use super::compaction::Compactor;
-use super::retention::Trimmer;
+use super::compaction::CheckpointCompactor;
+use super::retention::LogTrimmer;
 use super::types::{SnapshotMeta, decode_kept, encode_kept};
-use super::view::View;
+use super::view::StateView;
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::meter::LatencyMeter;
@@ -54,7 +54,7 @@ pub(super) struct Checkpointer {
     pub(super) store: Arc<dyn CheckpointStore>,
     wal: Wal,
     /// The state that the store has on disk.
-    stored: ArcSwap<View>,
+    stored: ArcSwap<StateView>,
     /// Allows only one install, checkpoint or compaction at a time.
     turn: Mutex<()>,
     /// Whether the last attempt to write has failed.
@@ -70,10 +70,10 @@ impl Checkpointer {
     /// [`Error::Operator`] if the checkpoint cannot be read, if its digest is wrong, or if it is newer than the log.
     pub(super) async fn open(world: &World, store: Arc<dyn CheckpointStore>, wal: Wal) -> Result<Self> {
         let (send, mut loaded) = tokio::sync::mpsc::unbounded_channel();
-        let mut loading = Loading { loader: Some(State::loader()), failed: None, send };
+        let mut loading = CheckpointLoader { loader: Some(State::loader()), failed: None, send };
         let meta = store.load(Box::new(move |row| loading.row(row))).await?;
         let stored = match meta {
-            None => View::default(),
+            None => StateView::default(),
             Some(meta) => {
                 let (meta, batch) = decode_kept(&meta).map_err(|e| Error::Operator(e.to_string()))?;
                 let newest = wal.durable().batch;
@@ -90,7 +90,7 @@ impl Checkpointer {
                     wal.last().map(|last| last.index) < meta.last_log_id.map(|last| last.index),
                     "a start finds a checkpoint beyond the end of the log"
                 );
-                View { state, applied: meta.last_log_id, membership: meta.last_membership }
+                StateView { state, applied: meta.last_log_id, membership: meta.last_membership }
             }
         };
         let stored = ArcSwap::from_pointee(stored);
@@ -99,19 +99,19 @@ impl Checkpointer {
     }
 
     /// The state that the store has on disk. It survives a crash.
-    pub(super) fn stored(&self) -> Arc<View> {
+    pub(super) fn stored(&self) -> Arc<StateView> {
         self.stored.load_full()
     }
 
     /// Writes `view`, unless the store already has a newer state. Returns the state that the store has on disk then,
     /// which can be the old one after a failure.
-    pub(super) async fn checkpoint(&self, view: &View) -> Arc<View> {
+    pub(super) async fn checkpoint(&self, view: &StateView) -> Arc<StateView> {
         let _turn = self.turn.lock().await;
         self.rewrite_if_obsolete(view).await;
         let stored = self.stored();
         // A snapshot may have been installed since this view was taken. Never replace a newer state with an older one.
         if stored.applied < view.applied {
-            let rows = Changes { older: stored.state.clone(), newer: view.state.clone() };
+            let rows = ChangedStateRows { older: stored.state.clone(), newer: view.state.clone() };
             let began = self.world.clock.now();
             while !self.attempt(view, |meta| self.store.write(meta, Box::new(rows.clone()))).await {
                 // A newer view may fit, because clients delete data. But its changes are right only for the old rows.
@@ -129,7 +129,7 @@ impl Checkpointer {
     }
 
     /// Takes `view` for the stored state if it has the same rows, which may be in other allocations. Returns whether it has.
-    pub(super) async fn adopt(&self, view: Arc<View>) -> bool {
+    pub(super) async fn adopt(&self, view: Arc<StateView>) -> bool {
         let _turn = self.turn.lock().await;
         if self.stored().applied != view.applied {
             return false;
@@ -141,12 +141,12 @@ impl Checkpointer {
     }
 
     /// Writes `view` whole if its changes would mostly remove rows. It tries once, because the changes can need less room.
-    async fn rewrite_if_obsolete(&self, view: &View) {
+    async fn rewrite_if_obsolete(&self, view: &StateView) {
         if self.stored().applied >= view.applied || !is_obsolete(&self.stored().state, &view.state) {
             return;
         }
         let Ok(meta) = self.meta(view) else { return };
-        match self.store.install(meta, Box::new(Everything(view.state.clone()))).await {
+        match self.store.install(meta, Box::new(AllStateRows(view.state.clone()))).await {
             Ok(()) => self.replace(view).await,
             // The store has the old rows or the new ones. The changes turn both into the new ones.
             Err(error) => tracing::warn!(%error, "cannot rewrite the checkpoint; writing its changes instead"),
@@ -157,19 +157,19 @@ impl Checkpointer {
     pub(super) async fn rewrite(&self) -> Result<()> {
         debug_assert!(self.turn.try_lock().is_err(), "a rewrite can overlap a checkpoint");
         let view = self.stored();
-        self.store.install(self.meta(&view)?, Box::new(Everything(view.state.clone()))).await
+        self.store.install(self.meta(&view)?, Box::new(AllStateRows(view.state.clone()))).await
     }
 
     /// Whether the store is known to have exactly this view.
-    async fn is_on_disk(&self, view: &View) -> bool {
+    async fn is_on_disk(&self, view: &StateView) -> bool {
         let meta = self.store.meta().await.and_then(|meta| decode_kept(&meta).ok());
         meta.is_some_and(|(meta, _)| meta.last_log_id == view.applied)
     }
 
     /// Replaces the state in the store with `view`. It is on disk when this returns.
-    pub(super) async fn install(&self, view: &View) {
+    pub(super) async fn install(&self, view: &StateView) {
         let _turn = self.turn.lock().await;
-        let rows = Everything(view.state.clone());
+        let rows = AllStateRows(view.state.clone());
         if self.store.space().await.is_some_and(|(free, _)| free < view.state.total_bytes() * 3 / 2) {
             // It may fit without that, and the next step reports it otherwise.
             let _ = self.store.compact().await;
@@ -179,7 +179,7 @@ impl Checkpointer {
         self.replace(view).await;
     }
 
-    async fn replace(&self, view: &View) {
+    async fn replace(&self, view: &StateView) {
         probe!(self.is_failing.load(Relaxed), "a checkpoint succeeds after failures");
         self.is_failing.store(false, Relaxed);
         self.world.problems().resolve(ProblemKind::WriteFailed, "checkpoint");
@@ -190,13 +190,13 @@ impl Checkpointer {
     }
 
     /// Encoding fails only if the membership has megabytes, which is impossible.
-    fn meta(&self, view: &View) -> Result<Vec<u8>> {
+    fn meta(&self, view: &StateView) -> Result<Vec<u8>> {
         let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
         encode_kept(&meta, self.wal.durable().batch).map_err(|e| Error::Bug(e.to_string()))
     }
 
     /// Tries to write once. After a failure it reports the problem, pauses, and returns `false`.
-    async fn attempt<F>(&self, view: &View, write: impl FnOnce(Vec<u8>) -> F) -> bool
+    async fn attempt<F>(&self, view: &StateView, write: impl FnOnce(Vec<u8>) -> F) -> bool
     where
         F: Future<Output = Result<()>>,
     {
@@ -227,11 +227,11 @@ fn is_obsolete(stored: &State, newer: &State) -> bool {
 /// restart. A server that restarts often would then never write a checkpoint.
 pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Checkpoints) {
     let inner = &*server.inner;
-    let super::Inner { world, raft, room, .. } = inner;
+    let super::RaftInner { world, raft, room, .. } = inner;
     let mut asked = world.clock.now();
     let mut epoch = server.view().state.epoch();
-    let mut trimmer = Trimmer::new(&server, due.trailing);
-    let mut compactor = Compactor::default();
+    let mut trimmer = LogTrimmer::new(&server, due.trailing);
+    let mut compactor = CheckpointCompactor::default();
     // The newest checkpoint, and since when the log has been long with it.
     let mut long_since = (None, asked);
     loop {
@@ -293,13 +293,13 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
 
 /// Collects the rows of a checkpoint into a state. The store drops this value after the last row, and then the state is
 /// complete.
-struct Loading {
+struct CheckpointLoader {
     loader: Option<Loader>,
     failed: Option<Error>,
     send: tokio::sync::mpsc::UnboundedSender<Result<State>>,
 }
 
-impl Loading {
+impl CheckpointLoader {
     fn row(&mut self, row: CheckpointRow) {
         if let (None, Some(loader)) = (&self.failed, &mut self.loader) {
             let row = StoredRow { table: row.table, key: row.key, row: row.row };
@@ -308,7 +308,7 @@ impl Loading {
     }
 }
 
-impl Drop for Loading {
+impl Drop for CheckpointLoader {
     fn drop(&mut self) {
         let state = match (self.failed.take(), self.loader.take()) {
             (Some(error), _) => Err(error),
@@ -327,21 +327,21 @@ fn checkpoint_row(row: StoredRow) -> CheckpointRow {
 }
 
 #[derive(Clone)]
-struct Changes {
+struct ChangedStateRows {
     older: State,
     newer: State,
 }
 
-impl CheckpointRowSource for Changes {
+impl CheckpointRowSource for ChangedStateRows {
     fn each(&self, visit: &mut dyn FnMut(CheckpointRow)) {
         self.newer.changes_since(&self.older, &mut |row| visit(checkpoint_row(row)));
     }
 }
 
 #[derive(Clone)]
-struct Everything(State);
+struct AllStateRows(State);
 
-impl CheckpointRowSource for Everything {
+impl CheckpointRowSource for AllStateRows {
     fn each(&self, visit: &mut dyn FnMut(CheckpointRow)) {
         self.0.rows(&mut |row| visit(checkpoint_row(row)));
     }

@@ -10,7 +10,7 @@
 use super::checkpointer::Checkpointer;
 use super::room::DiskRoom;
 use super::types::LogId;
-use super::{Inner, Raft};
+use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::history::Bounds;
@@ -19,7 +19,7 @@ use crate::world::Instant;
 
 /// The sizes of a checkpoint.
 #[derive(Debug, Clone, Copy, Default)]
-struct Sizes {
+struct CheckpointSizes {
     files: u64,
     rows: u64,
     /// The room that a compaction in place needs.
@@ -32,25 +32,25 @@ struct Sizes {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Method {
+enum CompactionMethod {
     /// From the memory into a second checkpoint, which reads nothing.
     Rewrite,
     InPlace,
 }
 
 #[derive(Default)]
-pub(super) struct Compactor {
+pub(super) struct CheckpointCompactor {
     /// The sizes after the last compaction.
-    compacted: Sizes,
+    compacted: CheckpointSizes,
     /// When it has failed, and the sizes then.
-    failed: Option<(Instant, Sizes)>,
+    failed: Option<(Instant, CheckpointSizes)>,
     /// When to measure again, unless there is another checkpoint than this.
     next: (Instant, Option<LogId>),
 }
 
-impl Compactor {
+impl CheckpointCompactor {
     /// Measures the disk, and compacts if that is due. No checkpoint may be under way.
-    pub(super) async fn run(&mut self, server: &Inner, checkpointer: &Checkpointer, is_failing: bool) {
+    pub(super) async fn run(&mut self, server: &RaftInner, checkpointer: &Checkpointer, is_failing: bool) {
         let (now, checkpoint) = (server.world.clock.now(), checkpointer.stored().applied);
         if now < self.next.0 && checkpoint == self.next.1 {
             return;
@@ -68,15 +68,15 @@ impl Compactor {
                 },
             );
             let result = match method {
-                Method::Rewrite => checkpointer.rewrite().await,
-                Method::InPlace => checkpointer.store.compact().await,
+                CompactionMethod::Rewrite => checkpointer.rewrite().await,
+                CompactionMethod::InPlace => checkpointer.store.compact().await,
             };
             sizes = measure(server, checkpointer).await.unwrap_or(sizes);
             match result {
                 Ok(()) => {
                     // A rewrite makes large files, which a compaction in place would split.
-                    let compaction = if method == Method::InPlace { sizes.compaction } else { 0 };
-                    (self.compacted, self.failed) = (Sizes { compaction, ..sizes }, None);
+                    let compaction = if method == CompactionMethod::InPlace { sizes.compaction } else { 0 };
+                    (self.compacted, self.failed) = (CheckpointSizes { compaction, ..sizes }, None);
                 }
                 Err(error) => {
                     self.failed = Some((server.world.clock.now(), sizes));
@@ -92,17 +92,17 @@ impl Compactor {
     }
 
     /// About how large the files would be after a compaction.
-    fn live_bytes(&self, sizes: Sizes) -> u64 {
+    fn live_bytes(&self, sizes: CheckpointSizes) -> u64 {
         (sizes.rows + self.compacted.files).saturating_sub(self.compacted.rows)
     }
 
-    fn reclaimable(&self, sizes: Sizes) -> u64 {
+    fn reclaimable(&self, sizes: CheckpointSizes) -> u64 {
         sizes.files.saturating_sub(self.live_bytes(sizes))
     }
 
     /// If checkpoints fail, the next one may need more room than any reserve.
-    fn due(&self, sizes: Sizes, now: Instant, max_log: u64, is_failing: bool) -> Option<Method> {
-        let is_hopeless = |(at, then): (Instant, Sizes)| {
+    fn due(&self, sizes: CheckpointSizes, now: Instant, max_log: u64, is_failing: bool) -> Option<CompactionMethod> {
+        let is_hopeless = |(at, then): (Instant, CheckpointSizes)| {
             (now.since(at) < limits::COMPACTION_RETRY || sizes.free < sizes.compaction)
                 && sizes.free + then.rows < then.free + sizes.rows + limits::COMPACTION_GAIN
         };
@@ -114,28 +114,35 @@ impl Compactor {
         let is_bloated = sizes.files > 2 * live.max(sizes.rows) + limits::CHECKPOINT_SLACK;
         let ample = limits::LOG_DISK_FACTOR * max_log;
         let Some(spare) = sizes.spare.filter(|spare| *spare < ample + live.max(sizes.rows)) else {
-            return is_bloated.then_some(Method::Rewrite);
+            return is_bloated.then_some(CompactionMethod::Rewrite);
         };
         let gain = self.reclaimable(sizes) + sizes.compaction.saturating_sub(self.compacted.compaction);
         let is_needed = is_failing || log_room(spare) < limits::MIN_LOG_ROOM || (spare < ample && gain >= spare);
-        (is_bloated || (is_needed && gain >= limits::COMPACTION_GAIN)).then_some(Method::InPlace)
+        (is_bloated || (is_needed && gain >= limits::COMPACTION_GAIN)).then_some(CompactionMethod::InPlace)
     }
 }
 
 /// `None` if the store has no files.
-async fn measure(server: &Inner, checkpointer: &Checkpointer) -> Option<Sizes> {
+async fn measure(server: &RaftInner, checkpointer: &Checkpointer) -> Option<CheckpointSizes> {
     let files = checkpointer.store.disk_bytes().await?;
-    let sizes = Sizes { files, rows: checkpointer.stored().state.total_bytes(), ..Sizes::default() };
+    let sizes =
+        CheckpointSizes { files, rows: checkpointer.stored().state.total_bytes(), ..CheckpointSizes::default() };
     let Some((free, compaction)) = checkpointer.store.space().await else { return Some(sizes) };
     // The log counts as spare, because its bounds come from that.
     let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.keep);
     let reserve = deletion_reserve(server);
     let deficit = (compaction + reserve).saturating_sub(free + log);
-    Some(Sizes { compaction, free, deficit, spare: Some((free + log).saturating_sub(compaction + reserve)), ..sizes })
+    Some(CheckpointSizes {
+        compaction,
+        free,
+        deficit,
+        spare: Some((free + log).saturating_sub(compaction + reserve)),
+        ..sizes
+    })
 }
 
 /// The free space that is kept for deletions: for their log, and for their checkpoint.
-pub(super) fn deletion_reserve(server: &Inner) -> u64 {
+pub(super) fn deletion_reserve(server: &RaftInner) -> u64 {
     server.wal.segment_bytes() as u64 + deletion_bytes(&server.published.view().state)
 }
 
@@ -152,7 +159,7 @@ fn log_room(spare: u64) -> u64 {
     spare / limits::LOG_DISK_FACTOR
 }
 
-fn disk_room(server: &Inner, sizes: Sizes, checkpoint: Option<LogId>) -> DiskRoom {
+fn disk_room(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<LogId>) -> DiskRoom {
     let Some(spare) = sizes.spare else { return DiskRoom::default() };
     let (bounds, log) = (server.links.retention.limits, log_room(spare));
     let fault = (log < limits::MIN_LOG_ROOM).then(|| {
@@ -228,24 +235,24 @@ mod tests {
     const MIB: u64 = limits::MIB as u64;
 
     /// 200 MiB of rows with so many MiB of changes on top, and of spare room.
-    fn sizes(changes: u64, spare: u64) -> Sizes {
+    fn sizes(changes: u64, spare: u64) -> CheckpointSizes {
         let [files, rows, compaction, free] = [200 + changes, 200, 16 + changes, 100 + spare].map(|mib| mib * MIB);
-        Sizes { files, rows, compaction, free, deficit: 0, spare: Some(spare * MIB) }
+        CheckpointSizes { files, rows, compaction, free, deficit: 0, spare: Some(spare * MIB) }
     }
 
     #[test]
     fn a_compaction_comes_while_it_has_room_and_only_if_it_gains_some() {
-        let compactor = Compactor { compacted: sizes(0, 0), ..Compactor::default() };
+        let compactor = CheckpointCompactor { compacted: sizes(0, 0), ..CheckpointCompactor::default() };
         let due = |changes, spare| compactor.due(sizes(changes, spare), Instant::default(), 256 * MIB, false);
-        assert_eq!([due(200, 9_000), due(250, 9_000)], [None, Some(Method::Rewrite)]);
-        assert_eq!([due(20, 50), due(30, 50)], [None, Some(Method::InPlace)]);
-        assert_eq!([due(1, 9), due(2, 9)], [None, Some(Method::InPlace)]);
+        assert_eq!([due(200, 9_000), due(250, 9_000)], [None, Some(CompactionMethod::Rewrite)]);
+        assert_eq!([due(20, 50), due(30, 50)], [None, Some(CompactionMethod::InPlace)]);
+        assert_eq!([due(1, 9), due(2, 9)], [None, Some(CompactionMethod::InPlace)]);
     }
 
     #[test]
     fn a_failed_compaction_is_repeated_once_there_is_room_or_time_has_passed() {
         let failed = Some((Instant::default(), sizes(30, 0)));
-        let compactor = Compactor { compacted: sizes(0, 0), failed, ..Compactor::default() };
+        let compactor = CheckpointCompactor { compacted: sizes(0, 0), failed, ..CheckpointCompactor::default() };
         let due =
             |spare, after| compactor.due(sizes(30, spare), Instant::default() + after, 256 * MIB, false).is_some();
         assert_eq!(

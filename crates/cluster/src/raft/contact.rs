@@ -21,27 +21,27 @@ use openraft::async_runtime::WatchReceiver;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::lease::Lease;
+use super::lease::LeaderReadLease;
 use super::types::{LogId, TypeConfig, to_position};
-use super::view::Published;
+use super::view::ViewPublisher;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, World};
 
-pub(super) struct Contact {
+pub(super) struct LeaderContact {
     world: World,
     /// This server.
     id: Uuid,
-    published: Arc<Published>,
+    published: Arc<ViewPublisher>,
     /// When a leader was heard. This is on the clock of this server, and 0 means never.
     heard: AtomicU64,
     /// When a majority followed that leader, on the same clock.
     followed: AtomicU64,
     /// The last term in which this server asked another one to take the lead.
     handed_over: AtomicU64,
-    fresh: Mutex<Fresh>,
+    fresh: Mutex<StateFreshness>,
     own: OnceLock<Own>,
-    pub(super) lease: Lease,
+    pub(super) lease: LeaderReadLease,
 }
 
 /// What a leader's message says about the age of a follower's state.
@@ -63,13 +63,13 @@ pub(super) struct LeaderProgress {
 
 /// Since when the state of this server can be out of date.
 #[derive(Default)]
-struct Fresh {
+struct StateFreshness {
     since: Option<Instant>,
     /// The same when this entry is applied.
     next: Option<(u64, Instant)>,
 }
 
-impl Fresh {
+impl StateFreshness {
     fn applied(&mut self, index: Option<u64>) {
         if let Some((_, since)) = self.next.take_if(|(next, _)| index.is_some_and(|index| index >= *next)) {
             self.since = self.since.max(Some(since));
@@ -80,10 +80,10 @@ impl Fresh {
 /// What openraft knows about this server.
 type Own = WatchReceiverOf<TypeConfig, RaftMetrics<TypeConfig>>;
 
-impl Contact {
-    pub(super) fn new(world: &World, id: Uuid, published: Arc<Published>) -> Self {
+impl LeaderContact {
+    pub(super) fn new(world: &World, id: Uuid, published: Arc<ViewPublisher>) -> Self {
         let (heard, followed, handed_over, fresh, own, lease) = Default::default();
-        Contact { world: world.clone(), id, published, heard, followed, handed_over, fresh, own, lease }
+        LeaderContact { world: world.clone(), id, published, heard, followed, handed_over, fresh, own, lease }
     }
 
     /// Must be called once, after openraft has started.
@@ -208,14 +208,14 @@ impl Contact {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::view::View;
+    use crate::raft::view::StateView;
     use crate::world::real;
 
     /// Tests a follower that has applied nothing.
-    fn test(of: impl FnOnce(Contact, Arc<Published>, World)) {
+    fn test(of: impl FnOnce(LeaderContact, Arc<ViewPublisher>, World)) {
         real::block_on(|world| async move {
-            let published = Arc::new(Published::new(View::default(), Vec::new()));
-            of(Contact::new(&world, Uuid::from_u128(1), published.clone()), published, world);
+            let published = Arc::new(ViewPublisher::new(StateView::default(), Vec::new()));
+            of(LeaderContact::new(&world, Uuid::from_u128(1), published.clone()), published, world);
         })
         .unwrap();
     }
@@ -233,7 +233,7 @@ mod tests {
     #[test]
     fn the_state_is_as_old_as_the_last_answer_that_the_leader_had() {
         test(|contact, published, world| {
-            published.publish(View::after(5), None);
+            published.publish(StateView::after(5), None);
             let then = world.clock.now() - Duration::from_millis(20);
             contact.hear(1, LeaderProgress { silence: 0, follower_clock: then.0, applied: Some((1, 5)), lease: false });
             let age = contact.age().unwrap();
@@ -262,11 +262,11 @@ mod tests {
             contact.hear(3, at(0));
             assert_eq!(contact.age(), None, "the leader of term 3 does not know yet what the one before acknowledged");
             contact.hear(2, at(4));
-            published.publish(View::after(3), None);
+            published.publish(StateView::after(3), None);
             assert_eq!(contact.age(), None);
             // Newer messages do not move the goal away.
             contact.hear(2, at(9));
-            published.publish(View::after(4), None);
+            published.publish(StateView::after(4), None);
             assert!(contact.age().is_some());
         });
     }

@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use uuid::Uuid;
 
-use super::{Raft, Server};
+use super::{Raft, RaftServerInfo};
 use crate::meter::{LatencyMeter, MeterDistribution};
 use crate::sync::{Mutex, MutexExt};
 
 /// The measurements since the server's start.
 #[non_exhaustive]
-pub struct Diagnostics {
+pub struct RaftDiagnostics {
     /// The writes of the log, each with its sync.
     pub log_syncs: MeterDistribution,
     pub checkpoints: MeterDistribution,
@@ -26,21 +26,21 @@ pub struct Diagnostics {
 }
 
 #[derive(Default)]
-pub(super) struct Recorder {
+pub(super) struct DiagnosticsRecorder {
     checkpoints: Arc<LatencyMeter>,
     failed_proposals: AtomicU64,
-    peers: Mutex<BTreeMap<Uuid, Peer>>,
+    peers: Mutex<BTreeMap<Uuid, PeerMeasurements>>,
 }
 
 #[derive(Default)]
-struct Peer {
+struct PeerMeasurements {
     round_trips: LatencyMeter,
     failures: u64,
 }
 
-impl Recorder {
-    pub fn new(checkpoints: Arc<LatencyMeter>) -> Recorder {
-        Recorder { checkpoints, ..Recorder::default() }
+impl DiagnosticsRecorder {
+    pub fn new(checkpoints: Arc<LatencyMeter>) -> DiagnosticsRecorder {
+        DiagnosticsRecorder { checkpoints, ..DiagnosticsRecorder::default() }
     }
 
     pub fn count_failed_proposal(&self) {
@@ -58,17 +58,17 @@ impl Recorder {
     }
 
     /// Forgets all other servers.
-    pub fn retain(&self, servers: &[Server]) {
+    pub fn retain(&self, servers: &[RaftServerInfo]) {
         self.peers.locked().retain(|id, _| servers.iter().any(|server| server.id == *id));
     }
 }
 
 impl Raft {
-    pub fn diagnostics(&self) -> Diagnostics {
+    pub fn diagnostics(&self) -> RaftDiagnostics {
         let recorder = &self.inner.diagnostics;
         let log_syncs = self.inner.wal.sync_times();
         let peers = recorder.peers.locked();
-        Diagnostics {
+        RaftDiagnostics {
             log_syncs,
             checkpoints: recorder.checkpoints.distribution(),
             failed_proposals: recorder.failed_proposals.load(Relaxed),

@@ -11,10 +11,10 @@ use bytes::Bytes;
 use openraft::impls::ProgressResponder;
 use quorate_base::probe;
 
-use super::forward::Leader;
-use super::links::Failed;
+use super::forward::LeaderLocation;
+use super::links::PeerCallFailure;
 use super::message::{LeaderPayload, call};
-use super::{Raft, View, no_leader, stopped, unknown};
+use super::{Raft, StateView, no_leader, stopped, unknown};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::{Command, LogTime, Response};
@@ -22,7 +22,7 @@ use crate::world::FaultPoint;
 
 /// Handles questions on the leader.
 #[async_trait]
-pub trait Duties: Send + Sync {
+pub trait LeaderRequestHandler: Send + Sync {
     /// Handles a question from any server of the cluster.
     ///
     /// # Errors
@@ -32,7 +32,7 @@ pub trait Duties: Send + Sync {
 
 impl Raft {
     /// Sets who handles questions. This handle does not keep `duties` alive, because `duties` has a handle of its own.
-    pub fn serve(&self, duties: &Arc<dyn Duties>) {
+    pub fn serve(&self, duties: &Arc<dyn LeaderRequestHandler>) {
         let _ = self.inner.duties.set(Arc::downgrade(duties));
     }
 
@@ -44,8 +44,10 @@ impl Raft {
         let start = self.inner.world.clock.now();
         loop {
             let asked = match self.whereabouts() {
-                Some(Leader::Here) => self.handle_leader_request(question.clone()).await.map_err(Failed::remote),
-                Some(Leader::There(id, member)) => {
+                Some(LeaderLocation::Here) => {
+                    self.handle_leader_request(question.clone()).await.map_err(PeerCallFailure::remote)
+                }
+                Some(LeaderLocation::There(id, member)) => {
                     let asked =
                         self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(question.clone())).await;
                     asked.map(|LeaderPayload(response)| response)
@@ -53,7 +55,7 @@ impl Raft {
                 None => Err(no_leader().into()),
             };
             let arrived = self.inner.world.fault_point(FaultPoint::LeaderResponse).await;
-            let failed = match arrived.map_err(Failed::lost).and(asked) {
+            let failed = match arrived.map_err(PeerCallFailure::lost).and(asked) {
                 Ok(response) => return Ok(response),
                 Err(failed) => failed,
             };
@@ -78,7 +80,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`] if this server does not lead, or no majority follows it.
-    pub async fn confirmed(&self) -> Result<Arc<View>> {
+    pub async fn confirmed(&self) -> Result<Arc<StateView>> {
         self.inner.reads.confirmed().await
     }
 

@@ -16,13 +16,13 @@ use tokio::sync::{Notify, RwLock};
 use uuid::Uuid;
 
 use super::types::Vote;
-use super::{Inner, Raft};
+use super::{Raft, RaftInner};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::Instant;
 
 #[derive(Default)]
-pub(super) struct Failover {
+pub(super) struct FastFailover {
     /// Tells that a connection of the leader has ended.
     disconnected: Notify,
     /// The last leader that has refused a connection, and when it did.
@@ -31,7 +31,7 @@ pub(super) struct Failover {
     pub(super) voting: RwLock<()>,
 }
 
-impl Inner {
+impl RaftInner {
     /// The vote of the other server that this one follows.
     pub(super) fn followed(&self) -> Option<Vote> {
         let vote = self.raft.server_metrics().borrow_watched().vote;

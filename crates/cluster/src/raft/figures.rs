@@ -44,7 +44,7 @@ pub struct Figures {
 
 /// What raft has done on this server since its start.
 #[derive(Debug, Default)]
-pub struct Activity {
+pub struct RaftActivityCounters {
     /// From the proposal of a write on the leader until it is applied.
     pub commits: LatencyMeter,
     pub candidacies: AtomicU64,
@@ -59,7 +59,7 @@ pub(crate) struct ElectionState {
 }
 
 impl Raft {
-    pub fn activity(&self) -> &Activity {
+    pub fn activity(&self) -> &RaftActivityCounters {
         &self.inner.activity
     }
 

@@ -17,9 +17,9 @@ use openraft::async_runtime::WatchReceiver;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::forward::Leader;
+use super::forward::LeaderLocation;
 use super::message::{RoleRequest, RoleResponse, call};
-use super::{Inner, Raft, Server, no_leader};
+use super::{Raft, RaftInner, RaftServerInfo, no_leader};
 use crate::budget::gauge::MemoryPressure;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -27,7 +27,7 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::Instant;
 
 #[derive(Default)]
-pub(super) struct Fitness {
+pub(super) struct LeaderFitness {
     /// Whether this server leads although it is not fit, because no other one can.
     stays: AtomicBool,
     resignations: AtomicU64,
@@ -35,7 +35,7 @@ pub(super) struct Fitness {
     stalled: Mutex<Option<(Uuid, Instant)>>,
 }
 
-impl Fitness {
+impl LeaderFitness {
     fn stalled(&self) -> MutexGuard<'_, Option<(Uuid, Instant)>> {
         self.stalled.locked()
     }
@@ -43,7 +43,7 @@ impl Fitness {
 
 /// Why a server should not lead.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Unfit {
+pub(super) enum UnfitToLead {
     Unwritable(Error),
     SlowDisk(Duration),
     SlowCommits,
@@ -51,19 +51,21 @@ pub(super) enum Unfit {
     Memory,
 }
 
-impl fmt::Display for Unfit {
+impl fmt::Display for UnfitToLead {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Unfit::Unwritable(error) => error.fmt(f),
-            Unfit::SlowDisk(time) => write!(f, "a write of its log takes {} s", time.as_secs()),
-            Unfit::SlowCommits => write!(f, "an entry was not committed within {} s", limits::COMMIT_STALL.as_secs()),
-            Unfit::SlowForwarding => f.write_str("the writes of most servers take seconds to reach it"),
-            Unfit::Memory => f.write_str("its memory is so full that it refuses writes"),
+            UnfitToLead::Unwritable(error) => error.fmt(f),
+            UnfitToLead::SlowDisk(time) => write!(f, "a write of its log takes {} s", time.as_secs()),
+            UnfitToLead::SlowCommits => {
+                write!(f, "an entry was not committed within {} s", limits::COMMIT_STALL.as_secs())
+            }
+            UnfitToLead::SlowForwarding => f.write_str("the writes of most servers take seconds to reach it"),
+            UnfitToLead::Memory => f.write_str("its memory is so full that it refuses writes"),
         }
     }
 }
 
-impl Inner {
+impl RaftInner {
     /// Refuses growth that would not reach the disk, or would leave no room for checkpoints.
     pub(super) fn writable(&self) -> Result<()> {
         self.has_room()?;
@@ -118,11 +120,11 @@ impl Inner {
     }
 
     /// The slowest write that a server may have had lately, to do better than this one with its fault.
-    fn successor_latency(&self, fault: &Unfit) -> Duration {
+    fn successor_latency(&self, fault: &UnfitToLead) -> Duration {
         match fault {
             // It has no room, so a slow disk is better.
-            Unfit::Unwritable(_) if self.has_room().is_err() => Duration::MAX,
-            Unfit::Memory => Duration::MAX,
+            UnfitToLead::Unwritable(_) if self.has_room().is_err() => Duration::MAX,
+            UnfitToLead::Memory => Duration::MAX,
             _ => self.wal.latency() / limits::SUCCESSOR_SPEEDUP,
         }
     }
@@ -132,9 +134,9 @@ impl Inner {
     }
 
     /// What is wrong with the disk of this server.
-    pub(super) fn disk_fault(&self) -> Option<Unfit> {
-        let slow = || Some(self.wal.latency()).filter(|time| *time >= limits::SLOW_SYNC).map(Unfit::SlowDisk);
-        self.writable().err().map(Unfit::Unwritable).or_else(slow)
+    pub(super) fn disk_fault(&self) -> Option<UnfitToLead> {
+        let slow = || Some(self.wal.latency()).filter(|time| *time >= limits::SLOW_SYNC).map(UnfitToLead::SlowDisk);
+        self.writable().err().map(UnfitToLead::Unwritable).or_else(slow)
     }
 }
 
@@ -159,13 +161,13 @@ impl Raft {
         let stalled = *self.inner.fitness.stalled();
         stalled.is_some_and(|(leader, at)| {
             self.inner.world.clock.now().since(at) < limits::FORWARD_STALL_MEMORY
-                && matches!(self.whereabouts(), Some(Leader::There(id, _)) if id == leader)
+                && matches!(self.whereabouts(), Some(LeaderLocation::There(id, _)) if id == leader)
         })
     }
 
     /// Waits for a forwarded write, and notes if it stalls.
     pub(super) async fn forwarded<T>(&self, leader: Uuid, mut write: Pin<&mut impl Future<Output = T>>) -> T {
-        let Inner { world, offload, fitness, .. } = &*self.inner;
+        let RaftInner { world, offload, fitness, .. } = &*self.inner;
         let busy = offload.busy_time();
         if let Some(response) = world.timeout(limits::FORWARD_STALL, &mut write).await {
             return response;
@@ -186,7 +188,7 @@ impl Raft {
             }
             None => 0,
         };
-        let Inner { wal, read_replica, .. } = &*self.inner;
+        let RaftInner { wal, read_replica, .. } = &*self.inner;
         // If its checkpoints fall behind too, it would soon hand over again.
         let has_long_log = self.inner.has_long_log();
         let unfit = self.inner.disk_fault().is_some() || wal.stall() >= limits::SUCCESSOR_STALL || has_long_log;
@@ -203,21 +205,24 @@ impl Raft {
     }
 
     /// Asks some of the other voters. With a `leader`, each of them asks its own peers first.
-    async fn survey(&self, asks: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> Survey {
-        let mut voters: Vec<Server> = self.servers_here().into_iter().filter(|server| server.voter).collect();
+    async fn survey(&self, asks: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> VoterFitnessSurvey {
+        let mut voters: Vec<RaftServerInfo> = self.servers_here().into_iter().filter(|server| server.voter).collect();
         let majority = voters.len() / 2 + 1;
         voters.retain(|server| server.id != self.inner.joining.id && asks(server.id));
         let timeout = limits::HEARTBEAT_TIMEOUT * 2 * self.inner.multiplier * if leader.is_some() { 2 } else { 1 };
-        let ask = async |server: Server| {
+        let ask = async |server: RaftServerInfo| {
             let to = (server.id, &server.member);
             let role = self.inner.links.ask::<call::Role>(to, &RoleRequest { leader }, timeout).await;
             Some((server, role.ok()?))
         };
-        Survey { majority, responses: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect() }
+        VoterFitnessSurvey {
+            majority,
+            responses: join_all(voters.into_iter().map(ask)).await.into_iter().flatten().collect(),
+        }
     }
 
     /// Asks the voters that respond to this leader's heartbeats.
-    async fn survey_followers(&self, leader: Option<Uuid>) -> Survey {
+    async fn survey_followers(&self, leader: Option<Uuid>) -> VoterFitnessSurvey {
         let alive = self.alive();
         self.survey(|id| alive.contains(&id), leader).await
     }
@@ -235,7 +240,7 @@ impl Raft {
     }
 
     /// Hands over the lead. Returns whether there was a successor.
-    async fn resign(&self, term: u64, reason: &Unfit) -> bool {
+    async fn resign(&self, term: u64, reason: &UnfitToLead) -> bool {
         let fitness = &self.inner.fitness;
         let latency = self.inner.successor_latency(reason);
         let Some(to) = self.successor(latency).await.filter(|_| self.elected_in() == Some(term)) else {
@@ -249,9 +254,12 @@ impl Raft {
         fitness.stays.store(false, Relaxed);
         fitness.resignations.fetch_add(1, Relaxed);
         tracing::warn!(why = %reason, "this server is not fit to lead, and hands over");
-        probe!(matches!(reason, Unfit::Unwritable(_) | Unfit::SlowDisk(_)), "a leader hands over because of its disk");
         probe!(
-            matches!(reason, Unfit::SlowCommits | Unfit::SlowForwarding),
+            matches!(reason, UnfitToLead::Unwritable(_) | UnfitToLead::SlowDisk(_)),
+            "a leader hands over because of its disk"
+        );
+        probe!(
+            matches!(reason, UnfitToLead::SlowCommits | UnfitToLead::SlowForwarding),
             "a leader hands over because of its network"
         );
         // Its heartbeats end now. So if the successor fails to take over, the others hold an election.
@@ -261,19 +269,19 @@ impl Raft {
 }
 
 /// What the other voters say about themselves.
-struct Survey {
+struct VoterFitnessSurvey {
     majority: usize,
-    responses: Vec<(Server, RoleResponse)>,
+    responses: Vec<(RaftServerInfo, RoleResponse)>,
 }
 
-impl Survey {
+impl VoterFitnessSurvey {
     /// Leaves out the servers that have had a slower write lately.
-    fn within(mut self, latency: Duration) -> Survey {
+    fn within(mut self, latency: Duration) -> VoterFitnessSurvey {
         self.responses.retain(|(_, role)| Duration::from_millis(role.peak_sync) <= latency);
         self
     }
 
-    fn fit(&self) -> impl Iterator<Item = &(Server, RoleResponse)> {
+    fn fit(&self) -> impl Iterator<Item = &(RaftServerInfo, RoleResponse)> {
         self.responses.iter().filter(|(_, role)| !role.unfit && !role.read_replica)
     }
 
@@ -292,12 +300,12 @@ impl Survey {
 
 /// Notices entries that wait for their commit.
 #[derive(Default)]
-struct Commits {
+struct CommitStallDetector {
     /// An entry that was not committed when it was first seen, and that time.
     awaited: Option<(u64, Instant)>,
 }
 
-impl Commits {
+impl CommitStallDetector {
     /// How long this entry has waited.
     fn wait(&mut self, last: Option<u64>, committed: Option<u64>, now: Instant) -> Duration {
         self.awaited.take_if(|(index, _)| committed >= Some(*index));
@@ -313,9 +321,9 @@ impl Commits {
 /// Looks for signs that the network of a leader is slow.
 #[derive(Default)]
 struct NetworkMonitor {
-    commits: Commits,
+    commits: CommitStallDetector,
     /// The same for entries that wait to be applied.
-    applies: Commits,
+    applies: CommitStallDetector,
     /// The bytes that were not committed when the wait for the awaited entry began.
     queued: u64,
     /// When to ask the followers next.
@@ -330,7 +338,7 @@ impl NetworkMonitor {
         self.next_survey = now + limits::FORWARD_STALL + limits::FORWARD_STALL_MEMORY;
     }
 
-    async fn check(&mut self, raft: &Raft, now: Instant) -> Option<Unfit> {
+    async fn check(&mut self, raft: &Raft, now: Instant) -> Option<UnfitToLead> {
         let [last, committed, applied] = {
             let metrics = raft.inner.raft.data_metrics();
             let metrics = metrics.borrow_watched();
@@ -344,7 +352,7 @@ impl NetworkMonitor {
             self.queued = queued;
         }
         if !has_majority {
-            self.commits = Commits::default();
+            self.commits = CommitStallDetector::default();
         }
         // Then forwarded writes have another reason to stall.
         let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
@@ -356,13 +364,13 @@ impl NetworkMonitor {
         }
         if wait >= limits::COMMIT_STALL {
             let is_overloaded = self.queued.saturating_sub(queued) >= wait.as_secs() * limits::OVERLOAD_COMMIT_RATE;
-            return (!is_overloaded).then_some(Unfit::SlowCommits);
+            return (!is_overloaded).then_some(UnfitToLead::SlowCommits);
         }
         if now < self.next_survey {
             return None;
         }
         self.next_survey = now + limits::FITNESS_SURVEY;
-        raft.survey_followers(None).await.blames_the_leader().then_some(Unfit::SlowForwarding)
+        raft.survey_followers(None).await.blames_the_leader().then_some(UnfitToLead::SlowForwarding)
     }
 }
 
@@ -384,7 +392,7 @@ pub(super) async fn run(raft: Raft) {
         let lacks_memory = now.since(memory_was_fit) >= limits::MEMORY_GRACE && now >= network.paused;
         // The time that this thread has spent on other work says nothing about the network.
         if now.since(slept) >= limits::FORWARD_STALL / 2 {
-            network.commits = Commits::default();
+            network.commits = CommitStallDetector::default();
             network.postpone_survey(now);
         }
         let leaderless = inner.links.contact.heard().unwrap_or_else(|| now.since(inner.started));
@@ -393,7 +401,7 @@ pub(super) async fn run(raft: Raft) {
 
         let term = raft.elected_in().filter(|term| resigned_in != Some(*term));
         let fault = match term {
-            Some(_) if disk.is_none() && lacks_memory => Some(Unfit::Memory),
+            Some(_) if disk.is_none() && lacks_memory => Some(UnfitToLead::Memory),
             Some(_) if disk.is_none() => network.check(&raft, now).await,
             _ => {
                 (network.commits, network.applies) = Default::default();
@@ -402,7 +410,7 @@ pub(super) async fn run(raft: Raft) {
                     network.postpone_survey(now);
                 }
                 disk.filter(|fault| {
-                    !matches!(fault, Unfit::SlowDisk(_)) || now.since(disk_was_fit) >= limits::SLOW_SYNC_GRACE
+                    !matches!(fault, UnfitToLead::SlowDisk(_)) || now.since(disk_was_fit) >= limits::SLOW_SYNC_GRACE
                 })
             }
         };
@@ -425,7 +433,7 @@ mod tests {
 
     #[test]
     fn the_wait_for_a_commit_is_that_of_one_entry() {
-        let mut commits = Commits::default();
+        let mut commits = CommitStallDetector::default();
         let mut wait = |second, last, committed| {
             commits.wait(Some(last), Some(committed), Instant::default() + Duration::from_secs(second)).as_secs()
         };
@@ -439,10 +447,10 @@ mod tests {
         let survey = |roles: &[(bool, bool)]| {
             let response = |(number, &(unfit, stalled)): (u64, &(bool, bool))| {
                 let (id, member) = (Uuid::from_u128(number.into()), Default::default());
-                let server = Server { id, member, leader: false, voter: true, last_index: number };
+                let server = RaftServerInfo { id, member, leader: false, voter: true, last_index: number };
                 (server, RoleResponse { read_replica: false, unfit, stalled, fit_peers: 0, peak_sync: 0 })
             };
-            let survey = Survey { majority: 3, responses: (1..).zip(roles).map(response).collect() };
+            let survey = VoterFitnessSurvey { majority: 3, responses: (1..).zip(roles).map(response).collect() };
             (survey.successor().map(|id| id.as_u128()), survey.blames_the_leader())
         };
         let [well, unfit, stalled] = [(false, false), (true, false), (false, true)];
@@ -454,10 +462,15 @@ mod tests {
     #[test]
     fn a_follower_that_reaches_a_majority_succeeds_a_leader_that_does_not() {
         let successor = |fit_peers| {
-            let server =
-                Server { id: Uuid::nil(), member: Default::default(), leader: false, voter: true, last_index: 1 };
+            let server = RaftServerInfo {
+                id: Uuid::nil(),
+                member: Default::default(),
+                leader: false,
+                voter: true,
+                last_index: 1,
+            };
             let role = RoleResponse { read_replica: false, unfit: false, stalled: false, fit_peers, peak_sync: 0 };
-            Survey { majority: 3, responses: vec![(server, role)] }.successor()
+            VoterFitnessSurvey { majority: 3, responses: vec![(server, role)] }.successor()
         };
         assert_eq!([1, 2].map(successor), [None, Some(Uuid::nil())]);
     }

@@ -13,11 +13,11 @@ use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::admission::{Cost, Permit, Proposer};
-use super::backlog::Backlog;
-use super::links::Failed;
+use super::admission::{AdmissionPermit, ProposalClient, ProposalCost};
+use super::backlog::WriteBacklog;
+use super::links::PeerCallFailure;
 use super::message::{WriteRequest, call};
-use super::types::Member;
+use super::types::RaftNodeInfo;
 use super::{Raft, no_leader, unknown};
 use crate::budget::ClientHost;
 use crate::error::{Error, Result};
@@ -28,23 +28,23 @@ use crate::world::{FaultPoint, Instant};
 use crate::{codec, limits};
 
 #[derive(Debug, Clone, PartialEq)]
-pub(super) enum Leader {
+pub(super) enum LeaderLocation {
     /// This server leads, or is about to.
     Here,
-    There(Uuid, Member),
+    There(Uuid, RaftNodeInfo),
 }
 
 /// The request ids for the writes of this process.
-pub(super) struct Numbers {
-    inner: Mutex<Counting>,
+pub(super) struct RequestIdAllocator {
+    inner: Mutex<RequestIdCounter>,
     /// Changes when a write is finished.
     closed: watch::Sender<()>,
     /// Only the first write that waits for an id looks at each finished one.
     first: tokio::sync::Mutex<()>,
-    backlog: Backlog,
+    backlog: WriteBacklog,
 }
 
-struct Counting {
+struct RequestIdCounter {
     incarnation: Uuid,
     born: u64,
     last: u64,
@@ -56,19 +56,19 @@ struct Counting {
 /// The id of an unfinished write.
 struct Open<'a> {
     id: RequestId,
-    numbers: &'a Numbers,
+    numbers: &'a RequestIdAllocator,
 }
 
-impl Default for Numbers {
+impl Default for RequestIdAllocator {
     fn default() -> Self {
-        let none = Counting { incarnation: Uuid::nil(), born: 0, last: 0, open: BTreeSet::new(), used: None };
+        let none = RequestIdCounter { incarnation: Uuid::nil(), born: 0, last: 0, open: BTreeSet::new(), used: None };
         let (first, backlog) = Default::default();
-        Numbers { inner: Mutex::new(none), closed: watch::Sender::new(()), first, backlog }
+        RequestIdAllocator { inner: Mutex::new(none), closed: watch::Sender::new(()), first, backlog }
     }
 }
 
-impl Numbers {
-    fn hold(&self) -> std::sync::MutexGuard<'_, Counting> {
+impl RequestIdAllocator {
+    fn hold(&self) -> std::sync::MutexGuard<'_, RequestIdCounter> {
         self.inner.locked()
     }
 
@@ -81,7 +81,7 @@ impl Numbers {
         if counting.open.is_empty() && idle {
             probe!(counting.used.is_some(), "an idle server begins a new series of request ids");
             // Starts a new incarnation, because the state may soon forget the old one.
-            *counting = Counting {
+            *counting = RequestIdCounter {
                 incarnation: world.entropy.uuid(),
                 born: raft.view().state.entries(),
                 last: 0,
@@ -119,7 +119,8 @@ impl Numbers {
     fn forget(&self, incarnation: Uuid, born: u64, fresh: Uuid) {
         let mut counting = self.hold();
         if counting.incarnation == incarnation {
-            *counting = Counting { incarnation: fresh, born, last: 0, open: BTreeSet::new(), used: counting.used };
+            *counting =
+                RequestIdCounter { incarnation: fresh, born, last: 0, open: BTreeSet::new(), used: counting.used };
         }
     }
 }
@@ -138,24 +139,24 @@ impl Drop for Open<'_> {
 
 impl Raft {
     /// The leader as this server knows it now.
-    pub(super) fn whereabouts(&self) -> Option<Leader> {
+    pub(super) fn whereabouts(&self) -> Option<LeaderLocation> {
         let metrics = self.inner.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         if metrics.state == ServerState::Leader {
-            return Some(Leader::Here);
+            return Some(LeaderLocation::Here);
         }
         let id = metrics.current_leader.filter(|id| *id != metrics.id)?;
         let member = metrics.membership_config.membership().get_node(&id)?.clone();
-        Some(Leader::There(id, member))
+        Some(LeaderLocation::There(id, member))
     }
 
     /// Returns this server if it leads.
     pub(super) fn lead(&self) -> Result<&Self> {
-        if self.whereabouts() == Some(Leader::Here) { Ok(self) } else { Err(no_leader()) }
+        if self.whereabouts() == Some(LeaderLocation::Here) { Ok(self) } else { Err(no_leader()) }
     }
 
     /// Waits until there is another leader.
-    async fn moved(&self, from: &Leader) {
+    async fn moved(&self, from: &LeaderLocation) {
         let mut metrics = self.inner.changes.clone();
         loop {
             let _ = metrics.borrow_and_update();
@@ -169,17 +170,17 @@ impl Raft {
     /// Asks a leader on another server, until it responds or another server leads.
     pub(super) async fn ask_leader<C: TypedCall>(
         &self,
-        leader: (Uuid, &Member),
+        leader: (Uuid, &RaftNodeInfo),
         request: &C::Request,
-    ) -> Result<C::Response, Failed> {
+    ) -> Result<C::Response, PeerCallFailure> {
         let asking = self.inner.links.ask::<C>(leader, request, limits::FORWARD_WAIT);
-        let from = Leader::There(leader.0, leader.1.clone());
+        let from = LeaderLocation::There(leader.0, leader.1.clone());
         tokio::select! {
             biased;
             response = asking => response,
             () = self.moved(&from) => {
                 probe!("the leader changes while a forwarded request waits");
-                Err(Failed { error: unknown("its leader was replaced"), nothing_was_done: false, refused: false })
+                Err(PeerCallFailure { error: unknown("its leader was replaced"), nothing_was_done: false, refused: false })
             }
         }
     }
@@ -205,8 +206,8 @@ impl Raft {
         command: &Command,
         needs_id: bool,
     ) -> Result<Response> {
-        let client = Proposer::of(origin.guard, host.map(ClientHost::id), None);
-        let mut carrying = Carrying {
+        let client = ProposalClient::of(origin.guard, host.map(ClientHost::id), None);
+        let mut carrying = ForwardedWrite {
             raft: self,
             client,
             origin,
@@ -221,7 +222,7 @@ impl Raft {
         loop {
             let outcome = match self.whereabouts() {
                 Some(leader) => carrying.attempt(&leader, command).await,
-                None => Err(Failed::from(no_leader())),
+                None => Err(PeerCallFailure::from(no_leader())),
             };
             let failed = match outcome {
                 Ok(response)
@@ -250,15 +251,15 @@ impl Raft {
 }
 
 /// One write on its way.
-struct Carrying<'a> {
+struct ForwardedWrite<'a> {
     raft: &'a Raft,
-    client: Proposer,
+    client: ProposalClient,
     /// The id and the permissions that came with the write.
     origin: Origin,
     /// Whether it gets an id even if this server leads.
     needs_id: bool,
     /// Its turn among the writes that this server forwards.
-    permit: Option<Permit>,
+    permit: Option<AdmissionPermit>,
     is_large: bool,
     /// The id that this server gave to the write.
     own: Option<Open<'a>>,
@@ -268,23 +269,23 @@ struct Carrying<'a> {
     lost: Option<Error>,
 }
 
-impl Carrying<'_> {
-    async fn attempt(&mut self, leader: &Leader, command: &Command) -> Result<Response, Failed> {
+impl ForwardedWrite<'_> {
+    async fn attempt(&mut self, leader: &LeaderLocation, command: &Command) -> Result<Response, PeerCallFailure> {
         let inner = &self.raft.inner;
-        if *leader != Leader::Here && self.permit.is_none() {
-            let cost = Cost::of(&self.raft.view().state, command, codec::size(command));
+        if *leader != LeaderLocation::Here && self.permit.is_none() {
+            let cost = ProposalCost::of(&self.raft.view().state, command, codec::size(command));
             self.is_large = cost.is_large();
             self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
         }
         let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
-            None if self.needs_id || *leader != Leader::Here => {
+            None if self.needs_id || *leader != LeaderLocation::Here => {
                 Some(self.own.insert(inner.numbers[usize::from(self.is_large)].open(self.raft).await?).id)
             }
             id => id,
         };
         debug_assert!(id.is_some() || self.copies == 0, "R3: a write is repeated without a request id");
         debug_assert!(
-            *leader == Leader::Here || (id.is_some() && self.permit.is_some()),
+            *leader == LeaderLocation::Here || (id.is_some() && self.permit.is_some()),
             "a write is forwarded without an id or a permit"
         );
         debug_assert_eq!(
@@ -292,15 +293,18 @@ impl Carrying<'_> {
             self.lost.is_some(),
             "R3: a copy with an unknown outcome is not accounted for"
         );
-        probe!(*leader == Leader::Here && self.permit.is_some(), "a server that has forwarded a write now leads");
+        probe!(
+            *leader == LeaderLocation::Here && self.permit.is_some(),
+            "a server that has forwarded a write now leads"
+        );
         let world = &self.raft.inner.world;
         world.fault_point(FaultPoint::Proposal).await?;
         let response = match leader {
-            Leader::Here => {
+            LeaderLocation::Here => {
                 let origin = Origin { request: id, ..self.origin };
-                self.raft.propose_here(self.client, origin, command).await.map_err(Failed::remote)
+                self.raft.propose_here(self.client, origin, command).await.map_err(PeerCallFailure::remote)
             }
-            Leader::There(node, member) => {
+            LeaderLocation::There(node, member) => {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
                 let Origin { permissions_index, guard, .. } = self.origin;
@@ -312,19 +316,19 @@ impl Carrying<'_> {
         }
         .inspect(|_| self.copies += 1)
         .inspect_err(|failed| self.copies += u32::from(!failed.nothing_was_done))?;
-        world.fault_point(FaultPoint::ProposalResult).await.map_err(Failed::lost)?;
+        world.fault_point(FaultPoint::ProposalResult).await.map_err(PeerCallFailure::lost)?;
         Ok(response)
     }
 
     /// The host of a client without a token.
     fn host(&self) -> Option<u64> {
-        let Proposer::Host(host) = self.client else { return None };
+        let ProposalClient::Host(host) = self.client else { return None };
         self.origin.guard.is_some().then_some(host)
     }
 
     /// The error for the caller. `None` if the write can be tried again.
-    fn give_up(&mut self, failed: Failed, waited: std::time::Duration) -> Option<Error> {
-        let Failed { error, nothing_was_done, refused } = failed;
+    fn give_up(&mut self, failed: PeerCallFailure, waited: std::time::Duration) -> Option<Error> {
+        let PeerCallFailure { error, nothing_was_done, refused } = failed;
         let named = self.origin.request.is_some() || self.own.is_some();
         if !nothing_was_done {
             // Without an id, a second copy could be a second write.

@@ -18,7 +18,7 @@ use crate::world::{Instant, ProblemKind};
 /// Why a server is not current.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
-pub enum Lag {
+pub enum LagReason {
     /// Its data is stale, because its disk is full, stalled or slow.
     Disk,
     /// Its data is stale, because it hears no leader that has a majority.
@@ -29,49 +29,49 @@ pub enum Lag {
     SlowWrites,
 }
 
-impl Lag {
-    pub const ALL: &[Lag] = &[Lag::Disk, Lag::NoLeader, Lag::Behind, Lag::SlowWrites];
+impl LagReason {
+    pub const ALL: &[LagReason] = &[LagReason::Disk, LagReason::NoLeader, LagReason::Behind, LagReason::SlowWrites];
 
     /// Whether a client that waits at this server misses changes.
     pub fn is_stale(self) -> bool {
-        self != Lag::SlowWrites
+        self != LagReason::SlowWrites
     }
 
     /// Its name in the log and in metrics.
     pub fn label(self) -> &'static str {
         match self {
-            Lag::Disk => "disk",
-            Lag::NoLeader => "no_leader",
-            Lag::Behind => "behind",
-            Lag::SlowWrites => "slow_writes",
+            LagReason::Disk => "disk",
+            LagReason::NoLeader => "no_leader",
+            LagReason::Behind => "behind",
+            LagReason::SlowWrites => "slow_writes",
         }
     }
 }
 
-impl fmt::Display for Lag {
+impl fmt::Display for LagReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Lag::Disk => "its disk is full, stalled or slow",
-            Lag::NoLeader => "it reaches no leader that has a majority",
-            Lag::Behind => "it has not caught up with the leader, so its network or its CPU may be too slow",
-            Lag::SlowWrites => "the writes that it forwards to the leader take seconds",
+            LagReason::Disk => "its disk is full, stalled or slow",
+            LagReason::NoLeader => "it reaches no leader that has a majority",
+            LagReason::Behind => "it has not caught up with the leader, so its network or its CPU may be too slow",
+            LagReason::SlowWrites => "the writes that it forwards to the leader take seconds",
         })
     }
 }
 
 #[derive(Default)]
-pub(super) struct Signal(watch::Sender<Status>);
+pub(super) struct LagSignal(watch::Sender<LagStatus>);
 
 #[derive(Default)]
-struct Status {
-    lag: Option<Lag>,
+struct LagStatus {
+    lag: Option<LagReason>,
     /// When the data last became stale. It is when that was noticed, so a pause of the process does not count.
     stale_since: Instant,
 }
 
 impl Raft {
     /// Why this server is not current. `None` if it is.
-    pub fn lag(&self) -> Option<Lag> {
+    pub fn lag(&self) -> Option<LagReason> {
         let signal = &self.inner.lag.0;
         let last = signal.borrow().lag;
         if self.measure_lag(last) == last {
@@ -84,11 +84,11 @@ impl Raft {
 
     /// Whether the data of this server is [stale](Lag::is_stale).
     pub fn lags(&self) -> bool {
-        self.lag().is_some_and(Lag::is_stale)
+        self.lag().is_some_and(LagReason::is_stale)
     }
 
     /// Waits until [`Raft::lag`] meets a condition.
-    pub async fn wait_for_lag(&self, condition: impl Fn(Option<Lag>) -> bool) {
+    pub async fn wait_for_lag(&self, condition: impl Fn(Option<LagReason>) -> bool) {
         let mut signal = self.inner.lag.0.subscribe();
         // `self` holds the sender, so this cannot fail.
         while !condition(self.lag()) && signal.changed().await.is_ok() {}
@@ -96,7 +96,7 @@ impl Raft {
 
     /// Waits until [`Raft::lags`].
     pub(crate) async fn stale(&self) {
-        self.wait_for_lag(|lag| lag.is_some_and(Lag::is_stale)).await;
+        self.wait_for_lag(|lag| lag.is_some_and(LagReason::is_stale)).await;
     }
 
     /// Waits until the data has been stale for [`limits::LEADER_WAIT`], and at least for [`limits::LAG_GRACE`] from now on.
@@ -108,7 +108,7 @@ impl Raft {
             let deadline = self.inner.lag.0.borrow().stale_since + limits::LEADER_WAIT;
             let left = deadline.since(world.clock.now()).max(limits::LAG_GRACE);
             // Boxed, because every waiting query holds this future, and few get here.
-            Box::pin(world.timeout(left, self.wait_for_lag(|lag| !lag.is_some_and(Lag::is_stale)))).await;
+            Box::pin(world.timeout(left, self.wait_for_lag(|lag| !lag.is_some_and(LagReason::is_stale)))).await;
             if let Some(lag) = self.lag().filter(|lag| lag.is_stale())
                 && self.inner.lag.0.borrow().stale_since + limits::LEADER_WAIT <= world.clock.now()
             {
@@ -121,28 +121,28 @@ impl Raft {
         }
     }
 
-    fn measure_lag(&self, last: Option<Lag>) -> Option<Lag> {
+    fn measure_lag(&self, last: Option<LagReason>) -> Option<LagReason> {
         let inner = &*self.inner;
         let age = self.last_contact().unwrap_or_else(|| inner.world.clock.now().since(inner.started));
         if age <= max_age(last, inner.multiplier) {
-            self.has_stalled_writes().then_some(Lag::SlowWrites)
+            self.has_stalled_writes().then_some(LagReason::SlowWrites)
         } else if inner.disk_fault().is_some() {
-            Some(Lag::Disk)
+            Some(LagReason::Disk)
         } else if self.knows_leader() {
-            Some(Lag::Behind)
+            Some(LagReason::Behind)
         } else {
-            Some(Lag::NoLeader)
+            Some(LagReason::NoLeader)
         }
     }
 
     /// Returns whether the lag has changed.
-    fn update_lag(&self, status: &mut Status) -> bool {
+    fn update_lag(&self, status: &mut LagStatus) -> bool {
         let lag = self.measure_lag(status.lag);
         let problems = self.inner.world.problems();
-        let leaderless = lag.filter(|lag| *lag == Lag::NoLeader);
+        let leaderless = lag.filter(|lag| *lag == LagReason::NoLeader);
         problems.replace(ProblemKind::NoLeader, leaderless.map(|lag| ("raft".into(), lag.to_string())));
         problems.replace(ProblemKind::ServerLags, lag.xor(leaderless).map(|lag| (lag.label().into(), lag.to_string())));
-        if !status.lag.is_some_and(Lag::is_stale) {
+        if !status.lag.is_some_and(LagReason::is_stale) {
             status.stale_since = self.inner.world.clock.now();
         }
         std::mem::replace(&mut status.lag, lag) != lag
@@ -151,9 +151,9 @@ impl Raft {
 
 /// The age above which data is stale. It outlasts an election. Stale data must get down to half of it, so that the signal
 /// does not flap at a server that stays near the bound.
-fn max_age(last: Option<Lag>, multiplier: u32) -> Duration {
+fn max_age(last: Option<LagReason>, multiplier: u32) -> Duration {
     let bound = limits::LAG + limits::ELECTION * 4 * multiplier;
-    if last.is_some_and(Lag::is_stale) { bound / 2 } else { bound }
+    if last.is_some_and(LagReason::is_stale) { bound / 2 } else { bound }
 }
 
 /// Runs until the node stops.

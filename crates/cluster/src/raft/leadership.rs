@@ -12,32 +12,32 @@ use openraft::{ReadPolicy, ServerState};
 use quorate_base::probe;
 use tokio::sync::watch;
 
-use super::changes::Changes;
-use super::figures::Activity;
-use super::links::Links;
+use super::changes::ServerMetricsWatch;
+use super::figures::RaftActivityCounters;
+use super::links::PeerConnections;
 use super::log_clock::LogClock;
 use super::types::OpenRaft;
 use super::upgrade;
-use super::view::Published;
+use super::view::ViewPublisher;
 use crate::limits;
 use crate::state::ClusterChange;
 use crate::state::timeline::{self, TimelineCause};
 use crate::world::{Instant, World};
 
 /// The log clock while this node is a ready leader.
-pub(super) type Leadership = watch::Receiver<Option<LogClock>>;
+pub(super) type LeadershipWatch = watch::Receiver<Option<LogClock>>;
 
 /// Starts the task that follows elections.
 pub(super) fn follow(
     world: &World,
     raft: OpenRaft,
-    links: Arc<Links>,
-    changes: Changes,
-    published: Arc<Published>,
-    activity: Arc<Activity>,
-) -> Leadership {
+    links: Arc<PeerConnections>,
+    changes: ServerMetricsWatch,
+    published: Arc<ViewPublisher>,
+    activity: Arc<RaftActivityCounters>,
+) -> LeadershipWatch {
     let (send, leadership) = watch::channel(None);
-    let follow = Follow { world: world.clone(), raft, links, published, activity, ready: send };
+    let follow = LeadershipTracker { world: world.clone(), raft, links, published, activity, ready: send };
     world.spawn(follow.run(changes));
     leadership
 }
@@ -47,17 +47,17 @@ pub(super) fn new_timeline(world: &World, cause: TimelineCause) -> ClusterChange
     ClusterChange::BeginTimeline { id: world.entropy.u64(), time: world.clock.wall().0, cause }
 }
 
-struct Follow {
+struct LeadershipTracker {
     world: World,
     raft: OpenRaft,
-    links: Arc<Links>,
-    published: Arc<Published>,
-    activity: Arc<Activity>,
+    links: Arc<PeerConnections>,
+    published: Arc<ViewPublisher>,
+    activity: Arc<RaftActivityCounters>,
     ready: watch::Sender<Option<LogClock>>,
 }
 
-impl Follow {
-    async fn run(self, mut metrics: Changes) {
+impl LeadershipTracker {
+    async fn run(self, mut metrics: ServerMetricsWatch) {
         let mut last = None;
         // When this server has last lost the lead.
         let mut deposed = None;

@@ -16,8 +16,8 @@ use openraft::async_runtime::WatchReceiver;
 use quorate_base::probe;
 
 use super::types::{LogId, Vote};
-use super::view::View;
-use super::{Inner, Raft};
+use super::view::StateView;
+use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt, MutexGuard};
@@ -30,7 +30,7 @@ fn usable() -> Duration {
 
 /// The leader's side.
 #[derive(Default)]
-pub(super) struct Lease {
+pub(super) struct LeaderReadLease {
     is_enabled: AtomicBool,
     /// Since when the messages of this server request a lease. Responses to earlier ones grant none.
     requested: OnceLock<Instant>,
@@ -39,7 +39,7 @@ pub(super) struct Lease {
     announced: AtomicU64,
 }
 
-impl Lease {
+impl LeaderReadLease {
     /// Must be called before a message is sent. Returns whether it requests a lease.
     pub(super) fn request(&self, commit: Option<LogId>, now: Instant) -> bool {
         self.announced.fetch_max(commit.map_or(0, |commit| commit.index), Ordering::SeqCst);
@@ -56,24 +56,24 @@ impl Lease {
 }
 
 /// The follower's side.
-pub(super) struct Grants(Mutex<Granted>);
+pub(super) struct ReadLeaseGrants(Mutex<GrantedReadLease>);
 
-struct Granted {
+struct GrantedReadLease {
     until: Instant,
     is_suspended: bool,
 }
 
 /// No lease is granted until this is dropped.
-pub(super) struct Suspended<'a>(&'a Grants);
+pub(super) struct LeaseSuspensionGuard<'a>(&'a ReadLeaseGrants);
 
-impl Grants {
+impl ReadLeaseGrants {
     /// A server that has run before does not know what it granted then.
     pub(super) fn new(now: Instant, has_run: bool) -> Self {
         let until = if has_run { now + limits::READ_LEASE } else { now };
-        Grants(Mutex::new(Granted { until, is_suspended: false }))
+        ReadLeaseGrants(Mutex::new(GrantedReadLease { until, is_suspended: false }))
     }
 
-    fn granted(&self) -> MutexGuard<'_, Granted> {
+    fn granted(&self) -> MutexGuard<'_, GrantedReadLease> {
         self.0.locked()
     }
 
@@ -91,20 +91,20 @@ impl Grants {
     }
 
     /// Grants nothing while this server begins an election. `None` while a lease lasts.
-    pub(super) fn suspend(&self, now: Instant) -> Option<Suspended<'_>> {
+    pub(super) fn suspend(&self, now: Instant) -> Option<LeaseSuspensionGuard<'_>> {
         let mut granted = self.granted();
         granted.is_suspended = now >= granted.until;
-        granted.is_suspended.then(|| Suspended(self))
+        granted.is_suspended.then(|| LeaseSuspensionGuard(self))
     }
 }
 
-impl Drop for Suspended<'_> {
+impl Drop for LeaseSuspensionGuard<'_> {
     fn drop(&mut self) {
         self.0.granted().is_suspended = false;
     }
 }
 
-impl Inner {
+impl RaftInner {
     /// Must be called before openraft gets a message of a leader, which then counts on this server. An error refuses it.
     pub(super) fn admit_message(&self, leader: &Vote, requests_lease: bool) -> Result<()> {
         // openraft refuses such a leader, so it must not delay an election.
@@ -140,7 +140,7 @@ impl Raft {
     }
 
     /// [`Raft::linearizable`] without a round, if this server leads with a lease.
-    pub(crate) async fn leased(&self) -> Option<Arc<View>> {
+    pub(crate) async fn leased(&self) -> Option<Arc<StateView>> {
         let inner = &*self.inner;
         // Only a ready leader has applied what its predecessors acknowledged.
         inner.leased_term().filter(|term| self.leads_in() == Some(*term))?;
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn only_answers_to_requests_for_a_lease_grant_one() {
-        let lease = Lease::default();
+        let lease = LeaderReadLease::default();
         assert!(!lease.request(None, at(0)), "the setting is off");
         lease.is_enabled.store(true, Ordering::Relaxed);
         assert!(lease.request(None, at(20)));
@@ -177,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_follower_either_grants_a_lease_or_begins_an_election() {
-        let (grants, end) = (Grants::new(at(0), false), at(5) + limits::READ_LEASE);
+        let (grants, end) = (ReadLeaseGrants::new(at(0), false), at(5) + limits::READ_LEASE);
         assert!(grants.grant(at(5)) && grants.suspend(at(6)).is_none());
         let suspended = grants.suspend(end).unwrap();
         assert!(!grants.grant(end) && grants.remaining(end).is_zero());
@@ -187,6 +187,6 @@ mod tests {
 
     #[test]
     fn a_restart_does_not_end_a_granted_lease() {
-        assert_eq!(Grants::new(at(7), true).remaining(at(7)), limits::READ_LEASE);
+        assert_eq!(ReadLeaseGrants::new(at(7), true).remaining(at(7)), limits::READ_LEASE);
     }
 }

@@ -1,9 +1,10 @@
 //! The connections to the other servers.
 //!
 //! openraft remembers the address that a server had when the connection was created. A server can move, so this module
-//! looks up the current address for each call. A server that has moved announces its new address ([`Links::meet`]). It
-//! cannot wait for a new membership, because the majority may need its vote to agree on one. Anybody can send such an
-//! announcement. So it counts only while the server cannot be reached at the address in the membership.
+//! looks up the current address for each call. A server that has moved announces its new address
+//! ([`PeerConnections::meet`]). It cannot wait for a new membership, because the majority may need its vote to agree on
+//! one. Anybody can send such an announcement. So it counts only while the server cannot be reached at the address in
+//! the membership.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -13,65 +14,65 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use uuid::Uuid;
 
-use super::campaign::Campaign;
-use super::contact::Contact;
-use super::integrity::terms::Terms;
-use super::membership::cluster::Cluster;
-use super::outdated::Outdated;
+use super::campaign::ElectionCampaign;
+use super::contact::LeaderContact;
+use super::integrity::terms::TermValidator;
+use super::membership::cluster::ClusterIdStore;
+use super::outdated::OutdatedMembers;
 use super::piggyback::CommitDeferrals;
-use super::retention::Retention;
-use super::spare::Rounds;
-use super::types::{Member, Membership};
-use super::view::Published;
+use super::retention::LogRetention;
+use super::spare::ReadIndexRoundTracker;
+use super::types::{Membership, RaftNodeInfo};
+use super::view::ViewPublisher;
 use crate::error::{Error, Result};
 use crate::rpc::{CallError, CallType, RpcClient, RpcClientPool, RpcError, TypedCall};
 use crate::sync::{Mutex, MutexExt, MutexGuard};
 use crate::world::{Instant, World};
 
-pub(super) struct Links {
+pub(super) struct PeerConnections {
     pub(super) world: World,
-    pub(super) cluster: Cluster,
-    pub(super) terms: Terms,
+    pub(super) cluster: ClusterIdStore,
+    pub(super) terms: TermValidator,
     pool: RpcClientPool,
     /// Forwarded writes have connections of their own, so that no read and no renewal waits behind their megabytes.
     writes: RpcClientPool,
     /// The members in the newest membership of this server's log.
-    members: ArcSwap<BTreeMap<Uuid, Member>>,
+    members: ArcSwap<BTreeMap<Uuid, RaftNodeInfo>>,
     /// The members that have announced another address.
-    moved: ArcSwap<BTreeMap<Uuid, Member>>,
+    moved: ArcSwap<BTreeMap<Uuid, RaftNodeInfo>>,
     /// When each member last responded to a heartbeat of this server.
     last_responses: Mutex<BTreeMap<Uuid, Instant>>,
-    pub(super) outdated: Outdated,
-    pub(super) contact: Contact,
-    pub(super) campaign: Campaign,
+    pub(super) outdated: OutdatedMembers,
+    pub(super) contact: LeaderContact,
+    pub(super) campaign: ElectionCampaign,
     pub(super) deferrals: CommitDeferrals,
-    pub(super) rounds: Rounds,
-    pub(super) retention: Arc<Retention>,
+    pub(super) rounds: ReadIndexRoundTracker,
+    pub(super) retention: Arc<LogRetention>,
 }
 
 /// Why a call has failed, and whether it is safe to repeat (R3).
 #[derive(Debug, Clone)]
-pub(super) struct Failed {
+pub(super) struct PeerCallFailure {
     pub(super) error: Error,
     pub(super) nothing_was_done: bool,
     /// Whether a leader refused the call for a reason that lasts, such as a full disk.
     pub(super) refused: bool,
 }
 
-impl Failed {
+impl PeerCallFailure {
     /// The call may have been executed, and its response has not arrived.
     pub(super) fn lost(error: Error) -> Self {
-        Failed { error, nothing_was_done: false, refused: false }
+        PeerCallFailure { error, nothing_was_done: false, refused: false }
     }
 
     /// An error that the other server returned.
     pub(super) fn remote(error: Error) -> Self {
         let nothing_was_done = !matches!(error, Error::Unknown(_) | Error::Bug(_));
-        Failed { nothing_was_done, refused: error != super::no_leader(), error }
+        PeerCallFailure { nothing_was_done, refused: error != super::no_leader(), error }
     }
 }
 
-impl Failed {
+impl PeerCallFailure {
     /// The error of a call that changes nothing, and is always safe to repeat. If a leader does not respond, the
     /// message is "no leader", because clients look for these words.
     pub(super) fn harmless(self) -> Error {
@@ -85,37 +86,45 @@ impl Failed {
     }
 }
 
-impl From<RpcError> for Failed {
+impl From<RpcError> for PeerCallFailure {
     fn from(error: RpcError) -> Self {
         match error {
-            RpcError::Remote(error) => Failed::remote(error),
-            error => Failed { nothing_was_done: error.nothing_was_done(), refused: false, error: error.into() },
+            RpcError::Remote(error) => PeerCallFailure::remote(error),
+            error => {
+                PeerCallFailure { nothing_was_done: error.nothing_was_done(), refused: false, error: error.into() }
+            }
         }
     }
 }
 
-impl From<CallError> for Failed {
+impl From<CallError> for PeerCallFailure {
     fn from(error: CallError) -> Self {
         match error {
             CallError::Encode(error) => error.into(),
             CallError::Rpc(error) => error.into(),
-            CallError::Decode(error) => Failed::lost(error),
+            CallError::Decode(error) => PeerCallFailure::lost(error),
         }
     }
 }
 
-impl From<Error> for Failed {
+impl From<Error> for PeerCallFailure {
     fn from(error: Error) -> Self {
-        Failed { error, nothing_was_done: true, refused: false }
+        PeerCallFailure { error, nothing_was_done: true, refused: false }
     }
 }
 
-impl Links {
-    pub(super) fn new(world: &World, cluster: Cluster, terms: Terms, published: Arc<Published>) -> Self {
+impl PeerConnections {
+    pub(super) fn new(
+        world: &World,
+        cluster: ClusterIdStore,
+        terms: TermValidator,
+        published: Arc<ViewPublisher>,
+    ) -> Self {
         let [pool, writes] = [(); 2].map(|()| RpcClientPool::new(world, cluster.identity()));
         let (members, moved, last_responses, campaign, deferrals, rounds) = Default::default();
-        let (contact, retention) = (Contact::new(world, cluster.identity().node, published), Retention::new(world));
-        Links {
+        let (contact, retention) =
+            (LeaderContact::new(world, cluster.identity().node, published), LogRetention::new(world));
+        PeerConnections {
             world: world.clone(),
             cluster,
             terms,
@@ -124,7 +133,7 @@ impl Links {
             members,
             moved,
             last_responses,
-            outdated: Outdated::default(),
+            outdated: OutdatedMembers::default(),
             contact,
             campaign,
             deferrals,
@@ -153,7 +162,8 @@ impl Links {
 
     /// Reads the addresses in a membership. They replace announced addresses.
     pub(super) fn learn(&self, membership: &Membership) {
-        let members: BTreeMap<Uuid, Member> = membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
+        let members: BTreeMap<Uuid, RaftNodeInfo> =
+            membership.nodes().map(|(id, member)| (*id, member.clone())).collect();
         self.last_responses().retain(|id, _| members.contains_key(id));
         self.outdated.retain(&members);
         let before = self.members.swap(Arc::new(members.clone()));
@@ -165,7 +175,7 @@ impl Links {
     }
 
     /// A server announces its address. This is remembered only for members.
-    pub(super) fn meet(&self, id: Uuid, member: &Member) {
+    pub(super) fn meet(&self, id: Uuid, member: &RaftNodeInfo) {
         let elsewhere = self.members.load().get(&id).is_some_and(|known| known.address != member.address);
         if elsewhere && self.moved.load().get(&id) != Some(member) {
             self.moved.rcu(|moved| {
@@ -178,12 +188,12 @@ impl Links {
 
     /// The client for a server. It uses the address in the newest membership, or else `last_known`. While it cannot
     /// connect, it also tries the announced address.
-    pub(super) fn client(&self, id: Uuid, last_known: &Member) -> Result<Arc<RpcClient>> {
+    pub(super) fn client(&self, id: Uuid, last_known: &RaftNodeInfo) -> Result<Arc<RpcClient>> {
         self.client_of(&self.pool, id, last_known)
     }
 
-    fn client_of(&self, pool: &RpcClientPool, id: Uuid, last_known: &Member) -> Result<Arc<RpcClient>> {
-        let client = |member: &Member| address(member).map(|at| pool.get(at, Some(id)));
+    fn client_of(&self, pool: &RpcClientPool, id: Uuid, last_known: &RaftNodeInfo) -> Result<Arc<RpcClient>> {
+        let client = |member: &RaftNodeInfo| address(member).map(|at| pool.get(at, Some(id)));
         let known = client(self.members.load().get(&id).unwrap_or(last_known))?;
         match self.moved.load().get(&id).map(client) {
             Some(Ok(moved)) if known.last_failure() > moved.last_failure() => Ok(moved),
@@ -209,10 +219,10 @@ impl Links {
     /// Sends a call to a member.
     pub(super) async fn ask<C: TypedCall>(
         &self,
-        to: (Uuid, &Member),
+        to: (Uuid, &RaftNodeInfo),
         request: &C::Request,
         deadline: Duration,
-    ) -> Result<C::Response, Failed> {
+    ) -> Result<C::Response, PeerCallFailure> {
         let pool = if C::TYPE == CallType::Write { &self.writes } else { &self.pool };
         Ok(self.client_of(pool, to.0, to.1)?.request::<C>(request, deadline).await?)
     }
@@ -223,13 +233,13 @@ impl Links {
         to: SocketAddr,
         request: &C::Request,
         deadline: Duration,
-    ) -> Result<C::Response, Failed> {
+    ) -> Result<C::Response, PeerCallFailure> {
         Ok(self.pool.get(to, None).request::<C>(request, deadline).await?)
     }
 }
 
 /// Members have their address as `ip:port`.
-pub(super) fn address(member: &Member) -> Result<SocketAddr> {
+pub(super) fn address(member: &RaftNodeInfo) -> Result<SocketAddr> {
     let wrong = |_| Error::Retry(format!("server {} has no usable address: {:?}", member.name, member.address));
     member.address.parse().map_err(wrong)
 }
@@ -240,12 +250,12 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::raft::view::View;
+    use crate::raft::view::StateView;
     use crate::storage::Wal;
     use crate::world::{MemoryDisk, real};
 
-    fn at(port: u16) -> Member {
-        Member { name: "one".into(), address: format!("127.0.0.1:{port}") }
+    fn at(port: u16) -> RaftNodeInfo {
+        RaftNodeInfo { name: "one".into(), address: format!("127.0.0.1:{port}") }
     }
 
     fn membership(port: u16) -> Membership {
@@ -259,10 +269,10 @@ mod tests {
     fn a_member_that_says_it_has_moved_is_found_until_the_membership_knows_better() {
         real::block_on(|mut world: World| async move {
             world.disk = Arc::new(MemoryDisk::default());
-            let cluster = Cluster::open(&world, Path::new(""), Uuid::from_u128(9)).await.unwrap();
+            let cluster = ClusterIdStore::open(&world, Path::new(""), Uuid::from_u128(9)).await.unwrap();
             let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
-            let published = Arc::new(Published::new(View::default(), Vec::new()));
-            let links = Links::new(&world, cluster, Terms::new(world.clock.clone(), wal), published);
+            let published = Arc::new(ViewPublisher::new(StateView::default(), Vec::new()));
+            let links = PeerConnections::new(&world, cluster, TermValidator::new(world.clock.clone(), wal), published);
             let one = Uuid::from_u128(1);
             let goes_to = |port| {
                 let client = links.client(one, &at(1)).unwrap();

@@ -16,8 +16,8 @@ use quorate_base::probe::expensive_check;
 use tokio::sync::oneshot;
 
 use super::integrity::terms;
-use super::integrity::unreadable::Unreadable;
-use super::retention::Retention;
+use super::integrity::unreadable::UnreadableEntrySlot;
+use super::retention::LogRetention;
 use super::types::{
     LogId, RaftEntry, TypeConfig, Vote, to_log_entry, to_log_id, to_position, to_raft_entry, to_stored_vote, to_vote,
 };
@@ -29,16 +29,21 @@ use crate::storage::wal::{EntryKind, LogEntry, WalWriteCallback};
 #[derive(Clone)]
 pub(super) struct LogStore {
     wal: Wal,
-    unreadable: Unreadable,
+    unreadable: UnreadableEntrySlot,
     /// The most bytes of entries in one message.
     message_bytes: usize,
-    retention: Arc<Retention>,
+    retention: Arc<LogRetention>,
     /// Evicted entries that were read, and did not fit into the last message. They are committed, so they stay valid.
     read_ahead: VecDeque<LogEntry>,
 }
 
 impl LogStore {
-    pub(super) fn new(wal: Wal, unreadable: Unreadable, message_bytes: usize, retention: Arc<Retention>) -> Self {
+    pub(super) fn new(
+        wal: Wal,
+        unreadable: UnreadableEntrySlot,
+        message_bytes: usize,
+        retention: Arc<LogRetention>,
+    ) -> Self {
         LogStore { wal, unreadable, message_bytes, retention, read_ahead: VecDeque::new() }
     }
 
@@ -99,7 +104,7 @@ impl LogStore {
     }
 
     /// Reads entries that are only on disk. An error would stop this server, although only a follower needs them. So
-    /// there are no entries then, until [`Retention`] has purged them and the follower gets a snapshot.
+    /// there are no entries then, until [`LogRetention`] has purged them and the follower gets a snapshot.
     async fn read_evicted(&mut self, start: u64, end: u64) -> Vec<LogEntry> {
         let read = self.read_disk(start, end).await;
         read.inspect_err(|error| self.retention.read_failed(start, error)).unwrap_or_default()
@@ -250,8 +255,12 @@ mod tests {
         real::block_on(|mut world| async move {
             world.disk = Arc::new(MemoryDisk::default());
             let wal = Wal::open(&world, Path::new("wal"), crate::limits::SEGMENT_BYTES).await.unwrap();
-            let mut log =
-                LogStore::new(wal.clone(), Unreadable::default(), limits::APPEND_BYTES, Retention::new(&world).into());
+            let mut log = LogStore::new(
+                wal.clone(),
+                UnreadableEntrySlot::default(),
+                limits::APPEND_BYTES,
+                LogRetention::new(&world).into(),
+            );
             let entry = |index| LogEntry {
                 at: LogPosition { term: 1, index },
                 kind: EntryKind::Blank,

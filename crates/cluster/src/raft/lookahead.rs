@@ -12,7 +12,7 @@ use quorate_base::probe;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
-use super::{Raft, View};
+use super::{Raft, StateView};
 use crate::error::Result;
 use crate::state::{Entry, LeaseEnds, State, Subject};
 use crate::storage::wal::{EntryKind, LogEntry};
@@ -20,11 +20,11 @@ use crate::{codec, limits};
 
 /// The last result, so that the renewals beside one heavy entry decode each later entry once.
 #[derive(Default)]
-pub(super) struct Lookahead(Mutex<Scanned>);
+pub(super) struct LogLookahead(Mutex<LookaheadScan>);
 
 /// What the entries after `applied` and up to `last` may end.
 #[derive(Default)]
-struct Scanned {
+struct LookaheadScan {
     applied: u64,
     last: u64,
     ends: Arc<LeaseEnds>,
@@ -32,9 +32,9 @@ struct Scanned {
 
 /// A majority has confirmed this leader. It has the published view and what the entries after it may end, unless all
 /// entries of the round are applied.
-pub(crate) struct Confirmation(Option<(Arc<View>, Arc<LeaseEnds>)>);
+pub(crate) struct LeadershipConfirmation(Option<(Arc<StateView>, Arc<LeaseEnds>)>);
 
-impl Confirmation {
+impl LeadershipConfirmation {
     /// Whether the published state may decide about the renewal of this lease.
     pub(crate) fn covers(&self, subject: Subject, id: Uuid) -> bool {
         self.0.as_ref().is_none_or(|(view, ends)| ends.spares(&view.state, subject, id))
@@ -47,17 +47,17 @@ impl Raft {
     ///
     /// # Errors
     /// As that function.
-    pub(crate) async fn confirm_renewals(&self, max_wait: Duration) -> Result<Confirmation> {
+    pub(crate) async fn confirm_renewals(&self, max_wait: Duration) -> Result<LeadershipConfirmation> {
         let index = match self.ride(max_wait).await {
             Some(index) => index,
             None => self.inner.reads.confirmed_index().await?,
         };
         if self.applies_soon(index).await {
-            return Ok(Confirmation(None));
+            return Ok(LeadershipConfirmation(None));
         }
         match Box::pin(self.look_ahead(index)).await {
             Some(confirmation) => Ok(confirmation),
-            None => Box::pin(self.confirmed()).await.map(|_| Confirmation(None)),
+            None => Box::pin(self.confirmed()).await.map(|_| LeadershipConfirmation(None)),
         }
     }
 
@@ -78,12 +78,12 @@ impl Raft {
     }
 
     /// `None` if an entry cannot be read.
-    async fn look_ahead(&self, index: u64) -> Option<Confirmation> {
+    async fn look_ahead(&self, index: u64) -> Option<LeadershipConfirmation> {
         let mut scanned = self.inner.lookahead.0.lock().await;
         let view = self.view();
         let applied = view.applied_index()?;
         if scanned.applied != applied {
-            *scanned = Scanned { applied, last: applied, ends: Arc::default() };
+            *scanned = LookaheadScan { applied, last: applied, ends: Arc::default() };
         }
         if scanned.last < index {
             let entries = self.inner.wal.entries(scanned.last + 1, index + 1);
@@ -100,7 +100,7 @@ impl Raft {
             scanned.applied == applied && scanned.last >= index,
             "G1: a renewal has not seen all entries of its round"
         );
-        Some(Confirmation(Some((view, scanned.ends.clone()))))
+        Some(LeadershipConfirmation(Some((view, scanned.ends.clone()))))
     }
 }
 

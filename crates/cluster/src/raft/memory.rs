@@ -4,7 +4,7 @@ use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 
 use super::message::{Empty, call};
-use super::{Raft, Server};
+use super::{Raft, RaftServerInfo};
 use crate::codec::stored;
 use crate::error::Result;
 use crate::limits;
@@ -30,7 +30,7 @@ impl Raft {
         if own.is_none() {
             return Ok(stored);
         }
-        let request = async |Server { id, member, .. }: &Server| {
+        let request = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
             let response = self.inner.links.ask::<call::MemoryLimit>((*id, member), &Empty, limits::PROFILE_WAIT);
             // A server that does not respond may be the smallest.
             response.await.map_or(stored, |response| response.0)

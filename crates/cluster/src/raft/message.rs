@@ -15,8 +15,8 @@ use uuid::Uuid;
 
 use super::contact::LeaderProgress;
 use super::types::{
-    LogId, Member, SnapshotMeta, TypeConfig, Vote, decode_meta, encode_meta, to_log_entry, to_log_id, to_position,
-    to_raft_entry,
+    LogId, RaftNodeInfo, SnapshotMeta, TypeConfig, Vote, decode_meta, encode_meta, to_log_entry, to_log_id,
+    to_position, to_raft_entry,
 };
 use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
@@ -465,20 +465,21 @@ pub(super) struct ReadIndexResponse(pub u64);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct BootstrapHello {
     pub id: Uuid,
-    pub member: Member,
+    pub member: RaftNodeInfo,
     /// Whether the server belongs to a cluster.
     pub initialized: bool,
     /// `bootstrap_expect`.
     pub expect: u32,
     /// All servers that it knows, with itself.
-    pub sees: Vec<(Uuid, Member)>,
+    pub sees: Vec<(Uuid, RaftNodeInfo)>,
 }
 
 impl BootstrapHello {
     /// Refuses a hello that is too large to remember.
     pub fn check(self) -> Result<Self> {
-        let long =
-            |member: &Member| member.name.len() > limits::MEMBER_TEXT || member.address.len() > limits::MEMBER_TEXT;
+        let long = |member: &RaftNodeInfo| {
+            member.name.len() > limits::MEMBER_TEXT || member.address.len() > limits::MEMBER_TEXT
+        };
         if self.sees.len() > limits::MAX_SERVERS
             || long(&self.member)
             || self.sees.iter().any(|(_, member)| long(member))
@@ -498,7 +499,7 @@ impl BootstrapHello {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct JoinRequest {
     pub id: Uuid,
-    pub member: Member,
+    pub member: RaftNodeInfo,
     /// The server is already a member and only has a new address. This message must not bring back a server that was
     /// removed in the meantime.
     pub moves: bool,
@@ -516,7 +517,7 @@ pub(super) struct TargetServer(pub Option<Uuid>);
 
 /// The servers as the leader knows them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ServersResponse(pub Vec<super::Server>);
+pub(super) struct ServersResponse(pub Vec<super::RaftServerInfo>);
 
 /// A question of the layer above to the leader, or its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -731,7 +732,7 @@ mod tests {
     }
 
     fn head(last: WireLogId, membership: Option<WireLogId>) -> SnapshotHead {
-        let members = BTreeMap::from([(LEADER, Member::default())]);
+        let members = BTreeMap::from([(LEADER, RaftNodeInfo::default())]);
         let members = Membership::new(vec![BTreeSet::from([LEADER])], members).unwrap();
         let meta = SnapshotMeta {
             last_log_id: Some(log_id(last)),

@@ -6,7 +6,7 @@
 //! it and publishes the new state, and the writer gets its response.
 //!
 //! **A read.** [`Raft::linearizable`] waits for the next read-index round, on any server, and returns the published
-//! [`View`]. [`Raft::view`] returns this server's newest view without asking anybody.
+//! [`StateView`]. [`Raft::view`] returns this server's newest view without asking anybody.
 //!
 //! This module does not interpret commands, which is the task of `state`. It repeats a write with an unknown outcome
 //! only if a request id makes that safe.
@@ -92,47 +92,47 @@ use crate::storage::{CURE, CheckpointStore, Wal};
 use crate::world::{Instant, Task, World};
 use crate::{codec, limits};
 
-use admission::Admission;
+use admission::ProposalAdmission;
 use checkpointer::Checkpointer;
-use forward::{Leader, Numbers};
+use forward::{LeaderLocation, RequestIdAllocator};
 use integrity::data_loss::DataLossCheck;
-use integrity::digests::Digests;
-use integrity::terms::Terms;
-use integrity::unreadable::Unreadable;
-use leadership::Leadership;
-use links::Links;
+use integrity::digests::RecentDigests;
+use integrity::terms::TermValidator;
+use integrity::unreadable::UnreadableEntrySlot;
+use leadership::LeadershipWatch;
+use links::PeerConnections;
 use log_clock::LogClock;
 use log_store::LogStore;
-use membership::join::Joining;
-use reads::Reads;
+use membership::join::JoiningServer;
+use reads::ReadIndexQueue;
 use state_machine::StateMachine;
 use types::{OpenRaft, Proposal};
-use view::Published;
+use view::ViewPublisher;
 
 pub use checkpointer::Checkpoints;
-pub use diagnostics::Diagnostics;
-pub use duties::Duties;
-pub use figures::{Activity, Figures};
-pub use integrity::data_loss::{Records, records};
-pub use lag::Lag;
-pub use membership::Server;
-pub use membership::cluster::{Cluster, read_id, write_id};
-pub use membership::join::Discovery;
-pub use membership::roster::{Contact, Roster};
-pub(crate) use piggyback::Demand;
+pub use diagnostics::RaftDiagnostics;
+pub use duties::LeaderRequestHandler;
+pub use figures::{Figures, RaftActivityCounters};
+pub use integrity::data_loss::{StoredProgressRecords, records};
+pub use lag::LagReason;
+pub use membership::RaftServerInfo;
+pub use membership::cluster::{ClusterIdStore, read_id, write_id};
+pub use membership::join::ServerDiscovery;
+pub use membership::roster::{FollowerContact, ServerRoster};
+pub(crate) use piggyback::CommitDemand;
 pub use profiles::SharedSettings;
 pub(crate) use profiles::acl_mode;
 pub use retention::RetentionStats;
-pub use service::Service;
-pub use types::{Member, checkpoint_index};
-pub use view::{Observer, View};
+pub use service::RaftRpcService;
+pub use types::{RaftNodeInfo, checkpoint_index};
+pub use view::{StateView, StateViewObserver};
 
 /// What a server needs to take part in a cluster.
-pub struct Options {
+pub struct RaftOptions {
     /// The ids of the server and of its cluster.
-    pub cluster: Cluster,
+    pub cluster: ClusterIdStore,
     /// The server's name and address.
-    pub member: Member,
+    pub member: RaftNodeInfo,
     /// Whether to bootstrap a cluster of one server, if the data directory is empty.
     pub bootstrap: bool,
     /// Makes heartbeats and election time-outs longer. See [`limits::RAFT_MULTIPLIER`].
@@ -141,7 +141,7 @@ pub struct Options {
     /// Whether the server stores all data but never votes.
     pub read_replica: bool,
     /// How the server finds the others, if it is not a member yet.
-    pub discovery: Discovery,
+    pub discovery: ServerDiscovery,
     /// If the data directory is a copy: the file that shows it.
     pub copied: Option<PathBuf>,
 }
@@ -149,48 +149,48 @@ pub struct Options {
 /// A server of a cluster. Cloning it returns another handle.
 #[derive(Clone)]
 pub struct Raft {
-    inner: Opaque<Inner>,
+    inner: Opaque<RaftInner>,
 }
 
-struct Inner {
+struct RaftInner {
     world: World,
     started: Instant,
     raft: OpenRaft,
-    changes: changes::Changes,
+    changes: changes::ServerMetricsWatch,
     wal: Wal,
-    unreadable: Unreadable,
-    published: Arc<Published>,
-    links: Arc<Links>,
+    unreadable: UnreadableEntrySlot,
+    published: Arc<ViewPublisher>,
+    links: Arc<PeerConnections>,
     data_loss_check: Arc<DataLossCheck>,
     second_leader: integrity::two_leaders::StopReason,
-    joining: Joining,
+    joining: JoiningServer,
     multiplier: u32,
     read_replica: bool,
     /// For small and for large writes. A large one can wait for seconds, and would hold up the ids of all after it.
-    numbers: [Numbers; 2],
-    reads: Reads,
-    leadership: Leadership,
-    activity: Arc<Activity>,
-    diagnostics: diagnostics::Recorder,
-    last_busy: obstacles::LastBusy,
-    fitness: fitness::Fitness,
+    numbers: [RequestIdAllocator; 2],
+    reads: ReadIndexQueue,
+    leadership: LeadershipWatch,
+    activity: Arc<RaftActivityCounters>,
+    diagnostics: diagnostics::DiagnosticsRecorder,
+    last_busy: obstacles::LastBusyRefusal,
+    fitness: fitness::LeaderFitness,
     room: room::Room,
-    lag: lag::Signal,
-    offload: Arc<offload::Offload>,
-    lookahead: lookahead::Lookahead,
-    failover: failover::Failover,
-    grants: lease::Grants,
-    profiles: profiles::Profiles,
+    lag: lag::LagSignal,
+    offload: Arc<offload::HeavyWorkOffloader>,
+    lookahead: lookahead::LogLookahead,
+    failover: failover::FastFailover,
+    grants: lease::ReadLeaseGrants,
+    profiles: profiles::ServerProfiles,
     /// Held while a snapshot is installed.
     installing: Arc<tokio::sync::Mutex<()>>,
     /// Prevents two changes of the membership at the same time, because a change can take two steps.
     membership: tokio::sync::Mutex<()>,
     /// A weak reference, because the layer above holds a handle of this server.
-    duties: OnceLock<Weak<dyn Duties>>,
+    duties: OnceLock<Weak<dyn LeaderRequestHandler>>,
     /// The writes that this server proposes as the leader.
-    admission: Admission,
+    admission: ProposalAdmission,
     /// The writes that it forwards. They share request ids and a connection, so their clients take turns here too.
-    forwarding: Admission,
+    forwarding: ProposalAdmission,
     /// Empty in a world that does not know its use of memory.
     gauge: OnceLock<Arc<crate::budget::gauge::MemoryGauge>>,
     /// The last snapshot that did not fit into the memory, and when it was given up.
@@ -206,33 +206,33 @@ impl Raft {
     /// [`Error::Operator`] if the data is damaged, or if log and checkpoint do not belong together.
     pub fn start(
         world: &World,
-        options: Options,
+        options: RaftOptions,
         wal: Wal,
         store: Arc<dyn CheckpointStore>,
-        observers: Vec<Arc<dyn Observer>>,
+        observers: Vec<Arc<dyn StateViewObserver>>,
     ) -> BoxFuture<'_, Result<Raft>> {
         Box::pin(Self::launch(world, options, wal, store, observers))
     }
 
     async fn launch(
         world: &World,
-        options: Options,
+        options: RaftOptions,
         wal: Wal,
         store: Arc<dyn CheckpointStore>,
-        observers: Vec<Arc<dyn Observer>>,
+        observers: Vec<Arc<dyn StateViewObserver>>,
     ) -> Result<Raft> {
         let checkpointer = Arc::new(Checkpointer::open(world, store, wal.clone()).await?);
-        let stored = View::clone(&checkpointer.stored());
+        let stored = StateView::clone(&checkpointer.stored());
         let id = options.cluster.identity().node;
         if let Some(mark) = &options.copied {
             integrity::copied::check(id, &wal, &stored, mark)?;
         }
         check_contiguous(&wal, &stored)?;
         let has_run = wal.vote().is_some();
-        let published = Arc::new(Published::new(stored, observers));
-        let unreadable = Unreadable::default();
-        let digests = Arc::<Digests>::default();
-        let offload = Arc::new(offload::Offload::new(world));
+        let published = Arc::new(ViewPublisher::new(stored, observers));
+        let unreadable = UnreadableEntrySlot::default();
+        let digests = Arc::<RecentDigests>::default();
+        let offload = Arc::new(offload::HeavyWorkOffloader::new(world));
         let state_machine = StateMachine::new(
             published.clone(),
             checkpointer.clone(),
@@ -242,14 +242,14 @@ impl Raft {
             world.entropy.portion(limits::APPLY_ROWS),
         );
         let config = Arc::new(config(options.multiplier)?);
-        let terms = Terms::new(world.clock.clone(), wal.clone());
-        let links = Arc::new(Links::new(world, options.cluster.clone(), terms, published.clone()));
+        let terms = TermValidator::new(world.clock.clone(), wal.clone());
+        let links = Arc::new(PeerConnections::new(world, options.cluster.clone(), terms, published.clone()));
         let message_bytes = world.entropy.portion(limits::APPEND_BYTES);
         let log = LogStore::new(wal.clone(), unreadable.clone(), message_bytes, links.retention.clone());
         log.forget_impossible_vote().await?;
         let data_loss_check =
             Arc::new(DataLossCheck::open(links.clone(), wal.clone(), published.clone(), digests).await?);
-        let network = network::Network {
+        let network = network::PeerNetwork {
             links: links.clone(),
             data_loss_check: data_loss_check.clone(),
             multiplier: options.multiplier,
@@ -270,8 +270,8 @@ impl Raft {
             return Err(refusal);
         }
 
-        let (reads, waiting) = Reads::new(world, published.clone());
-        let activity = Arc::<Activity>::default();
+        let (reads, waiting) = ReadIndexQueue::new(world, published.clone());
+        let activity = Arc::<RaftActivityCounters>::default();
         let changes = changes::watch(world, &raft);
         let leadership = leadership::follow(
             world,
@@ -282,10 +282,10 @@ impl Raft {
             activity.clone(),
         );
         let admitted_bytes = limits::admitted_bytes(wal.segment_bytes());
-        let inner = Inner {
+        let inner = RaftInner {
             world: world.clone(),
             started: world.clock.now(),
-            grants: lease::Grants::new(world.clock.now(), has_run),
+            grants: lease::ReadLeaseGrants::new(world.clock.now(), has_run),
             changes,
             raft,
             wal,
@@ -294,15 +294,15 @@ impl Raft {
             links,
             data_loss_check,
             second_leader: Default::default(),
-            joining: Joining::new(id, options.member, options.discovery),
+            joining: JoiningServer::new(id, options.member, options.discovery),
             multiplier: options.multiplier,
             read_replica: options.read_replica,
             numbers: Default::default(),
             reads,
             leadership,
             activity,
-            diagnostics: diagnostics::Recorder::new(checkpointer.times.clone()),
-            last_busy: obstacles::LastBusy::default(),
+            diagnostics: diagnostics::DiagnosticsRecorder::new(checkpointer.times.clone()),
+            last_busy: obstacles::LastBusyRefusal::default(),
             fitness: Default::default(),
             room: Default::default(),
             lag: Default::default(),
@@ -313,8 +313,8 @@ impl Raft {
             installing: Arc::default(),
             membership: tokio::sync::Mutex::default(),
             duties: OnceLock::new(),
-            admission: Admission::new(limits::ADMITTED_COMMANDS, admitted_bytes),
-            forwarding: Admission::new(limits::OPEN_REQUESTS, admitted_bytes),
+            admission: ProposalAdmission::new(limits::ADMITTED_COMMANDS, admitted_bytes),
+            forwarding: ProposalAdmission::new(limits::OPEN_REQUESTS, admitted_bytes),
             gauge: OnceLock::new(),
             unfit_snapshot: Default::default(),
             tasks: OnceLock::new(),
@@ -324,7 +324,7 @@ impl Raft {
         Ok(raft)
     }
 
-    fn run(&self, checkpointer: Weak<Checkpointer>, checkpoints: Checkpoints, waiting: reads::Queue) {
+    fn run(&self, checkpointer: Weak<Checkpointer>, checkpoints: Checkpoints, waiting: reads::ReadIndexReceiver) {
         let world = &self.inner.world;
         let tasks = vec![
             world.spawn(checkpointer::run(self.clone(), checkpointer, checkpoints)),
@@ -378,7 +378,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`] if there is no leader, or if it cannot reach a majority.
-    pub async fn linearizable(&self) -> Result<Arc<View>> {
+    pub async fn linearizable(&self) -> Result<Arc<StateView>> {
         let start = self.inner.world.clock.now();
         loop {
             let read = self.inner.reads.linearizable().await;
@@ -403,8 +403,8 @@ impl Raft {
     pub fn knows_leader(&self) -> bool {
         let contact = &self.inner.links.contact;
         let silence = match self.whereabouts() {
-            Some(Leader::Here) => contact.as_leader(),
-            Some(Leader::There(..)) => contact.as_follower(),
+            Some(LeaderLocation::Here) => contact.as_leader(),
+            Some(LeaderLocation::There(..)) => contact.as_follower(),
             None => None,
         };
         silence.is_some_and(|silence| silence <= membership::max_silence(self.inner.multiplier))
@@ -414,7 +414,7 @@ impl Raft {
     /// it asks to join.
     pub fn other_servers(&self) -> Vec<(std::net::SocketAddr, Uuid)> {
         let joining = &self.inner.joining;
-        let mut all: BTreeMap<Uuid, Member> =
+        let mut all: BTreeMap<Uuid, RaftNodeInfo> =
             self.servers_here().into_iter().map(|server| (server.id, server.member)).collect();
         if self.cluster().is_some() {
             all.extend(joining.responsive());
@@ -434,17 +434,17 @@ impl Raft {
     }
 
     /// The newest state of this server. Other servers can have a newer one.
-    pub fn view(&self) -> Arc<View> {
+    pub fn view(&self) -> Arc<StateView> {
         self.inner.published.view()
     }
 
     /// Takes note of clients that wait for entries on this server.
-    pub(crate) fn demand(&self) -> &Demand {
+    pub(crate) fn demand(&self) -> &CommitDemand {
         &self.inner.published.demand
     }
 
     /// The leader as this server knows it.
-    pub fn leader(&self) -> Option<(Uuid, Member)> {
+    pub fn leader(&self) -> Option<(Uuid, RaftNodeInfo)> {
         let metrics = self.inner.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let id = metrics.current_leader?;
@@ -457,7 +457,7 @@ impl Raft {
         self.inner.leadership.borrow().is_some()
     }
 
-    pub fn voters(&self) -> Vec<(Uuid, Member)> {
+    pub fn voters(&self) -> Vec<(Uuid, RaftNodeInfo)> {
         let metrics = self.inner.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         let membership = metrics.membership_config.membership();
@@ -535,7 +535,7 @@ impl Raft {
     }
 }
 
-impl Inner {
+impl RaftInner {
     fn stopped(&self, fatal: &Fatal<types::TypeConfig>) -> Error {
         self.unreadable.error().unwrap_or_else(|| stopped(&self.wal, fatal))
     }
@@ -569,7 +569,7 @@ fn max_entry(command: &Command) -> usize {
 }
 
 /// Refuses a gap between the checkpoint and the log.
-fn check_contiguous(wal: &Wal, stored: &View) -> Result<()> {
+fn check_contiguous(wal: &Wal, stored: &StateView) -> Result<()> {
     if wal.purged().map(types::to_log_id) > stored.applied {
         return Err(Error::Operator(format!(
             "the log begins after raft index {}, but the checkpoint ends at {}: one of them was lost or replaced. \
@@ -603,7 +603,7 @@ fn config(multiplier: u32) -> Result<Config> {
 
 /// Bootstraps a cluster of one server. The only voter of a cluster leads at once, without waiting for an election
 /// timeout.
-async fn first_leader(raft: &OpenRaft, options: &Options, wal: &Wal) -> Result<()> {
+async fn first_leader(raft: &OpenRaft, options: &RaftOptions, wal: &Wal) -> Result<()> {
     let initialized = raft.is_initialized().await.map_err(|fatal| stopped(wal, &fatal))?;
     let id = options.cluster.identity().node;
     if !initialized && options.bootstrap {

@@ -29,13 +29,13 @@ use uuid::Uuid;
 #[cfg(test)]
 pub(super) mod tests;
 
-use super::contact::Contact;
+use super::contact::LeaderContact;
 use super::integrity::data_loss::DataLossCheck;
-use super::links::Links;
+use super::links::PeerConnections;
 use super::message::{self, AppendRequest, AppendResponse, TransferRequest, TransferResponse, call};
-use super::piggyback::{Race, Requests, is_small};
-use super::spare::{Heartbeats, Sent};
-use super::types::{LogId, Member, TypeConfig};
+use super::piggyback::{AppendRequestBatcher, AppendStreamRace, is_small};
+use super::spare::{FollowerHeartbeats, PendingMessageGuard};
+use super::types::{LogId, RaftNodeInfo, TypeConfig};
 use super::{campaign, snapshot};
 use crate::limits;
 use crate::rpc::{ReusableTimeout, RpcError, StreamReceiver, StreamSender, StreamType, TypedCall};
@@ -43,34 +43,34 @@ use crate::state::State;
 use crate::world::{Instant, World};
 
 /// Creates the connections to other servers.
-pub(super) struct Network {
-    pub(super) links: Arc<Links>,
+pub(super) struct PeerNetwork {
+    pub(super) links: Arc<PeerConnections>,
     pub(super) data_loss_check: Arc<DataLossCheck>,
     /// See [`limits::RAFT_MULTIPLIER`].
     pub(super) multiplier: u32,
 }
 
-pub(super) struct Connection {
-    links: Arc<Links>,
+pub(super) struct PeerConnection {
+    links: Arc<PeerConnections>,
     data_loss_check: Arc<DataLossCheck>,
     target: Uuid,
-    member: Member,
+    member: RaftNodeInfo,
     multiplier: u32,
     /// When the leader began to send heartbeats over it. `None` if it is for other messages.
-    heartbeats: Option<(Instant, Heartbeats)>,
+    heartbeats: Option<(Instant, FollowerHeartbeats)>,
     /// See [`LeaderProgress::last_response`](super::contact::LeaderProgress).
     follower_clock: AtomicU64,
 }
 
-type Fault = RPCError<TypeConfig>;
-type ResponseStream<'a> = futures_util::stream::BoxStream<'a, Result<AppendResult<TypeConfig>, Fault>>;
+type RaftRpcError = RPCError<TypeConfig>;
+type ResponseStream<'a> = futures_util::stream::BoxStream<'a, Result<AppendResult<TypeConfig>, RaftRpcError>>;
 
-impl RaftNetworkFactory<TypeConfig> for Network {
-    type Network = Connection;
+impl RaftNetworkFactory<TypeConfig> for PeerNetwork {
+    type Network = PeerConnection;
 
-    async fn new_client(&mut self, target: Uuid, member: &Member) -> Connection {
+    async fn new_client(&mut self, target: Uuid, member: &RaftNodeInfo) -> PeerConnection {
         let (links, data_loss_check, multiplier) = (self.links.clone(), self.data_loss_check.clone(), self.multiplier);
-        Connection {
+        PeerConnection {
             links,
             data_loss_check,
             target,
@@ -81,9 +81,9 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         }
     }
 
-    async fn new_heartbeat_client(&mut self, target: Uuid, member: &Member) -> Connection {
-        let heartbeats = Some((self.links.world.clock.now(), Heartbeats::default()));
-        Connection { heartbeats, ..self.new_client(target, member).await }
+    async fn new_heartbeat_client(&mut self, target: Uuid, member: &RaftNodeInfo) -> PeerConnection {
+        let heartbeats = Some((self.links.world.clock.now(), FollowerHeartbeats::default()));
+        PeerConnection { heartbeats, ..self.new_client(target, member).await }
     }
 }
 
@@ -92,25 +92,28 @@ fn unreachable(reason: impl ToString) -> Unreachable<TypeConfig> {
     Unreachable::from_string(reason)
 }
 
-fn fault(reason: impl ToString) -> Fault {
+fn fault(reason: impl ToString) -> RaftRpcError {
     RPCError::Unreachable(unreachable(reason))
 }
 
-impl Connection {
+impl PeerConnection {
     /// What must come before the first message to a server.
-    async fn introduce(&self) -> Result<(), Fault> {
+    async fn introduce(&self) -> Result<(), RaftRpcError> {
         self.links.require_supported(self.target, &self.member).await.map_err(fault)?;
         self.data_loss_check.hear(self.target, &self.member).await.map_err(fault)
     }
 
-    async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, Fault> {
+    async fn ask<C: TypedCall>(&self, request: &C::Request, deadline: Duration) -> Result<C::Response, RaftRpcError> {
         self.introduce().await?;
         let response = self.links.ask::<C>((self.target, &self.member), request, deadline).await;
         response.map_err(|failed| fault(failed.error))
     }
 
     /// Sends one request as a call. The heartbeat of a spare waits first.
-    async fn append(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
+    async fn append(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, RaftRpcError> {
         let call = self.append_now(request);
         match &self.heartbeats {
             Some((_, heartbeats)) => heartbeats.send(&self.links.world, &self.links.rounds, call).await,
@@ -118,7 +121,10 @@ impl Connection {
         }
     }
 
-    async fn append_now(&self, request: AppendEntriesRequest<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
+    async fn append_now(
+        &self,
+        request: AppendEntriesRequest<TypeConfig>,
+    ) -> Result<AppendResult<TypeConfig>, RaftRpcError> {
         let deadline = match self.heartbeats {
             // Followers that hear this leader would elect no other, although their responses come too late.
             Some((began, _)) if campaign::is_paused(self.alone(began), self.multiplier) => {
@@ -147,7 +153,7 @@ impl Connection {
     }
 
     /// Refuses a response with an impossible term, and ends a stream that holds up a purge of the log.
-    fn believe(&self, response: AppendResult<TypeConfig>) -> Result<AppendResult<TypeConfig>, Fault> {
+    fn believe(&self, response: AppendResult<TypeConfig>) -> Result<AppendResult<TypeConfig>, RaftRpcError> {
         match &response {
             Err(AppendError::HigherVote(vote)) => self.links.terms.believe(vote).map_err(fault)?,
             Ok(matched) if self.heartbeats.is_none() && self.links.retention.has_passed(*matched) => {
@@ -162,7 +168,7 @@ impl Connection {
     async fn ask_to_vote<C: TypedCall<Request = message::VoteRequest, Response = message::VoteResponse>>(
         &self,
         rpc: VoteRequest<TypeConfig>,
-    ) -> Result<VoteResponse<TypeConfig>, Fault> {
+    ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
         let voted: message::VoteResponse =
             self.ask::<C>(&message::VoteRequest::of(&rpc), limits::VOTE_TIMEOUT * self.multiplier).await?;
         let response = voted.response();
@@ -171,7 +177,7 @@ impl Connection {
         Ok(response)
     }
 
-    async fn open_stream(&self, kind: StreamType) -> Result<(StreamSender, StreamReceiver), Fault> {
+    async fn open_stream(&self, kind: StreamType) -> Result<(StreamSender, StreamReceiver), RaftRpcError> {
         self.introduce().await?;
         let client = self.links.client(self.target, &self.member).map_err(fault)?;
         client.stream(kind.number()).await.map_err(fault)
@@ -183,14 +189,14 @@ fn range(request: &AppendEntriesRequest<TypeConfig>) -> (Option<LogId>, Option<L
     (request.prev_log_id, request.last_log_id())
 }
 
-impl RaftNetworkV2<TypeConfig> for Connection {
+impl RaftNetworkV2<TypeConfig> for PeerConnection {
     type SnapshotData = Arc<State>;
 
     async fn append_entries(
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<AppendResult<TypeConfig>, Fault> {
+    ) -> Result<AppendResult<TypeConfig>, RaftRpcError> {
         let response = self.append(rpc).await?;
         self.believe(response)
     }
@@ -199,7 +205,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &'s mut self,
         mut input: S,
         _option: RPCOption,
-    ) -> futures_util::future::BoxFuture<'s, Result<ResponseStream<'s>, Fault>>
+    ) -> futures_util::future::BoxFuture<'s, Result<ResponseStream<'s>, RaftRpcError>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
@@ -212,7 +218,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 };
                 let (sender, receiver) = connection.open_stream(StreamType::Append).await?;
                 let input = futures_util::stream::once(std::future::ready(first)).chain(input);
-                let Links { world, contact, deferrals, .. } = &*connection.links;
+                let PeerConnections { world, contact, deferrals, .. } = &*connection.links;
                 pipeline(world, contact, deferrals.of(connection.target), sender, receiver, input, send).await
             };
             let responses = driven(appending.boxed(), responses);
@@ -225,7 +231,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &mut self,
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, Fault> {
+    ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
         self.ask_to_vote::<call::Vote>(rpc).await
     }
 
@@ -233,8 +239,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &mut self,
         rpc: VoteRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<VoteResponse<TypeConfig>, Fault> {
-        let Links { world, campaign, .. } = &*self.links;
+    ) -> Result<VoteResponse<TypeConfig>, RaftRpcError> {
+        let PeerConnections { world, campaign, .. } = &*self.links;
         let _open = campaign.send(self.target, &rpc, world.clock.now(), limits::ELECTION * self.multiplier);
         self.ask_to_vote::<call::PreVote>(rpc).await
     }
@@ -274,7 +280,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         &mut self,
         req: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Result<TransferLeaderResponse<TypeConfig>, Fault> {
+    ) -> Result<TransferLeaderResponse<TypeConfig>, RaftRpcError> {
         self.links.contact.hand_over(req.from_leader().leader_id.term);
         let heard: TransferResponse =
             self.ask::<call::Transfer>(&TransferRequest::of(&req), limits::HAND_OVER_WAIT).await?;
@@ -285,9 +291,9 @@ impl RaftNetworkV2<TypeConfig> for Connection {
 
 /// Returns the responses, and sends the requests at the same time. So nothing continues after the stream is dropped.
 fn driven<'a>(
-    appending: Pin<Box<dyn Future<Output = Result<(), Fault>> + Send + 'a>>,
+    appending: Pin<Box<dyn Future<Output = Result<(), RaftRpcError>> + Send + 'a>>,
     responses: mpsc::Receiver<AppendResult<TypeConfig>>,
-) -> impl Stream<Item = Result<AppendResult<TypeConfig>, Fault>> + Send + 'a {
+) -> impl Stream<Item = Result<AppendResult<TypeConfig>, RaftRpcError>> + Send + 'a {
     futures_util::stream::unfold((Some(appending), responses), |(mut appending, mut responses)| async move {
         let ended = match &mut appending {
             Some(running) => tokio::select! {
@@ -308,11 +314,11 @@ fn driven<'a>(
 }
 
 /// Sends the first requests one by one, as long as they need no stream. Returns the first one that does.
-async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>>(
+async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, RaftRpcError>>>(
     input: &mut (impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Unpin),
     responses: &mpsc::Sender<AppendResult<TypeConfig>>,
     call: impl Fn(AppendEntriesRequest<TypeConfig>) -> F,
-) -> Result<Option<AppendEntriesRequest<TypeConfig>>, Fault> {
+) -> Result<Option<AppendEntriesRequest<TypeConfig>>, RaftRpcError> {
     let mut has_entries = false;
     while let Some(request) = input.next().await {
         if !request.entries.is_empty() && (std::mem::replace(&mut has_entries, true) || !is_small(&request)) {
@@ -330,22 +336,22 @@ async fn first_calls<F: Future<Output = Result<AppendResult<TypeConfig>, Fault>>
 /// Sends requests on a stream and returns their responses, in order, until one side ends the stream.
 async fn pipeline(
     world: &World,
-    contact: &Contact,
+    contact: &LeaderContact,
     defers_commit: watch::Sender<bool>,
     sender: StreamSender,
     mut receiver: StreamReceiver,
     input: impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
     responses: mpsc::Sender<AppendResult<TypeConfig>>,
-) -> Result<(), Fault> {
+) -> Result<(), RaftRpcError> {
     let (open, mut pending) = mpsc::channel(world.entropy.portion(limits::APPENDS_IN_FLIGHT));
-    let (follower_clock, race) = (&AtomicU64::default(), &Race::default());
-    let mut input = Requests::new(world, input, defers_commit.subscribe(), race);
+    let (follower_clock, race) = (&AtomicU64::default(), &AppendStreamRace::default());
+    let mut input = AppendRequestBatcher::new(world, input, defers_commit.subscribe(), race);
     let sending = async move {
         while let Some((request, was_held)) = input.next().await {
             let between = range(&request);
             let progress = contact.leader_progress(follower_clock.load(Ordering::Relaxed), request.leader_commit);
             let body = message::encode(&AppendRequest::of(request, progress).map_err(fault)?).map_err(fault)?;
-            if open.send((between, Sent { at: world.clock.now(), was_held })).await.is_err() {
+            if open.send((between, PendingMessageGuard { at: world.clock.now(), was_held })).await.is_err() {
                 return Ok(());
             }
             let gone = |error: RpcError| fault(error);

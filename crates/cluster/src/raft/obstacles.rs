@@ -3,7 +3,7 @@
 //! No `match` here has a default. What a client can cause on its own, in a healthy cluster, is never a problem.
 
 use super::Raft;
-use super::admission::Proposer;
+use super::admission::ProposalClient;
 use crate::error::Error;
 use crate::limits;
 use crate::state::LogTime;
@@ -14,13 +14,13 @@ use crate::world::{Instant, ProblemKind};
 
 /// The client whose write was last refused as one too many, and when.
 #[derive(Default)]
-pub(super) struct LastBusy(Mutex<Option<(Proposer, Instant)>>);
+pub(super) struct LastBusyRefusal(Mutex<Option<(ProposalClient, Instant)>>);
 
-impl LastBusy {
+impl LastBusyRefusal {
     /// Notes a refusal, and says whether another client has just had one. A single client may only have exceeded its share.
-    fn is_shared(&self, client: Proposer, now: Instant) -> bool {
+    fn is_shared(&self, client: ProposalClient, now: Instant) -> bool {
         // Any client can be behind a write that names none.
-        if matches!(client, Proposer::Server(_)) {
+        if matches!(client, ProposalClient::Server(_)) {
             return false;
         }
         let last = self.0.locked().replace((client, now));
@@ -55,7 +55,7 @@ impl Raft {
 
     /// The same for a write that has no result.
     #[cold]
-    pub(super) fn report_failure(&self, client: Proposer, error: &Error) {
+    pub(super) fn report_failure(&self, client: ProposalClient, error: &Error) {
         let world = &self.inner.world;
         let (kind, subject) = match error {
             Error::Request(_) | Error::TooLarge(_) => return,
@@ -78,11 +78,13 @@ mod tests {
 
     #[test]
     fn overload_takes_two_clients_at_the_same_time() {
-        let (last, now) = (LastBusy::default(), Instant(0));
-        for client in [Proposer::Host(1), Proposer::Host(1), Proposer::Server(None), Proposer::Host(1)] {
+        let (last, now) = (LastBusyRefusal::default(), Instant(0));
+        for client in
+            [ProposalClient::Host(1), ProposalClient::Host(1), ProposalClient::Server(None), ProposalClient::Host(1)]
+        {
             assert!(!last.is_shared(client, now));
         }
-        assert!(last.is_shared(Proposer::Host(2), now));
-        assert!(!last.is_shared(Proposer::Host(1), now + limits::ADMISSION_WAIT * 2));
+        assert!(last.is_shared(ProposalClient::Host(2), now));
+        assert!(!last.is_shared(ProposalClient::Host(1), now + limits::ADMISSION_WAIT * 2));
     }
 }

@@ -11,24 +11,24 @@ use crate::sync::{Mutex, MutexExt};
 use crate::world::{FaultPoint, Instant, World};
 
 /// Runs the heavy steps of the state machine, one at a time.
-pub(super) struct Offload {
+pub(super) struct HeavyWorkOffloader {
     world: World,
-    busy: Mutex<Busy>,
+    busy: Mutex<OffloadBusyTime>,
     /// Retired states are freed one at a time. Hundreds can be due together, and each would get a thread with its stack.
     freeing: Arc<Semaphore>,
 }
 
 #[derive(Default)]
-struct Busy {
+struct OffloadBusyTime {
     /// The time of the steps that have ended.
     total: Duration,
     /// The start of the running one.
     since: Option<Instant>,
 }
 
-impl Offload {
+impl HeavyWorkOffloader {
     pub(super) fn new(world: &World) -> Self {
-        Offload { world: world.clone(), busy: Mutex::default(), freeing: Arc::new(Semaphore::new(1)) }
+        HeavyWorkOffloader { world: world.clone(), busy: Mutex::default(), freeing: Arc::new(Semaphore::new(1)) }
     }
 
     /// # Errors
@@ -43,7 +43,7 @@ impl Offload {
         world.stall_point(FaultPoint::HeavyEntry).await;
         let result = world.blocking(step).await;
         let total = self.busy_time();
-        *self.busy.locked() = Busy { total, since: None };
+        *self.busy.locked() = OffloadBusyTime { total, since: None };
         result.map_err(io::Error::other)
     }
 
@@ -55,7 +55,7 @@ impl Offload {
 
     /// Frees a state that is no longer published, after its readers have let go of it.
     pub(super) fn retire(&self, state: impl Send + 'static) {
-        let state = Large::new(&self.world, state);
+        let state = DropInBackground::new(&self.world, state);
         let (world, freeing) = (self.world.clone(), self.freeing.clone());
         let readers = world.sleep(limits::RETIRED_STATE);
         self.world.spawn(async move {
@@ -67,14 +67,14 @@ impl Offload {
 }
 
 /// A value that can be the last owner of millions of rows. However it is dropped, a blocking thread frees them.
-pub(super) struct Large<T: Send + 'static> {
+pub(super) struct DropInBackground<T: Send + 'static> {
     world: World,
     value: Option<Box<T>>,
 }
 
-impl<T: Send + 'static> Large<T> {
+impl<T: Send + 'static> DropInBackground<T> {
     pub(super) fn new(world: &World, value: T) -> Self {
-        Large { world: world.clone(), value: Some(Box::new(value)) }
+        DropInBackground { world: world.clone(), value: Some(Box::new(value)) }
     }
 
     pub(super) fn into_inner(mut self) -> T {
@@ -82,7 +82,7 @@ impl<T: Send + 'static> Large<T> {
     }
 }
 
-impl<T: Send + 'static> Drop for Large<T> {
+impl<T: Send + 'static> Drop for DropInBackground<T> {
     fn drop(&mut self) {
         if let Some(value) = self.value.take() {
             self.world.spawn.blocking(Box::new(move || drop(value)));
@@ -113,7 +113,7 @@ mod tests {
             }
         }
         block_on(async |world| {
-            let offload = Offload::new(&world);
+            let offload = HeavyWorkOffloader::new(&world);
             (0..20).for_each(|_| offload.retire(SlowState));
             while FREED.load(SeqCst) < 20 {
                 world.sleep(Duration::from_millis(10)).await;

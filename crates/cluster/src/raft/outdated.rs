@@ -12,9 +12,9 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::Raft;
-use super::links::Links;
+use super::links::PeerConnections;
 use super::message::{ClusterVersionResponse, Empty, call};
-use super::types::{Member, Membership};
+use super::types::{Membership, RaftNodeInfo};
 use crate::error::{Error, Result};
 use crate::identity::{self, OLDEST_RUNNING_RELEASE};
 use crate::limits;
@@ -24,11 +24,11 @@ use crate::sync::{Mutex, MutexExt};
 
 /// Whether each member was outdated when it last said so. A member that was not is never asked again.
 #[derive(Default)]
-pub(super) struct Outdated(Mutex<BTreeMap<Uuid, bool>>);
+pub(super) struct OutdatedMembers(Mutex<BTreeMap<Uuid, bool>>);
 
-impl Outdated {
+impl OutdatedMembers {
     /// Forgets the servers that are no members.
-    pub(super) fn retain(&self, members: &BTreeMap<Uuid, Member>) {
+    pub(super) fn retain(&self, members: &BTreeMap<Uuid, RaftNodeInfo>) {
         self.0.locked().retain(|id, _| members.contains_key(id));
     }
 
@@ -37,18 +37,18 @@ impl Outdated {
     }
 }
 
-pub(super) fn refusal(server: &Member) -> Error {
+pub(super) fn refusal(server: &RaftNodeInfo) -> Error {
     Error::Operator(format!("server {} is older than quorate {OLDEST_RUNNING_RELEASE}: upgrade it", server.name))
 }
 
-impl Links {
+impl PeerConnections {
     /// See [`Raft::runs_current_version`].
     pub(super) fn runs_current_version(&self, state: &State) -> bool {
         state.is_current() || self.cluster.first_version() >= OLDEST_RUNNING_FORMAT
     }
 
     /// The newest cluster version that a server supports. 0 if it is too old to say.
-    pub(super) async fn supported_version(&self, id: Uuid, member: &Member) -> Result<u8> {
+    pub(super) async fn supported_version(&self, id: Uuid, member: &RaftNodeInfo) -> Result<u8> {
         if id == self.cluster.identity().node {
             return Ok(self.cluster.supported_version());
         }
@@ -63,7 +63,7 @@ impl Links {
     ///
     /// # Errors
     /// It is outdated, or has yet to say and does not respond.
-    pub(super) async fn require_supported(&self, id: Uuid, member: &Member) -> Result<()> {
+    pub(super) async fn require_supported(&self, id: Uuid, member: &RaftNodeInfo) -> Result<()> {
         if self.outdated.of(id) == Some(false) {
             return Ok(());
         }
@@ -109,7 +109,7 @@ impl Links {
     }
 
     /// The cluster version in the state of a server. `None` unless it responds, and is newer than 0.5.0.
-    async fn state_version(&self, id: Uuid, member: &Member) -> Option<u8> {
+    async fn state_version(&self, id: Uuid, member: &RaftNodeInfo) -> Option<u8> {
         let response = self.ask::<call::StateVersion>((id, member), &Empty, limits::HELLO_TIMEOUT).await;
         response.ok().map(|ClusterVersionResponse(version)| version)
     }

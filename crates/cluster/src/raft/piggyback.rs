@@ -33,7 +33,7 @@ use quorate_base::probe;
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::spare::{Sent, Spare};
+use super::spare::{PendingMessageGuard, SpareFollower};
 use super::types::{LogId, RaftEntry, TypeConfig};
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
@@ -43,9 +43,9 @@ type Request = AppendEntriesRequest<TypeConfig>;
 
 /// Whether a client of this server has waited for an entry: a watch that it woke, a read, or a forwarded write.
 #[derive(Clone, Default)]
-pub(crate) struct Demand(Arc<AtomicBool>);
+pub(crate) struct CommitDemand(Arc<AtomicBool>);
 
-impl Demand {
+impl CommitDemand {
     pub(crate) fn note(&self) {
         // Many threads come here, and a store would take the cache line from the others.
         if !self.0.load(Relaxed) {
@@ -60,12 +60,12 @@ impl Demand {
 
 /// Whether the last two messages with entries were close enough to expect a third one soon.
 #[derive(Default)]
-struct Pace {
+struct AppendPace {
     last: Option<Instant>,
     is_flowing: bool,
 }
 
-impl Pace {
+impl AppendPace {
     fn note_entries(&mut self, now: Instant) {
         self.is_flowing = self.last.replace(now).is_some_and(|last| now.since(last) < limits::COMMIT_DELAY);
     }
@@ -94,32 +94,44 @@ impl CommitDeferrals {
 
 /// What both directions of a stream know about the race for its entries.
 #[derive(Default)]
-pub(super) struct Race {
-    spare: Spare,
+pub(super) struct AppendStreamRace {
+    spare: SpareFollower,
     committed: Mutex<Option<LogId>>,
 }
 
-impl Race {
+impl AppendStreamRace {
     /// The follower has stored a message whose entries end with `last`.
-    pub(super) fn note_response(&self, sent: Sent, last: Option<LogId>, now: Instant) {
+    pub(super) fn note_response(&self, sent: PendingMessageGuard, last: Option<LogId>, now: Instant) {
         self.spare.note_response(sent, *self.committed.locked() < last, now);
     }
 }
 
 /// The leader's requests for one follower. Those that can wait are joined with the following ones.
-pub(super) struct Requests<'a, S> {
+pub(super) struct AppendRequestBatcher<'a, S> {
     world: &'a World,
     input: Fuse<S>,
     /// A request that did not fit into the last message.
     carried: Option<Request>,
     defers_commit: watch::Receiver<bool>,
-    race: &'a Race,
-    pace: Pace,
+    race: &'a AppendStreamRace,
+    pace: AppendPace,
 }
 
-impl<'a, S: Stream<Item = Request> + Unpin> Requests<'a, S> {
-    pub(super) fn new(world: &'a World, input: S, defers_commit: watch::Receiver<bool>, race: &'a Race) -> Self {
-        Requests { world, input: input.fuse(), carried: None, defers_commit, race, pace: Pace::default() }
+impl<'a, S: Stream<Item = Request> + Unpin> AppendRequestBatcher<'a, S> {
+    pub(super) fn new(
+        world: &'a World,
+        input: S,
+        defers_commit: watch::Receiver<bool>,
+        race: &'a AppendStreamRace,
+    ) -> Self {
+        AppendRequestBatcher {
+            world,
+            input: input.fuse(),
+            carried: None,
+            defers_commit,
+            race,
+            pace: AppendPace::default(),
+        }
     }
 
     /// The next message, and whether entries of it have waited.
@@ -203,8 +215,8 @@ pub(super) fn is_small(request: &Request) -> bool {
 /// A follower's side of one stream of requests.
 pub(super) struct ResponseBatcher<'a> {
     world: &'a World,
-    demand: &'a Demand,
-    pace: Pace,
+    demand: &'a CommitDemand,
+    pace: AppendPace,
     /// The messages with entries since the last demand.
     unawaited: usize,
     /// See [`limits::UNAWAITED_APPENDS`].
@@ -212,9 +224,9 @@ pub(super) struct ResponseBatcher<'a> {
 }
 
 impl<'a> ResponseBatcher<'a> {
-    pub(super) fn new(world: &'a World, demand: &'a Demand) -> Self {
+    pub(super) fn new(world: &'a World, demand: &'a CommitDemand) -> Self {
         let enough = world.entropy.portion(limits::UNAWAITED_APPENDS);
-        ResponseBatcher { world, demand, pace: Pace::default(), unawaited: 0, enough }
+        ResponseBatcher { world, demand, pace: AppendPace::default(), unawaited: 0, enough }
     }
 
     /// Counts an accepted message, and returns whether the follower defers commits.

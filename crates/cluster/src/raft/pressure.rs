@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::{Inner, Raft};
+use super::{Raft, RaftInner};
 use crate::budget::gauge::{MemoryGauge, MemoryPressure};
 use crate::error::{Error, Result};
 use crate::state::Command;
@@ -45,7 +45,7 @@ impl Raft {
     }
 }
 
-impl Inner {
+impl RaftInner {
     /// Refuses a write that can enlarge the state. Small ones go on for longer, so that locks and health checks do.
     pub(super) fn admit_growth(&self, command: &Command, bytes: usize) -> Result<()> {
         // A restore moves into the memory that is planned for it.

@@ -12,7 +12,7 @@ use futures_util::future::join_all;
 use uuid::Uuid;
 
 use super::message::{Profile, VersionRequest, VersionResponse, call};
-use super::{Member, Raft, Server};
+use super::{Raft, RaftNodeInfo, RaftServerInfo};
 use crate::error::Result;
 use crate::limits;
 use crate::state::AclMode;
@@ -30,20 +30,20 @@ pub(crate) fn acl_mode(settings: &SharedSettings) -> Option<AclMode> {
 }
 
 #[derive(Default)]
-pub(super) struct Profiles {
+pub(super) struct ServerProfiles {
     own: OnceLock<SharedSettings>,
-    others: ArcSwap<BTreeMap<Uuid, Sample>>,
+    others: ArcSwap<BTreeMap<Uuid, ProfileSample>>,
 }
 
 /// The last response of a server.
 #[derive(Clone)]
-struct Sample {
+struct ProfileSample {
     name: String,
     received: Instant,
     profile: Arc<Profile>,
 }
 
-impl Sample {
+impl ProfileSample {
     /// What its clock shows now.
     fn time(&self, now: Instant) -> u64 {
         self.profile.time.saturating_add(now.since(self.received).as_millis() as u64)
@@ -55,7 +55,7 @@ impl Sample {
 }
 
 /// A server's name, the time on its clock, and its settings.
-pub(crate) type Described = (String, WallTime, SharedSettings);
+pub(crate) type ServerDescription = (String, WallTime, SharedSettings);
 
 /// The median of the clocks, or this server's own clock if that agrees with it. Of two, the earlier counts, because a
 /// token must not end early.
@@ -83,18 +83,18 @@ impl Raft {
         Profile { time: self.inner.world.clock.wall().0, settings }
     }
 
-    /// See [`Cluster::displace`](super::Cluster::displace).
+    /// See [`ClusterIdStore::displace`](super::Cluster::displace).
     pub(crate) fn is_displacing(&self) -> bool {
         self.inner.links.cluster.is_displacing()
     }
 
-    /// See [`Cluster::is_for_restore`](super::Cluster::is_for_restore).
+    /// See [`ClusterIdStore::is_for_restore`](super::Cluster::is_for_restore).
     pub(crate) fn is_for_restore(&self) -> bool {
         self.inner.links.cluster.is_for_restore()
     }
 
     /// Whether one of the initial servers of a cluster expects a restore. The others may be new hosts.
-    pub(super) async fn any_expects_restore(&self, initial_members: &BTreeMap<Uuid, Member>) -> Result<bool> {
+    pub(super) async fn any_expects_restore(&self, initial_members: &BTreeMap<Uuid, RaftNodeInfo>) -> Result<bool> {
         let request = VersionRequest { profile: true };
         let mut expects = self.is_for_restore();
         for (id, member) in initial_members {
@@ -108,7 +108,7 @@ impl Raft {
     }
 
     /// This server, and those that have responded lately.
-    pub(crate) fn profiles(&self) -> Vec<Described> {
+    pub(crate) fn profiles(&self) -> Vec<ServerDescription> {
         let (now, others, own) = (self.inner.world.clock.now(), self.inner.profiles.others.load(), self.profile());
         let others = others.values().filter(|sample| sample.is_current(now));
         let others = others.map(|it| (it.name.clone(), WallTime(it.time(now)), it.profile.settings.clone()));
@@ -131,7 +131,7 @@ impl Raft {
     /// Asks the other servers now. Returns whether a majority of the voters has responded, with this server.
     pub(crate) async fn compare_servers(&self) -> bool {
         let (inner, servers) = (&*self.inner, self.servers_here());
-        let ask = async |Server { id, member, .. }: &Server| {
+        let ask = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
             let asked = inner.links.ask::<call::Version>(
                 (*id, member),
                 &VersionRequest { profile: true },
@@ -143,10 +143,11 @@ impl Raft {
             let VersionResponse { profile, .. } = response?;
             let profile = profile.filter(Profile::is_bounded).map(Arc::new);
             let received = inner.world.clock.now();
-            Some((*id, profile.map(|profile| Sample { name: member.name.clone(), received, profile })))
+            Some((*id, profile.map(|profile| ProfileSample { name: member.name.clone(), received, profile })))
         };
         let others = servers.iter().filter(|server| server.id != inner.joining.id);
-        let responses: BTreeMap<Uuid, Option<Sample>> = join_all(others.map(ask)).await.into_iter().flatten().collect();
+        let responses: BTreeMap<Uuid, Option<ProfileSample>> =
+            join_all(others.map(ask)).await.into_iter().flatten().collect();
         inner.diagnostics.retain(&servers);
         let before = inner.profiles.others.load_full();
         let last = |id: &Uuid| responses.get(id).map_or(before.get(id), Option::as_ref).cloned();

@@ -6,26 +6,26 @@ use openraft::impls::ProgressResponder;
 use openraft::raft::ClientWriteResult;
 use quorate_base::probe;
 
-use super::admission::{Cost, Permit, Proposer};
+use super::admission::{AdmissionPermit, ProposalClient, ProposalCost};
 use super::types::{Proposal, TypeConfig};
-use super::{Inner, Raft, cause, no_leader, unknown};
+use super::{Raft, RaftInner, cause, no_leader, unknown};
 use crate::error::Result;
 use crate::state::{Command, Origin, Response};
 use crate::world::World;
 use crate::{codec, limits};
 
-type Outcome = ClientWriteResult<TypeConfig>;
+type ProposalResult = ClientWriteResult<TypeConfig>;
 
 /// Holds the permit of an entry until it is applied or discarded. Otherwise a client that leaves, or whose time is over,
 /// could fill the log with any amount of work.
-struct InFlight<'a> {
+struct InFlightProposal<'a> {
     world: &'a World,
-    permit: Option<Permit>,
+    permit: Option<AdmissionPermit>,
     /// While openraft has the entry.
-    outcome: Option<OneshotReceiverOf<TypeConfig, Outcome>>,
+    outcome: Option<OneshotReceiverOf<TypeConfig, ProposalResult>>,
 }
 
-impl Drop for InFlight<'_> {
+impl Drop for InFlightProposal<'_> {
     fn drop(&mut self) {
         if let Some(outcome) = self.outcome.take() {
             probe!("an entry stays in flight after its writer has given up");
@@ -38,8 +38,8 @@ impl Drop for InFlight<'_> {
     }
 }
 
-impl InFlight<'_> {
-    async fn write(&mut self, inner: &Inner, proposal: Proposal) -> Result<Outcome, Fatal<TypeConfig>> {
+impl InFlightProposal<'_> {
+    async fn write(&mut self, inner: &RaftInner, proposal: Proposal) -> Result<ProposalResult, Fatal<TypeConfig>> {
         debug_assert!(
             self.permit.is_some() && self.outcome.is_none(),
             "an entry is proposed without a permit, or while it is in flight"
@@ -59,17 +59,22 @@ impl InFlight<'_> {
 
 impl Raft {
     /// [`Raft::submit`] on the leader.
-    pub(super) async fn propose_here(&self, client: Proposer, origin: Origin, command: &Command) -> Result<Response> {
+    pub(super) async fn propose_here(
+        &self,
+        client: ProposalClient,
+        origin: Origin,
+        command: &Command,
+    ) -> Result<Response> {
         let inner = &*self.inner;
         let size = codec::size(command);
         inner.admit_growth(command, size)?;
         // First, because a deletion must not wait for the permits of writes that have no room.
         let _room = self.reserve_log(command, size).await?;
-        let cost = Cost::of(&self.view().state, command, size);
+        let cost = ProposalCost::of(&self.view().state, command, size);
         let permit = inner.admission.admit(&inner.world, client, cost).await?;
         let clock = self.log_clock().await?;
         let proposal = inner.encode_entry(clock, origin, command.clone())?;
-        let mut in_flight = InFlight { world: &inner.world, permit: Some(permit), outcome: None };
+        let mut in_flight = InFlightProposal { world: &inner.world, permit: Some(permit), outcome: None };
         let began = inner.world.clock.now();
         let write = async {
             loop {

@@ -16,60 +16,60 @@ use quorate_base::probe::expensive_check;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
 use super::Raft;
-use super::forward::Leader;
-use super::links::Failed;
+use super::forward::LeaderLocation;
+use super::links::PeerCallFailure;
 use super::message::{ReadIndexResponse, TargetServer, call};
-use super::view::{Published, View};
+use super::view::{StateView, ViewPublisher};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::world::{FaultPoint, World};
 
-pub(super) type Waiting = oneshot::Sender<Result<Round>>;
+pub(super) type ReadIndexWaiter = oneshot::Sender<Result<ReadIndexRound>>;
 
 /// The result of a round.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Round {
+pub(super) struct ReadIndexRound {
     /// The read must wait until this index is applied.
     index: u64,
     /// Whether this server was the leader.
     led: bool,
 }
 
-pub(super) type Queue = mpsc::Receiver<Waiting>;
+pub(super) type ReadIndexReceiver = mpsc::Receiver<ReadIndexWaiter>;
 
 /// The reads that wait for a round.
-pub(super) struct Reads {
+pub(super) struct ReadIndexQueue {
     world: World,
-    published: Arc<Published>,
-    queue: mpsc::Sender<Waiting>,
+    published: Arc<ViewPublisher>,
+    queue: mpsc::Sender<ReadIndexWaiter>,
     /// See [`limits::RIDERS`].
     riders: Semaphore,
 }
 
-impl Reads {
-    pub(super) fn new(world: &World, published: Arc<Published>) -> (Self, Queue) {
+impl ReadIndexQueue {
+    pub(super) fn new(world: &World, published: Arc<ViewPublisher>) -> (Self, ReadIndexReceiver) {
         let (queue, waiting) = mpsc::channel(limits::READ_QUEUE);
         let riders = Semaphore::new(world.entropy.portion(limits::RIDERS));
-        (Reads { world: world.clone(), published, queue, riders }, waiting)
+        (ReadIndexQueue { world: world.clone(), published, queue, riders }, waiting)
     }
 
     /// A state with all writes that were acknowledged before this call.
     ///
     /// # Errors
     /// [`Error::Retry`] if there is no leader, if it cannot reach a majority in time, or if this node is stopping.
-    pub(super) async fn linearizable(&self) -> Result<Arc<View>> {
+    pub(super) async fn linearizable(&self) -> Result<Arc<StateView>> {
         self.read(false).await
     }
 
     /// The same, but this server must be the leader.
     ///
     /// # Errors
-    /// As [`Reads::linearizable`]. Also if another server leads.
-    pub(super) async fn confirmed(&self) -> Result<Arc<View>> {
+    /// As [`ReadIndexQueue::linearizable`]. Also if another server leads.
+    pub(super) async fn confirmed(&self) -> Result<Arc<StateView>> {
         self.read(true).await
     }
 
-    async fn read(&self, leading: bool) -> Result<Arc<View>> {
+    async fn read(&self, leading: bool) -> Result<Arc<StateView>> {
         let mut is_confirmed = false;
         let read = async {
             let round = self.queued().await?;
@@ -88,7 +88,7 @@ impl Reads {
     /// The index that such a state must have applied.
     ///
     /// # Errors
-    /// As [`Reads::linearizable`].
+    /// As [`ReadIndexQueue::linearizable`].
     pub(super) async fn index(&self) -> Result<u64> {
         let round = self.world.timeout(limits::READ_WAIT, self.queued()).await.unwrap_or_else(|| Err(unconfirmed()));
         round.map(|round| round.index)
@@ -97,13 +97,13 @@ impl Reads {
     /// The same, but this server must be the leader.
     ///
     /// # Errors
-    /// As [`Reads::confirmed`].
+    /// As [`ReadIndexQueue::confirmed`].
     pub(super) async fn confirmed_index(&self) -> Result<u64> {
         let round = self.world.timeout(limits::READ_WAIT, self.queued()).await.ok_or_else(unconfirmed)??;
         if round.led { Ok(round.index) } else { Err(super::no_leader()) }
     }
 
-    async fn queued(&self) -> Result<Round> {
+    async fn queued(&self) -> Result<ReadIndexRound> {
         self.published.demand.note();
         let (send, response) = oneshot::channel();
         self.queue.send(send).await.map_err(|_| stopping())?;
@@ -114,7 +114,7 @@ impl Reads {
 impl Raft {
     /// Waits until this server has applied a revision that the leader has responded.
     pub(crate) async fn reach(&self, revision: u64) -> Result<()> {
-        let Reads { world, published, .. } = &self.inner.reads;
+        let ReadIndexQueue { world, published, .. } = &self.inner.reads;
         if published.view().state.revision() >= revision {
             return Ok(());
         }
@@ -139,7 +139,7 @@ impl Raft {
 }
 
 /// Runs the rounds until the node stops.
-pub(super) async fn run(raft: Raft, mut waiting: Queue) {
+pub(super) async fn run(raft: Raft, mut waiting: ReadIndexReceiver) {
     let mut reads = Vec::new();
     while waiting.recv_many(&mut reads, limits::READ_QUEUE).await > 0 {
         let mut applied = None;
@@ -162,12 +162,14 @@ pub(super) async fn run(raft: Raft, mut waiting: Queue) {
     }
 }
 
-async fn round(raft: &Raft) -> Result<Round> {
+async fn round(raft: &Raft) -> Result<ReadIndexRound> {
     match raft.whereabouts() {
-        Some(Leader::Here) => here(raft).await.map(|index| Round { index, led: true }),
-        Some(Leader::There(id, member)) => {
+        Some(LeaderLocation::Here) => here(raft).await.map(|index| ReadIndexRound { index, led: true }),
+        Some(LeaderLocation::There(id, member)) => {
             let asked = raft.ask_leader::<call::Read>((id, &member), &TargetServer(None)).await;
-            asked.map(|ReadIndexResponse(index)| Round { index, led: false }).map_err(Failed::harmless)
+            asked
+                .map(|ReadIndexResponse(index)| ReadIndexRound { index, led: false })
+                .map_err(PeerCallFailure::harmless)
         }
         None => Err(super::no_leader()),
     }

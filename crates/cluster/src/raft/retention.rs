@@ -4,7 +4,7 @@
 //! leader while a follower catches up, within a budget that follows the size of the state and the free space.
 //!
 //! A follower that is further behind gets a snapshot. openraft postpones a purge while any stream of entries is behind it,
-//! so one slow follower could fill the disk. Therefore such a stream is ended ([`Retention::has_passed`]).
+//! so one slow follower could fill the disk. Therefore such a stream is ended ([`LogRetention::has_passed`]).
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -60,19 +60,19 @@ impl LogLimits {
     }
 }
 
-pub(super) struct Retention {
+pub(super) struct LogRetention {
     pub limits: LogLimits,
     /// The entries up to this index are purged, or are about to be.
     purged: AtomicU64,
     /// The entries up to this index must be purged, because one of them cannot be read.
     unreadable: AtomicU64,
-    followers: Mutex<BTreeMap<Uuid, Follower>>,
+    followers: Mutex<BTreeMap<Uuid, FollowerRetention>>,
     snapshots_sent: AtomicU64,
     read_failures: AtomicU64,
 }
 
 #[derive(Default)]
-struct Follower {
+struct FollowerRetention {
     /// It needs the entries after this index: its last entry, or that of its newest snapshot.
     position: Option<u64>,
     /// Alive while a snapshot is on its way, or is being installed.
@@ -91,9 +91,9 @@ pub struct RetentionStats {
     pub read_failures: u64,
 }
 
-impl Retention {
+impl LogRetention {
     pub(super) fn new(world: &World) -> Self {
-        Retention {
+        LogRetention {
             limits: LogLimits::new(world),
             purged: 0.into(),
             unreadable: 0.into(),
@@ -149,16 +149,16 @@ impl Raft {
 }
 
 /// Shortens the log, in memory and on disk.
-pub(super) struct Trimmer<'a> {
+pub(super) struct LogTrimmer<'a> {
     raft: &'a Raft,
     /// `raft_trailing_logs`, if it is set.
     trailing: Option<u64>,
-    plan: Plan,
+    plan: LogPurgePlan,
 }
 
 /// What follows from a checkpoint. Each purge costs a sync, so this does not move with every write.
 #[derive(Default)]
-struct Plan {
+struct LogPurgePlan {
     checkpoint: Option<LogId>,
     /// The last entry that leaves the memory.
     evict: Option<u64>,
@@ -170,14 +170,18 @@ struct Plan {
     absent_budget: u64,
 }
 
-impl<'a> Trimmer<'a> {
+impl<'a> LogTrimmer<'a> {
     pub(super) fn new(raft: &'a Raft, trailing: u64) -> Self {
-        Trimmer { raft, trailing: (trailing < i64::MAX.unsigned_abs()).then_some(trailing), plan: Plan::default() }
+        LogTrimmer {
+            raft,
+            trailing: (trailing < i64::MAX.unsigned_abs()).then_some(trailing),
+            plan: LogPurgePlan::default(),
+        }
     }
 
     /// Takes the newest checkpoint on disk. Returns `false` if raft has stopped.
     pub(super) async fn trim(&mut self, checkpoint: LogId) -> bool {
-        let super::Inner { wal, links, raft, .. } = &*self.raft.inner;
+        let super::RaftInner { wal, links, raft, .. } = &*self.raft.inner;
         if self.plan.checkpoint != Some(checkpoint) {
             self.plan = self.plan_for(checkpoint).await;
         }
@@ -202,8 +206,8 @@ impl<'a> Trimmer<'a> {
             || raft.trigger().purge_log(upto).await.is_ok()
     }
 
-    async fn plan_for(&self, checkpoint: LogId) -> Plan {
-        let super::Inner { wal, links, .. } = &*self.raft.inner;
+    async fn plan_for(&self, checkpoint: LogId) -> LogPurgePlan {
+        let super::RaftInner { wal, links, .. } = &*self.raft.inner;
         let room = wal.available_bytes().await.map(|free| free.saturating_add(wal.disk_bytes_from(0)));
         let view = self.raft.view();
         let state = view.state.total_bytes();
@@ -214,12 +218,12 @@ impl<'a> Trimmer<'a> {
             view.applied_index().and_then(|newest| newest.checked_sub(trailing)).max(wal.index_keeping_on_disk(budget))
         });
         let absent_budget = if self.trailing.is_some() { 0 } else { budget.min(state / 2) };
-        Plan { checkpoint: Some(checkpoint), evict, purge, budget, absent_budget }
+        LogPurgePlan { checkpoint: Some(checkpoint), evict, purge, budget, absent_budget }
     }
 
     /// Notes the progress of the followers. Returns the lowest position of those for which the log is kept.
     fn oldest_follower(&self) -> Option<u64> {
-        let super::Inner { world, wal, links, raft, joining, .. } = &*self.raft.inner;
+        let super::RaftInner { world, wal, links, raft, joining, .. } = &*self.raft.inner;
         let retention = &links.retention;
         let now = world.clock.now();
         let alive = self.raft.alive();
@@ -259,12 +263,13 @@ mod tests {
     #[test]
     fn a_snapshot_is_not_sent_once_the_log_after_it_is_purged() {
         block_on(async |world| {
-            let retention = Retention::new(&world);
+            let retention = LogRetention::new(&world);
             retention.purged.store(134, Ordering::Relaxed);
             let now = world.clock.now();
             let send = |index| retention.sends_snapshot(Uuid::nil(), Some(LogId::new_term_index(2, index)), now);
             assert!(send(132).is_none());
-            let is_kept = |follower: &Follower| follower.position == Some(134) && now < follower.catches_up_until;
+            let is_kept =
+                |follower: &FollowerRetention| follower.position == Some(134) && now < follower.catches_up_until;
             assert!(is_kept(&retention.followers.locked()[&Uuid::nil()]));
             assert!(send(134).is_some());
         })

@@ -15,7 +15,7 @@ use quorate_base::probe;
 
 use super::compaction::deletion_reserve;
 use super::types::to_position;
-use super::{Inner, Raft};
+use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
 use crate::state::Command;
 use crate::storage::wal::WalUsage;
@@ -25,19 +25,19 @@ use crate::{busy, limits};
 
 /// How early a write waits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Class {
+enum BackpressureClass {
     Large,
     Medium,
     Small,
     Deletion,
 }
 
-impl Class {
-    fn of_growth(size: usize) -> Class {
+impl BackpressureClass {
+    fn of_growth(size: usize) -> BackpressureClass {
         match size {
-            limits::LARGE_WRITE_BYTES.. => Class::Large,
-            limits::MEDIUM_WRITE_BYTES.. => Class::Medium,
-            _ => Class::Small,
+            limits::LARGE_WRITE_BYTES.. => BackpressureClass::Large,
+            limits::MEDIUM_WRITE_BYTES.. => BackpressureClass::Medium,
+            _ => BackpressureClass::Small,
         }
     }
 
@@ -78,15 +78,15 @@ pub struct DiskNeeds {
 pub(super) struct Room {
     disk: Mutex<DiskRoom>,
     log_fault: Mutex<Option<Error>>,
-    /// For each [`Class`].
-    queues: [Queue; 4],
+    /// For each [`BackpressureClass`].
+    queues: [BackpressureQueue; 4],
     /// A checkpoint should have the entries below this index.
     requested: AtomicU64,
     wake: Notify,
 }
 
 #[derive(Default)]
-struct Queue {
+struct BackpressureQueue {
     /// Only the first write looks for room.
     first: tokio::sync::Mutex<()>,
     len: AtomicUsize,
@@ -95,18 +95,18 @@ struct Queue {
 }
 
 /// Counts a write as a part of the log, which it may not have reached yet.
-pub(super) struct Reservation<'a>(&'a Queue, u64);
+pub(super) struct LogSpaceReservation<'a>(&'a BackpressureQueue, u64);
 
-impl Drop for Reservation<'_> {
+impl Drop for LogSpaceReservation<'_> {
     fn drop(&mut self) {
         debug_assert!(self.0.reserved.load(Relaxed) >= self.1, "more of the log is released than was reserved");
         self.0.reserved.fetch_sub(self.1, Relaxed);
     }
 }
 
-struct Waiting<'a>(&'a Queue);
+struct BackpressureWaiter<'a>(&'a BackpressureQueue);
 
-impl Drop for Waiting<'_> {
+impl Drop for BackpressureWaiter<'_> {
     fn drop(&mut self) {
         debug_assert!(self.0.len.load(Relaxed) > 0, "a write that waits for the log is not counted");
         self.0.len.fetch_sub(1, Relaxed);
@@ -144,7 +144,7 @@ impl Room {
     }
 }
 
-impl Inner {
+impl RaftInner {
     /// The sizes of the log without the applied entries that need not stay in memory, and the disk's bound for `recent`.
     fn log_usage(&self) -> (WalUsage, Option<u64>) {
         let (checkpoint, disk) = {
@@ -167,27 +167,27 @@ impl Inner {
     }
 
     /// The write itself does not count, so that one of any size fits into an empty log.
-    fn fits(&self, class: Class) -> bool {
+    fn fits(&self, class: BackpressureClass) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         // Most reserved bytes are in the log already. Counting them twice only makes their own class wait a little sooner.
         let reserved = self.room.queues[class as usize].reserved.load(Relaxed);
         let is_within = |bytes: u64, bound: u64| bytes + reserved <= class.share(bound);
         is_within(usage.total, bounds.max)
             && is_within(usage.memory, bounds.memory)
-            && (class == Class::Deletion || disk.is_none_or(|bound| is_within(usage.recent, bound)))
+            && (class == BackpressureClass::Deletion || disk.is_none_or(|bound| is_within(usage.recent, bound)))
     }
 
     /// Whether large writes wait, and only a checkpoint can end that.
     pub(super) fn has_long_log(&self) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         let applied_memory = usage.memory - usage.loaded + usage.loaded.min(bounds.memory / limits::LOADED_LOG_DIVISOR);
-        usage.total > Class::Large.share(bounds.max)
-            || applied_memory > Class::Large.share(bounds.memory)
-            || disk.is_some_and(|bound| usage.recent > Class::Large.share(bound))
+        usage.total > BackpressureClass::Large.share(bounds.max)
+            || applied_memory > BackpressureClass::Large.share(bounds.memory)
+            || disk.is_some_and(|bound| usage.recent > BackpressureClass::Large.share(bound))
     }
 
     pub(super) fn takes_deletions(&self) -> bool {
-        self.writable_by_deletion(0).is_ok() && self.fits(Class::Deletion)
+        self.writable_by_deletion(0).is_ok() && self.fits(BackpressureClass::Deletion)
     }
 
     /// Notes whether the log has a fault.
@@ -261,25 +261,25 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Busy`] after [`limits::LOG_ROOM_WAIT`]. Otherwise the fault that keeps this server from storing it.
-    pub(super) async fn reserve_log(&self, command: &Command, size: usize) -> Result<Reservation<'_>> {
+    pub(super) async fn reserve_log(&self, command: &Command, size: usize) -> Result<LogSpaceReservation<'_>> {
         let (inner, room) = (&*self.inner, &self.inner.room);
-        let mut class = Class::of_growth(size);
+        let mut class = BackpressureClass::of_growth(size);
         if room.queues[class as usize].len.load(Relaxed) > 0 || inner.writable().is_err() || !inner.fits(class) {
             if !self.view().state.may_grow(command) {
-                class = Class::Deletion;
+                class = BackpressureClass::Deletion;
             }
             Box::pin(self.wait_for_room(class, size as u64)).await?;
         }
         let queue = &room.queues[class as usize];
         queue.reserved.fetch_add(size as u64, Relaxed);
-        Ok(Reservation(queue, size as u64))
+        Ok(LogSpaceReservation(queue, size as u64))
     }
 
-    async fn wait_for_room(&self, class: Class, size: u64) -> Result<()> {
+    async fn wait_for_room(&self, class: BackpressureClass, size: u64) -> Result<()> {
         let (inner, room) = (&*self.inner, &self.inner.room);
         let is_ready = || {
             let writable = match class {
-                Class::Deletion => inner.writable_by_deletion(size),
+                BackpressureClass::Deletion => inner.writable_by_deletion(size),
                 _ => inner.writable(),
             };
             self.accepts(writable).map(|()| inner.fits(class))
@@ -291,7 +291,7 @@ impl Raft {
         if queue.len.fetch_add(1, Relaxed) == 0 {
             room.wake.notify_one();
         }
-        let _waiting = Waiting(queue);
+        let _waiting = BackpressureWaiter(queue);
         probe!("a write waits for a checkpoint to shorten the log");
         let waiting = async {
             let _first = queue.first.lock().await;

@@ -13,7 +13,7 @@ use openraft::raft::AppendEntriesRequest;
 use quorate_base::probe;
 use uuid::Uuid;
 
-use super::admission::Proposer;
+use super::admission::ProposalClient;
 use super::contact::LeaderProgress;
 use super::message::{
     self, AppendOutcome, AppendRequest, AppendResponse, ClusterVersionResponse, Empty, JoinResponse, LeaderPayload,
@@ -22,8 +22,8 @@ use super::message::{
 };
 use super::piggyback::ResponseBatcher;
 use super::recovery::RecoveryResponse;
-use super::types::{Member, TypeConfig, Vote, to_vote};
-use super::{Inner, Raft, snapshot, upgrade};
+use super::types::{RaftNodeInfo, TypeConfig, Vote, to_vote};
+use super::{Raft, RaftInner, snapshot, upgrade};
 use crate::error::{Error, Result};
 use crate::identity::VERSION;
 use crate::rpc::{self, CallType, RpcPeer, StreamReceiver, StreamSender, StreamType, TypedCall, unknown_call};
@@ -31,11 +31,11 @@ use crate::state::Origin;
 use crate::sync::{Mutex, MutexExt};
 
 #[derive(Clone, Default)]
-pub struct Service {
+pub struct RaftRpcService {
     raft: Arc<OnceLock<Raft>>,
 }
 
-impl Service {
+impl RaftRpcService {
     /// Starts to respond with this server.
     pub fn open(&self, raft: Raft) {
         let _ = self.raft.set(raft);
@@ -69,7 +69,7 @@ impl Service {
             return Err(stopped("its disk stands still"));
         }
         raft.check_sender(peer.node).await.map_err(stopped)?;
-        let heard = raft.inner.data_loss_check.hear(peer.node, &Member::default()).await;
+        let heard = raft.inner.data_loss_check.hear(peer.node, &RaftNodeInfo::default()).await;
         heard.map_err(|error| Error::Retry(format!("this server first needs what you know about it: {error}")))?;
         Ok(raft)
     }
@@ -80,7 +80,7 @@ fn stopped(error: impl std::fmt::Display) -> Error {
 }
 
 #[async_trait]
-impl rpc::RpcService for Service {
+impl rpc::RpcService for RaftRpcService {
     fn is_member(&self, peer: &RpcPeer) -> bool {
         self.raft.get().is_some_and(|raft| raft.inner.links.knows(peer.node, peer.address.ip()))
     }
@@ -135,7 +135,7 @@ impl rpc::RpcService for Service {
                 upgrade::check_forwarded(&command)?;
                 let raft = self.leader_for(&peer)?;
                 let (client, origin) =
-                    (Proposer::of(guard, host, Some(peer.node)), Origin { request, permissions_index, guard });
+                    (ProposalClient::of(guard, host, Some(peer.node)), Origin { request, permissions_index, guard });
                 let response = raft.propose_here(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 call::Write::encode_response(&response.encode()).map_err(done)
@@ -211,7 +211,7 @@ impl rpc::RpcService for Service {
     }
 }
 
-impl Inner {
+impl RaftInner {
     /// Whether this server votes for nobody, although openraft might.
     fn protects_leader(&self) -> bool {
         self.is_bound_by_lease() || self.has_leader_returned()

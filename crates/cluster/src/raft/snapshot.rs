@@ -12,9 +12,9 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 use uuid::Uuid;
 
-use super::Inner;
+use super::RaftInner;
 use super::message::{self, SnapshotHead, SnapshotResponse, SnapshotRows, WireVote};
-use super::offload::Large;
+use super::offload::DropInBackground;
 use super::types::{TypeConfig, Vote};
 use crate::budget::NodeMemory;
 use crate::error::{Error, Result};
@@ -39,7 +39,7 @@ pub(super) async fn send(
     mut receiver: StreamReceiver,
 ) -> Result<Vote> {
     // Declared first, so that it is the last owner.
-    let _state = Large::new(world, snapshot.snapshot.clone());
+    let _state = DropInBackground::new(world, snapshot.snapshot.clone());
     let Snapshot { meta, snapshot: state } = snapshot;
     let head = SnapshotHead::of(&vote, &meta).map_err(|e| Error::Bug(e.to_string()))?;
     let put = async |body: Bytes| {
@@ -55,7 +55,7 @@ pub(super) async fn send(
             let window_bytes = planned.min(limits::SNAPSHOT_WINDOW as u64) as usize;
             let [chunk_bytes, window_bytes] =
                 [limits::SNAPSHOT_CHUNK, window_bytes].map(|most| world.entropy.portion(most));
-            let filling = Filling { chunk_bytes, window_bytes, ..Filling::default() };
+            let filling = SnapshotWindowBuilder { chunk_bytes, window_bytes, ..SnapshotWindowBuilder::default() };
             let window = world.blocking(move || window(&state, done, filling)).await;
             let window = window.map_err(|e| Error::Retry(e.to_string()))??;
             for chunk in window.chunks {
@@ -84,7 +84,7 @@ pub(super) async fn send(
 }
 
 /// Some rows of a state, encoded.
-struct Window {
+struct SnapshotWindow {
     chunks: Vec<Bytes>,
     /// The last row. `None` if no more follow.
     end: Option<Place>,
@@ -94,7 +94,7 @@ struct Window {
 type Place = (u8, Vec<u8>);
 
 /// The next rows, up to [`limits::SNAPSHOT_WINDOW`].
-fn window(state: &State, after: Option<Place>, mut filling: Filling) -> Result<Window> {
+fn window(state: &State, after: Option<Place>, mut filling: SnapshotWindowBuilder) -> Result<SnapshotWindow> {
     let mut end = None;
     for row in state.rows_after(after.as_ref().map(|(table, key)| (*table, &key[..]))) {
         let size = row.key.len() + row.row.as_ref().map_or(0, Vec::len);
@@ -111,11 +111,11 @@ fn window(state: &State, after: Option<Place>, mut filling: Filling) -> Result<W
         filling.total >= filling.window_bytes,
         "a window of a snapshot ends too early or too late"
     );
-    Ok(Window { chunks: filling.chunks, end })
+    Ok(SnapshotWindow { chunks: filling.chunks, end })
 }
 
 #[derive(Default)]
-struct Filling {
+struct SnapshotWindowBuilder {
     /// The bounds of one chunk, and of all chunks together.
     chunk_bytes: usize,
     window_bytes: usize,
@@ -125,7 +125,7 @@ struct Filling {
     total: usize,
 }
 
-impl Filling {
+impl SnapshotWindowBuilder {
     fn add(&mut self, row: StoredRow) -> Result<()> {
         let content = row.row.unwrap_or_default();
         let size = row.key.len() + content.len();
@@ -158,12 +158,12 @@ impl Filling {
 
 /// Receives a snapshot from `peer`, has openraft install it, and sends the response.
 pub(super) async fn receive(
-    server: &Inner,
+    server: &RaftInner,
     peer: Uuid,
     mut incoming: StreamReceiver,
     outgoing: StreamSender,
 ) -> Result<()> {
-    let (Inner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
+    let (RaftInner { world, raft, wal, installing, .. }, terms) = (server, &server.links.terms);
     // A disk that is full or stuck can take days. Meanwhile no further state must pile up in memory.
     while installing.try_lock().is_err() || wal.stall() >= limits::DISK_STALL {
         probe!("a snapshot waits for an earlier one, or for the disk");
@@ -181,7 +181,7 @@ pub(super) async fn receive(
     let attempt = server.begin_snapshot()?;
     tracing::info!(from = %peer, at = ?meta.last_log_id, "receiving a snapshot");
     probe!("a server catches up by a snapshot");
-    let mut loading = Large::new(world, State::loader());
+    let mut loading = DropInBackground::new(world, State::loader());
     while let Some(chunk) = next(&mut incoming).await? {
         server.admit_snapshot_rows(attempt)?;
         let owner = world.clone();
@@ -190,12 +190,12 @@ pub(super) async fn receive(
             for (table, key, row) in message::decode::<SnapshotRows>(&chunk)?.rows {
                 loader.row(StoredRow { table, key: key.into(), row: Some(row.into()) })?;
             }
-            Ok::<_, Error>(Large::new(&owner, loader))
+            Ok::<_, Error>(DropInBackground::new(&owner, loader))
         };
         loading = world.blocking(load).await.map_err(|e| Error::Retry(e.to_string()))??;
     }
     let owner = world.clone();
-    let finish = move || loading.into_inner().finish().map(|state| Large::new(&owner, state));
+    let finish = move || loading.into_inner().finish().map(|state| DropInBackground::new(&owner, state));
     let state = world.blocking(finish).await.map_err(|e| Error::Retry(e.to_string()))??;
     probe!("a snapshot has arrived, and is not installed yet");
     world.fault_point(FaultPoint::SnapshotInstall).await?;
@@ -206,7 +206,7 @@ pub(super) async fn receive(
     raft.with_raft_state(|_| ()).await.map_err(|e| Error::Retry(e.to_string()))?;
     let state = Arc::new(state.into_inner());
     // openraft drops a snapshot that it does not need.
-    let last_owner = Large::new(world, state.clone());
+    let last_owner = DropInBackground::new(world, state.clone());
     // A task keeps the turn also when the leader has given up.
     let installed = world.spawn(async move {
         let _held = (turn, last_owner);

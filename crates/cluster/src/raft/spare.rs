@@ -20,17 +20,17 @@ use crate::world::{Instant, World};
 
 /// Whether a follower is a spare. If so, it has the time that its last response took.
 #[derive(Default)]
-pub(super) struct Spare(Mutex<Option<Duration>>);
+pub(super) struct SpareFollower(Mutex<Option<Duration>>);
 
 /// A message that is not acknowledged yet.
 #[derive(Clone, Copy)]
-pub(super) struct Sent {
+pub(super) struct PendingMessageGuard {
     pub(super) at: Instant,
     /// Whether it has waited, so that its follower had no chance to be first.
     pub(super) was_held: bool,
 }
 
-impl Spare {
+impl SpareFollower {
     /// How long the majority may take before this follower is asked. `None` if it is no spare.
     pub(super) fn hedge(&self) -> Option<Duration> {
         self.0.locked().map(|latency| latency + latency / 4 + limits::HEDGE_MARGIN)
@@ -42,7 +42,7 @@ impl Spare {
     }
 
     /// The follower has responded. It `was_needed` if the leader still lacked a majority for that message.
-    pub(super) fn note_response(&self, sent: Sent, was_needed: bool, now: Instant) {
+    pub(super) fn note_response(&self, sent: PendingMessageGuard, was_needed: bool, now: Instant) {
         let mut latency = self.0.locked();
         let is_spare = !was_needed && (latency.is_some() || !sent.was_held);
         *latency = is_spare.then(|| now.since(sent.at));
@@ -51,7 +51,7 @@ impl Spare {
 
 /// The leader's read-index rounds, by the time at which they began.
 #[derive(Default)]
-pub(super) struct Rounds {
+pub(super) struct ReadIndexRoundTracker {
     open: watch::Sender<Option<Instant>>,
     /// The last one that was still open when a follower responded to its heartbeat. Acknowledged entries can end a
     /// round too.
@@ -59,9 +59,9 @@ pub(super) struct Rounds {
 }
 
 /// The round ends when this is dropped.
-pub(super) struct OpenRound<'a>(&'a Rounds);
+pub(super) struct OpenRound<'a>(&'a ReadIndexRoundTracker);
 
-impl Rounds {
+impl ReadIndexRoundTracker {
     pub(super) fn open(&self, now: Instant) -> OpenRound<'_> {
         self.open.send_replace(Some(now));
         OpenRound(self)
@@ -80,23 +80,23 @@ impl Drop for OpenRound<'_> {
 
 /// The heartbeats for one follower. Each read-index round causes one, and openraft drops those that find another one open.
 #[derive(Default)]
-pub(super) struct Heartbeats {
-    spare: Spare,
+pub(super) struct FollowerHeartbeats {
+    spare: SpareFollower,
     /// When the last one was sent.
     last: AtomicU64,
 }
 
-impl Heartbeats {
+impl FollowerHeartbeats {
     /// Runs the call with a heartbeat. For a spare, that is [`limits::SPARE_HEARTBEAT`] after the last one.
     pub(super) async fn send<T, E>(
         &self,
         world: &World,
-        rounds: &Rounds,
+        rounds: &ReadIndexRoundTracker,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, E> {
         let round = rounds.current();
         let was_held = self.hold(world, rounds).await;
-        let sent = Sent { at: world.clock.now(), was_held };
+        let sent = PendingMessageGuard { at: world.clock.now(), was_held };
         self.last.store(sent.at.0, Relaxed);
         let response = call.await?;
         // A round that is over has not needed this follower, if another one has won it.
@@ -111,7 +111,7 @@ impl Heartbeats {
     }
 
     /// Returns whether the heartbeat has waited.
-    async fn hold(&self, world: &World, rounds: &Rounds) -> bool {
+    async fn hold(&self, world: &World, rounds: &ReadIndexRoundTracker) -> bool {
         let Some(hedge) = self.spare.hedge() else { return false };
         let due = Instant(self.last.load(Relaxed)) + limits::SPARE_HEARTBEAT;
         let (mut rounds, mut was_held) = (rounds.open.subscribe(), false);
@@ -148,9 +148,9 @@ mod tests {
 
     #[test]
     fn a_follower_becomes_a_spare_only_by_losing_a_fair_race() {
-        let spare = Spare::default();
+        let spare = SpareFollower::default();
         let response = |was_held, was_needed| {
-            spare.note_response(Sent { at: Instant(0), was_held }, was_needed, Instant(0) + 4 * MILLI);
+            spare.note_response(PendingMessageGuard { at: Instant(0), was_held }, was_needed, Instant(0) + 4 * MILLI);
             spare.hedge()
         };
         let hedge = Some(5 * MILLI + limits::HEDGE_MARGIN);
@@ -162,13 +162,13 @@ mod tests {
     #[test]
     fn a_spare_gets_a_heartbeat_when_it_is_due_or_when_a_round_is_late() {
         let (world, clock) = stepped_world();
-        let (heartbeats, rounds) = (Heartbeats::default(), Rounds::default());
+        let (heartbeats, rounds) = (FollowerHeartbeats::default(), ReadIndexRoundTracker::default());
         let response = || ready(Ok::<(), ()>(()));
         for has_rival in [false, true] {
             let round = rounds.open(clock.now());
             let too_late = async {
                 if has_rival {
-                    Heartbeats::default().send(&world, &rounds, response()).await?;
+                    FollowerHeartbeats::default().send(&world, &rounds, response()).await?;
                 }
                 drop(round);
                 response().await

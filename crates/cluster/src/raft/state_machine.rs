@@ -16,11 +16,11 @@ use quorate_base::probe;
 use quorate_base::probe::expensive_check;
 
 use super::checkpointer::Checkpointer;
-use super::integrity::digests::Digests;
-use super::integrity::unreadable::Unreadable;
-use super::offload::Offload;
+use super::integrity::digests::RecentDigests;
+use super::integrity::unreadable::UnreadableEntrySlot;
+use super::offload::HeavyWorkOffloader;
 use super::types::{LogId, Membership, Proposal, RaftEntry, SnapshotMeta, StoredMembership, TypeConfig};
-use super::view::{Published, View};
+use super::view::{StateView, ViewPublisher};
 use crate::state::refusal::Refusal;
 use crate::state::relocation::Relocation;
 use crate::state::{Entry, Reply, Response, State, Touched};
@@ -30,7 +30,7 @@ type Snapshot = openraft::alias::SnapshotOf<TypeConfig, Arc<State>>;
 
 /// A decoded entry.
 #[expect(clippy::large_enum_variant, reason = "nearly every entry is a command, and a box would allocate for each")]
-enum Payload {
+enum DecodedPayload {
     Command(Entry),
     Blank,
     Membership(Membership),
@@ -38,7 +38,7 @@ enum Payload {
 
 /// The applied entries that are not published yet.
 #[derive(Default)]
-struct Batch {
+struct UnpublishedBatch {
     responses: Vec<(ApplyResponder<TypeConfig>, Response)>,
     touched: Vec<Touched>,
 }
@@ -46,12 +46,12 @@ struct Batch {
 #[derive(Clone)]
 pub(super) struct StateMachine {
     /// The newest state. Only this task changes it. All others read the published one.
-    view: View,
-    published: Arc<Published>,
+    view: StateView,
+    published: Arc<ViewPublisher>,
     checkpointer: Arc<Checkpointer>,
-    unreadable: Unreadable,
-    digests: Arc<Digests>,
-    offload: Arc<Offload>,
+    unreadable: UnreadableEntrySlot,
+    digests: Arc<RecentDigests>,
+    offload: Arc<HeavyWorkOffloader>,
     /// See [`limits::APPLY_ROWS`].
     max_work: usize,
     /// The work since the last pause.
@@ -61,32 +61,32 @@ pub(super) struct StateMachine {
 impl StateMachine {
     /// Continues from the published view.
     pub(super) fn new(
-        published: Arc<Published>,
+        published: Arc<ViewPublisher>,
         checkpointer: Arc<Checkpointer>,
-        unreadable: Unreadable,
-        digests: Arc<Digests>,
-        offload: Arc<Offload>,
+        unreadable: UnreadableEntrySlot,
+        digests: Arc<RecentDigests>,
+        offload: Arc<HeavyWorkOffloader>,
         max_work: usize,
     ) -> Self {
-        let view = View::clone(&published.view());
+        let view = StateView::clone(&published.view());
         StateMachine { view, published, checkpointer, unreadable, digests, offload, max_work, work: 0 }
     }
 
     /// Returns the entry with its work.
-    fn decode(&self, entry: RaftEntry) -> io::Result<(Payload, usize)> {
+    fn decode(&self, entry: RaftEntry) -> io::Result<(DecodedPayload, usize)> {
         Ok(match entry.payload {
             EntryPayload::Normal(Proposal(bytes)) => {
                 let command: Entry = codec::decode(&bytes).map_err(|e| self.unreadable.note(&entry.log_id, e))?;
                 let work = self.view.state.work(&command, self.max_work) + bytes.len() / limits::APPLY_ROW_BYTES;
-                (Payload::Command(command), work)
+                (DecodedPayload::Command(command), work)
             }
-            EntryPayload::Blank => (Payload::Blank, 0),
-            EntryPayload::Membership(membership) => (Payload::Membership(membership), 0),
+            EntryPayload::Blank => (DecodedPayload::Blank, 0),
+            EntryPayload::Membership(membership) => (DecodedPayload::Membership(membership), 0),
         })
     }
 
     /// Publishes before it responds. So a writer finds its write in any later read.
-    fn publish(&self, Batch { responses, touched }: Batch) {
+    fn publish(&self, UnpublishedBatch { responses, touched }: UnpublishedBatch) {
         let older = self.published.view();
         if older.applied != self.view.applied {
             let is_replaced = older.state.epoch() != self.view.state.epoch();
@@ -133,12 +133,12 @@ impl StateMachine {
     }
 
     /// Applies and publishes an entry on another thread. The entries before it must be published.
-    async fn apply_heavy(&mut self, payload: Payload, log_id: LogId) -> io::Result<Response> {
+    async fn apply_heavy(&mut self, payload: DecodedPayload, log_id: LogId) -> io::Result<Response> {
         self.assert_published();
         probe!("a heavy entry is applied on another thread");
         let mut machine = Box::new(self.clone());
         let step = move || {
-            let mut batch = Batch::default();
+            let mut batch = UnpublishedBatch::default();
             let response = machine.apply_entry(payload, log_id, &mut batch.touched)?;
             machine.publish(batch);
             io::Result::Ok((machine, response))
@@ -149,21 +149,26 @@ impl StateMachine {
         Ok(response)
     }
 
-    fn apply_entry(&mut self, payload: Payload, log_id: LogId, touched: &mut Vec<Touched>) -> io::Result<Response> {
+    fn apply_entry(
+        &mut self,
+        payload: DecodedPayload,
+        log_id: LogId,
+        touched: &mut Vec<Touched>,
+    ) -> io::Result<Response> {
         let before = self.view.applied.replace(log_id);
         assert!(
             before.is_none_or(|before| before < log_id && before.index + 1 == log_id.index),
             "entry {log_id} is applied after {before:?}"
         );
         let response = match payload {
-            Payload::Command(entry) => {
+            DecodedPayload::Command(entry) => {
                 let (term, state) = (log_id.committed_leader_id().term, &mut self.view.state);
                 let response = state.apply(term, &entry, touched);
                 self.published.observers().iter().for_each(|own| own.applied(term, &entry, &response, state));
                 response
             }
-            Payload::Blank => self.unchanged(),
-            Payload::Membership(membership) => {
+            DecodedPayload::Blank => self.unchanged(),
+            DecodedPayload::Membership(membership) => {
                 expensive_check(|| self.assert_quorums_overlap(&membership));
                 if membership.get_joint_config().len() > 1 {
                     tracing::info!(index = log_id.index, "the first step of a change of the voters is committed");
@@ -193,7 +198,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     // A snapshot is the state itself, so making one copies a pointer. openraft moves snapshots in its small commands,
     // hence the `Arc`.
     type SnapshotData = Arc<State>;
-    type SnapshotBuilder = Builder;
+    type SnapshotBuilder = CheckpointBuilder;
 
     async fn applied_state(&mut self) -> io::Result<(Option<LogId>, StoredMembership)> {
         Ok((self.view.applied, self.view.membership.clone()))
@@ -203,7 +208,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let mut batch = Batch::default();
+        let mut batch = UnpublishedBatch::default();
         while let Some((entry, responder)) = entries.try_next().await? {
             let log_id = entry.log_id;
             let (payload, work) = self.decode(entry)?;
@@ -225,15 +230,15 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         Ok(())
     }
 
-    async fn get_snapshot_builder(&mut self) -> Builder {
-        Builder { view: self.view.clone(), checkpointer: self.checkpointer.clone() }
+    async fn get_snapshot_builder(&mut self) -> CheckpointBuilder {
+        CheckpointBuilder { view: self.view.clone(), checkpointer: self.checkpointer.clone() }
     }
 
     async fn install_snapshot(&mut self, meta: &SnapshotMeta, state: Arc<State>) -> io::Result<()> {
         assert!(self.view.applied <= meta.last_log_id, "a snapshot is older than the applied state");
         assert!(self.view.state.revision() <= state.revision(), "a snapshot takes the revision back");
         let state = Arc::unwrap_or_clone(state);
-        let view = View { state, applied: meta.last_log_id, membership: meta.last_membership.clone() };
+        let view = StateView { state, applied: meta.last_log_id, membership: meta.last_membership.clone() };
         self.checkpointer.install(&view).await;
         debug_assert_eq!(self.checkpointer.stored().applied, view.applied, "a snapshot is used before it is on disk");
         probe!("a snapshot is on disk, and not published yet");
@@ -255,12 +260,12 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 }
 
 /// Writes one checkpoint.
-pub(super) struct Builder {
-    view: View,
+pub(super) struct CheckpointBuilder {
+    view: StateView,
     checkpointer: Arc<Checkpointer>,
 }
 
-impl RaftSnapshotBuilder<TypeConfig> for Builder {
+impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     type SnapshotData = Arc<State>;
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
@@ -269,7 +274,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-fn snapshot(view: &View) -> Snapshot {
+fn snapshot(view: &StateView) -> Snapshot {
     let meta = SnapshotMeta { last_log_id: view.applied, last_membership: view.membership.clone() };
     Snapshot { meta, snapshot: Arc::new(view.state.clone()) }
 }

@@ -72,8 +72,8 @@ struct Machine {
 #[derive(Default)]
 struct Seen(Mutex<Vec<Touched>>);
 
-impl Observer for Seen {
-    fn published(&self, _view: &Arc<View>, touched: Option<&[Touched]>) {
+impl StateViewObserver for Seen {
+    fn published(&self, _view: &Arc<StateView>, touched: Option<&[Touched]>) {
         self.0.lock().unwrap().extend_from_slice(touched.unwrap_or_default());
     }
 }
@@ -81,10 +81,10 @@ impl Observer for Seen {
 impl Machine {
     async fn start(&self) -> Result<Raft> {
         let wal = Wal::open(&self.world, Path::new("wal"), self.segment_bytes).await?;
-        let member = Member { name: "one".into(), address: "127.0.0.1:8300".into() };
-        let cluster = Cluster::open(&self.world, Path::new(""), Uuid::from_u128(1)).await?;
-        let (checkpoints, discovery) = (self.checkpoints, Discovery::default());
-        let options = Options {
+        let member = RaftNodeInfo { name: "one".into(), address: "127.0.0.1:8300".into() };
+        let cluster = ClusterIdStore::open(&self.world, Path::new(""), Uuid::from_u128(1)).await?;
+        let (checkpoints, discovery) = (self.checkpoints, ServerDiscovery::default());
+        let options = RaftOptions {
             cluster,
             member,
             bootstrap: true,
@@ -496,7 +496,7 @@ fn what_was_decided_in_another_term_is_not_proposed() {
 fn a_question_is_answered_by_the_layer_above_for_as_long_as_it_is_there() {
     struct Echo;
     #[async_trait::async_trait]
-    impl Duties for Echo {
+    impl LeaderRequestHandler for Echo {
         async fn handle_leader_request(&self, question: bytes::Bytes) -> Result<bytes::Bytes> {
             if question.is_empty() { Err(Error::Request("empty".into())) } else { Ok(question) }
         }
@@ -504,7 +504,7 @@ fn a_question_is_answered_by_the_layer_above_for_as_long_as_it_is_there() {
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
         raft.linearizable().await.unwrap();
-        let echo: Arc<dyn Duties> = Arc::new(Echo);
+        let echo: Arc<dyn LeaderRequestHandler> = Arc::new(Echo);
         raft.serve(&echo);
         assert_eq!(raft.ask("hi".into()).await.unwrap(), "hi");
         assert_eq!(raft.ask("".into()).await, Err(Error::Request("empty".into())), "a refusal is not asked again");
@@ -520,14 +520,15 @@ fn a_server_that_was_removed_is_not_brought_back_by_a_late_word_of_its_new_addre
     run(|machine| async move {
         let raft = machine.start().await.unwrap();
         raft.linearizable().await.unwrap();
-        let (id, member) = (Uuid::from_u128(2), Member { name: "two".into(), address: "127.0.0.1:8301".into() });
+        let (id, member) = (Uuid::from_u128(2), RaftNodeInfo { name: "two".into(), address: "127.0.0.1:8301".into() });
         let join = |moves| JoinRequest { id, member: member.clone(), moves };
         let servers = || raft.servers_here().len();
         assert!(raft.join_here(join(true)).await.unwrap_err().to_string().contains("was removed"));
         assert_eq!(servers(), 1);
         raft.join_here(join(false)).await.unwrap();
         assert_eq!(servers(), 2);
-        let moved = JoinRequest { member: Member { address: "127.0.0.1:8302".into(), ..member.clone() }, ..join(true) };
+        let moved =
+            JoinRequest { member: RaftNodeInfo { address: "127.0.0.1:8302".into(), ..member.clone() }, ..join(true) };
         raft.join_here(moved.clone()).await.unwrap();
         assert_eq!(servers(), 2, "the same server at another address");
         raft.remove_here(id).await.unwrap();

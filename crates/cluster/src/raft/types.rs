@@ -21,7 +21,7 @@ openraft::declare_raft_types!(
         D = Proposal,
         R = Response,
         NodeId = Uuid,
-        Node = Member,
+        Node = RaftNodeInfo,
         // Each term has only one leader, as in the raft paper. The expiry of a session depends on that (G1.3).
         LeaderId = openraft::impls::leader_id_std::LeaderId<u64, Uuid>,
         AsyncRuntime = WorldRuntime,
@@ -31,7 +31,7 @@ pub(super) type OpenRaft = openraft::Raft<TypeConfig, StateMachine>;
 pub(super) type LogId = LogIdOf<TypeConfig>;
 pub(super) type Vote = VoteOf<TypeConfig>;
 pub(super) type RaftEntry = EntryOf<TypeConfig>;
-pub(super) type Membership = openraft::Membership<Uuid, Member>;
+pub(super) type Membership = openraft::Membership<Uuid, RaftNodeInfo>;
 pub(super) type StoredMembership = openraft::alias::StoredMembershipOf<TypeConfig>;
 pub(super) type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 
@@ -54,7 +54,7 @@ impl fmt::Display for Proposal {
 
 /// A server in the membership.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Member {
+pub struct RaftNodeInfo {
     pub name: String,
     /// The `ip:port` of the server port.
     pub address: String,
@@ -64,7 +64,7 @@ pub struct Member {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct MembershipRecord {
     configs: Vec<BTreeSet<Uuid>>,
-    members: BTreeMap<Uuid, Member>,
+    members: BTreeMap<Uuid, RaftNodeInfo>,
 }
 
 stored!(MembershipRecord, "membership", version 1);
@@ -220,7 +220,7 @@ mod tests {
 
     fn membership() -> Membership {
         let id = Uuid::from_u128(7);
-        let member = Member { name: "n1".into(), address: "127.0.0.1:8300".into() };
+        let member = RaftNodeInfo { name: "n1".into(), address: "127.0.0.1:8300".into() };
         Membership::new(vec![BTreeSet::from([id])], BTreeMap::from([(id, member)])).unwrap()
     }
 

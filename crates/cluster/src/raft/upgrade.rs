@@ -12,7 +12,7 @@ use uuid::Uuid;
 
 use super::leadership::new_timeline;
 use super::message::JoinRequest;
-use super::types::{Member, OpenRaft, Proposal};
+use super::types::{OpenRaft, Proposal, RaftNodeInfo};
 use super::{Raft, no_leader};
 use crate::api::phrase::NO_LEADER;
 use crate::error::{Error, Result};
@@ -90,7 +90,7 @@ impl Raft {
     }
 
     /// The newest cluster version that a server supports.
-    pub(crate) async fn supported_version(&self, id: Uuid, member: &Member) -> Result<u8> {
+    pub(crate) async fn supported_version(&self, id: Uuid, member: &RaftNodeInfo) -> Result<u8> {
         self.inner.links.supported_version(id, member).await
     }
 
@@ -98,7 +98,7 @@ impl Raft {
     ///
     /// # Errors
     /// One of them does not respond, or is outdated.
-    pub(super) async fn common_version(&self, servers: Vec<(Uuid, Member)>) -> Result<u8> {
+    pub(super) async fn common_version(&self, servers: Vec<(Uuid, RaftNodeInfo)>) -> Result<u8> {
         let versions = join_all(servers.iter().map(|(id, member)| self.supported_version(*id, member))).await;
         let mut common = STATE_FORMAT;
         for ((_, member), version) in servers.iter().zip(versions) {

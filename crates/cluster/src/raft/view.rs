@@ -10,22 +10,22 @@ use std::sync::atomic::Ordering::Relaxed;
 use arc_swap::ArcSwap;
 use tokio::sync::watch;
 
-use super::piggyback::Demand;
+use super::piggyback::CommitDemand;
 use super::types::{LogId, StoredMembership};
 use crate::state::{Entry, Response, State, Touched};
 
 /// The state after an entry. A view never changes.
 #[derive(Clone, Default)]
-pub struct View {
+pub struct StateView {
     pub state: State,
     /// The last applied entry.
     pub(super) applied: Option<LogId>,
     pub(super) membership: StoredMembership,
 }
 
-impl View {
+impl StateView {
     #[cfg(test)]
-    pub(crate) fn at(revision: u64) -> View {
+    pub(crate) fn at(revision: u64) -> StateView {
         let mut state = State::default();
         while state.revision() < revision {
             let command = crate::state::Command::KvSet {
@@ -37,12 +37,12 @@ impl View {
             let entry = crate::state::Entry::new(state.log_time(), command);
             state.apply(1, &entry, &mut Vec::new());
         }
-        View { state, ..View::default() }
+        StateView { state, ..StateView::default() }
     }
 
     #[cfg(test)]
-    pub(super) fn after(index: u64) -> View {
-        View { applied: Some(LogId::new_term_index(1, index)), ..View::default() }
+    pub(super) fn after(index: u64) -> StateView {
+        StateView { applied: Some(LogId::new_term_index(1, index)), ..StateView::default() }
     }
 
     /// The raft index of the last applied entry. `None` if the log is empty. This is not the revision that clients see.
@@ -56,42 +56,42 @@ impl View {
 }
 
 /// Gets every new view, in order, on the task of the state machine. It must not block.
-pub trait Observer: Send + Sync {
+pub trait StateViewObserver: Send + Sync {
     /// `touched` contains the rows that have changed since the last view, in order. `None` means that anything can have
     /// changed, because a snapshot was installed or a backup was restored.
-    fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>);
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>);
 
     /// A committed entry of this term was applied, and has given this response and this state. Nobody has seen them yet.
     fn applied(&self, _term: u64, _entry: &Entry, _response: &Response, _state: &State) {}
 }
 
-pub(super) struct Published {
-    view: ArcSwap<View>,
+pub(super) struct ViewPublisher {
+    view: ArcSwap<StateView>,
     /// The last applied raft index plus one, so that 0 means "nothing yet".
     applied: watch::Sender<u64>,
-    observers: Vec<Arc<dyn Observer>>,
+    observers: Vec<Arc<dyn StateViewObserver>>,
     /// How often a snapshot or a restore has replaced the whole state.
     pub(super) replacements: AtomicU64,
-    pub(super) demand: Demand,
+    pub(super) demand: CommitDemand,
 }
 
-impl Published {
-    pub(super) fn new(view: View, observers: Vec<Arc<dyn Observer>>) -> Self {
+impl ViewPublisher {
+    pub(super) fn new(view: StateView, observers: Vec<Arc<dyn StateViewObserver>>) -> Self {
         let (applied, _) = watch::channel(next(&view));
         let (replacements, demand) = Default::default();
-        Published { view: ArcSwap::from_pointee(view), applied, observers, replacements, demand }
+        ViewPublisher { view: ArcSwap::from_pointee(view), applied, observers, replacements, demand }
     }
 
-    pub(super) fn observers(&self) -> &[Arc<dyn Observer>] {
+    pub(super) fn observers(&self) -> &[Arc<dyn StateViewObserver>] {
         &self.observers
     }
 
-    pub(super) fn view(&self) -> Arc<View> {
+    pub(super) fn view(&self) -> Arc<StateView> {
         self.view.load_full()
     }
 
     /// Publishes a view, and wakes those who wait for it.
-    pub(super) fn publish(&self, view: View, touched: Option<&[Touched]>) {
+    pub(super) fn publish(&self, view: StateView, touched: Option<&[Touched]>) {
         debug_assert!(self.view.load().applied <= view.applied, "an older view is published");
         debug_assert!(
             self.view.load().state.revision() <= view.state.revision(),
@@ -117,7 +117,7 @@ impl Published {
     }
 
     /// Waits for a view that has applied `index`.
-    pub(super) async fn applied(&self, index: u64) -> Arc<View> {
+    pub(super) async fn applied(&self, index: u64) -> Arc<StateView> {
         // `self` holds the sender, so this cannot fail.
         let _ = self.applied.subscribe().wait_for(|next| *next > index).await;
         debug_assert!(self.view.load().applied_index() >= Some(index), "R1: a wait ends before its entry is applied");
@@ -125,6 +125,6 @@ impl Published {
     }
 }
 
-fn next(view: &View) -> u64 {
+fn next(view: &StateView) -> u64 {
     view.applied_index().map_or(0, |index| index + 1)
 }

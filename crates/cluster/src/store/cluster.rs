@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use super::{Server, Store};
+use super::{RaftServerInfo, Store};
 use crate::api::cluster::SettingConflict;
 use crate::limits;
 use crate::state::{AclMode, State};
@@ -14,7 +14,7 @@ use crate::state::{AclMode, State};
 const CLUSTER: &str = "(cluster)";
 
 impl Store {
-    pub fn activity(&self) -> &crate::raft::Activity {
+    pub fn activity(&self) -> &crate::raft::RaftActivityCounters {
         self.inner.raft.activity()
     }
 
@@ -54,7 +54,7 @@ impl Store {
     }
 
     /// The servers, ordered by name, each with the newest cluster version that it supports if it responds.
-    pub async fn supported_versions(&self) -> Vec<(Server, Option<u8>)> {
+    pub async fn supported_versions(&self) -> Vec<(RaftServerInfo, Option<u8>)> {
         let raft = &self.inner.raft;
         let mut servers = raft.servers(true).await.unwrap_or_default();
         servers.sort_by(|a, b| a.member.name.cmp(&b.member.name));

@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use uuid::Uuid;
 
-use super::{Server, Store};
+use super::{RaftServerInfo, Store};
 use crate::error::Result;
 use crate::gossip::{GossipMember, MemberStatus};
 use crate::leader::{Condition, LiveServersResponse, ServerHealthResponse, requests, versions};
@@ -38,12 +38,12 @@ impl Store {
     }
 
     /// The version of a server, or `unknown`.
-    pub fn version(&self, server: &Server) -> String {
+    pub fn version(&self, server: &RaftServerInfo) -> String {
         versions::version(server, self.inner.raft.view().state.catalog()).unwrap_or("unknown").into()
     }
 
     /// The node of a server in the catalog.
-    pub fn node(&self, server: &Server) -> Option<Node> {
+    pub fn node(&self, server: &RaftServerInfo) -> Option<Node> {
         let view = self.inner.raft.view();
         let row = view.state.catalog().node(&server.member.name)?;
         (row.node.id == Some(server.id)).then(|| row.node.clone())

@@ -43,7 +43,7 @@ use crate::state::{Command, LogTime, Origin, Response, State};
 use crate::world::World;
 
 pub use crate::leader::Condition;
-pub use crate::raft::Server;
+pub use crate::raft::RaftServerInfo;
 pub use authorized::{
     AccessError, AuthorizedStore, AuthorizedStream, Caller, CallerGroup, ConfirmWithLeader, WriteOptions,
 };
@@ -145,7 +145,7 @@ impl Store {
     ///
     /// # Errors
     /// As [`Raft::servers`].
-    pub async fn servers(&self, stale: bool) -> Result<Vec<Server>> {
+    pub async fn servers(&self, stale: bool) -> Result<Vec<RaftServerInfo>> {
         self.inner.raft.servers(stale).await
     }
 

@@ -11,7 +11,7 @@ use super::Store;
 use super::watch::WatchScope;
 use crate::error::Result;
 use crate::limits;
-use crate::raft::View;
+use crate::raft::StateView;
 use crate::state::{Key, State};
 use crate::world::FaultPoint;
 
@@ -59,7 +59,7 @@ pub struct ReadResult<T> {
 
 /// A state, and how fresh it is.
 pub(super) struct Look {
-    pub view: Arc<View>,
+    pub view: Arc<StateView>,
     consistency: ReadConsistency,
     /// How old the state could be when it was read. [`Duration::MAX`] if this server has never heard from a leader.
     age: Duration,
@@ -186,7 +186,7 @@ impl Store {
 
     /// Whether nothing in the scope is newer than `index`. Can be `false` without need, because it does not read the
     /// rows.
-    fn unchanged(&self, view: &View, scope: &WatchScope, index: u64) -> bool {
+    fn unchanged(&self, view: &StateView, scope: &WatchScope, index: u64) -> bool {
         view.state.index_of(scope.subject()) <= index || self.inner.watch.changed_since(scope, index) == Some(false)
     }
 

@@ -18,7 +18,7 @@ use super::{ReadResult, Store};
 use crate::acl::Authorizer;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::View;
+use crate::raft::StateView;
 use crate::state::{Change, History, Key, KvTable, Subject, history};
 use crate::world::{FaultPoint, Instant};
 
@@ -191,9 +191,9 @@ impl Store {
     }
 
     /// A view that has reached a revision. If this server is behind, it reads linearizably.
-    async fn reached(&self, view: Arc<View>, revision: u64) -> Result<Arc<View>> {
+    async fn reached(&self, view: Arc<StateView>, revision: u64) -> Result<Arc<StateView>> {
         // Clients see the empty store as index 1.
-        let reaches = |view: &View| view.state.revision().max(1) >= revision;
+        let reaches = |view: &StateView| view.state.revision().max(1) >= revision;
         if reaches(&view) {
             return Ok(view);
         }

@@ -18,7 +18,7 @@ use quorate_base::probe::expensive_check;
 
 use super::intervals::{IntervalTree, KeyInterval};
 use crate::error::Result;
-use crate::raft::{Demand, Observer, View};
+use crate::raft::{CommitDemand, StateView, StateViewObserver};
 use crate::state::etcd::{End, KeyRange};
 use crate::state::{Key, Subject, Touched};
 use crate::sync::{Mutex, MutexExt, MutexGuard, Notify};
@@ -37,7 +37,7 @@ pub enum WatchScope {
 #[derive(Default)]
 pub struct WatchIndex {
     inner: Mutex<WatchIndexInner>,
-    demand: OnceLock<Demand>,
+    demand: OnceLock<CommitDemand>,
 }
 
 #[derive(Default)]
@@ -455,8 +455,8 @@ impl WatchIndexInner {
     }
 }
 
-impl Observer for WatchIndex {
-    fn published(&self, view: &Arc<View>, touched: Option<&[Touched]>) {
+impl StateViewObserver for WatchIndex {
+    fn published(&self, view: &Arc<StateView>, touched: Option<&[Touched]>) {
         let mut inner = self.lock();
         probe!(touched.is_none() && inner.waiting > 0, "a snapshot or a restore wakes all waits");
         inner.newest_etcd = view.state.etcd().revision();
@@ -483,7 +483,7 @@ impl Observer for WatchIndex {
 
 impl WatchIndex {
     /// Forgets all changes up to the state that the node starts with.
-    pub(super) fn starting_at(&self, View { state, .. }: &View) {
+    pub(super) fn starting_at(&self, StateView { state, .. }: &StateView) {
         let mut inner = self.lock();
         (inner.recent.since, inner.told, inner.told_etcd) =
             (state.revision(), state.revision(), state.etcd().revision());
@@ -491,7 +491,7 @@ impl WatchIndex {
     }
 
     /// Notes each woken wait there.
-    pub(super) fn report_to(&self, demand: Demand) {
+    pub(super) fn report_to(&self, demand: CommitDemand) {
         let _ = self.demand.set(demand);
     }
 }
@@ -582,7 +582,7 @@ mod tests {
     #[test]
     fn a_watch_of_etcd_skips_nothing_from_before_the_start_of_its_server() {
         use crate::state::etcd::{Change, Import};
-        let (index, mut view) = (Arc::<WatchIndex>::default(), View::default());
+        let (index, mut view) = (Arc::<WatchIndex>::default(), StateView::default());
         let command = crate::state::Command::Etcd(Change::Import(Import { revision: 8, ..Import::default() }).into());
         let entry = crate::state::Entry::new(view.state.log_time(), command);
         view.state.apply(1, &entry, &mut Vec::new());
@@ -596,7 +596,7 @@ mod tests {
     fn what_a_start_has_forgotten_stays_forgotten() {
         let index = WatchIndex::remembering(2);
         [8, 9].into_iter().for_each(|revision| touch(&index, revision, "a"));
-        index.starting_at(&View::at(10));
+        index.starting_at(&StateView::at(10));
         touch(&index, 11, "a");
         assert_eq!(index.changed_since(&key("b"), 9), None);
     }
@@ -707,12 +707,12 @@ mod tests {
     #[test]
     fn a_reader_of_a_quiet_scope_keeps_up_with_the_store() {
         let index = Arc::new(WatchIndex::default());
-        let at = |revision| Arc::new(View::at(revision));
+        let at = |revision| Arc::new(StateView::at(revision));
         let publish = |revision: u64, key: &str| {
             let touched = [Touched { revision, subject: Subject::Kv, key: key.into() }];
             index.published(&at(revision), Some(&touched));
         };
-        index.starting_at(&View::at(10));
+        index.starting_at(&StateView::at(10));
         let wait = index.wait(prefix("a/")).unwrap();
         assert_eq!(wait.quiet_after(8), 8, "what came before the wait is not known");
         publish(11, "b");
@@ -734,10 +734,10 @@ mod tests {
     #[test]
     fn changes_of_other_services_do_not_make_a_quiet_one_unknown() {
         let index = WatchIndex::remembering(2);
-        index.starting_at(&View::at(10));
+        index.starting_at(&StateView::at(10));
         let publish = |revision, keys: &[&str]| {
             let touched = keys.iter().map(|key| Touched { revision, subject: Subject::Service, key: (*key).into() });
-            index.published(&Arc::new(View::at(revision)), Some(&Vec::from_iter(touched)));
+            index.published(&Arc::new(StateView::at(revision)), Some(&Vec::from_iter(touched)));
         };
         let [quiet, unused] = ["db\0", "dns\0"].map(|name| WatchScope::Prefix(Subject::Service, name.into()));
         publish(11, &["db\0a"]);
@@ -751,7 +751,7 @@ mod tests {
     #[test]
     fn recent_changes_answer_for_as_long_as_they_are_remembered() {
         let index = Arc::new(WatchIndex::default());
-        index.starting_at(&View::at(10));
+        index.starting_at(&StateView::at(10));
         let scope = prefix("a/");
         assert_eq!(index.changed_since(&scope, 9), None, "before the node started");
         touch(&index, 11, "b");

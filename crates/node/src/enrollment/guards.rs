@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::error::Result;
 use crate::gossip::Gossip;
-use crate::raft::{Observer, View};
+use crate::raft::{StateView, StateViewObserver};
 use crate::rpc::Guard;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::invite_host;
@@ -106,8 +106,8 @@ impl Guards {
 }
 
 /// A server refuses a host as soon as it has applied the revocation, before it responds to any client.
-impl Observer for Guards {
-    fn published(&self, view: &Arc<View>, _: Option<&[Touched]>) {
+impl StateViewObserver for Guards {
+    fn published(&self, view: &Arc<StateView>, _: Option<&[Touched]>) {
         self.hosts.set_state(&view.state);
     }
 }

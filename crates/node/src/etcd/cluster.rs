@@ -5,7 +5,7 @@
 use super::messages::{Member, MemberListRequest, MemberListResponse};
 use super::status::{NO_LEADER, Status};
 use super::{Call, short_id};
-use crate::store::{ReadOptions, Server};
+use crate::store::{RaftServerInfo, ReadOptions};
 
 /// A server without the port has no URL for clients. Go's client replaces its endpoints by this list, and never recovers
 /// from an empty one. So a server lists its own URL even before the state has it.
@@ -18,7 +18,7 @@ pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<M
         true => call.service.url.clone(),
         false => store.here(|state| state.etcd().endpoint(id).map(String::from)),
     };
-    let member = |Server { id, member, voter, .. }| Member {
+    let member = |RaftServerInfo { id, member, voter, .. }| Member {
         id: short_id(id),
         name: member.name,
         peer_urls: vec![format!("http://{}", member.address)],

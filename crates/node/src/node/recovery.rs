@@ -18,8 +18,10 @@ use crate::error::{Error, Result};
 use crate::fork::{LAN_MEMBERS, WAN_MEMBERS};
 use crate::raft::membership::cluster::NODE_ID_FILE;
 use crate::raft::recovery::fork::{ForkCause, ForkPlan, fork};
-use crate::raft::recovery::{Election, Outcome, Peer, Peers, Survivor, enter_cluster};
-use crate::raft::{self, Cluster, Member, Raft, Records};
+use crate::raft::recovery::{
+    PeersFile, PeersFileEntry, RecoveryElection, RecoveryElectionOutcome, SurvivingServerData, enter_cluster,
+};
+use crate::raft::{self, ClusterIdStore, Raft, RaftNodeInfo, StoredProgressRecords};
 use crate::state::fork::RememberedAddresses;
 use crate::storage::checkpoint::FjallCheckpoint;
 use crate::storage::{self, Wal, original, small};
@@ -38,8 +40,8 @@ const COPIED: &str = "raft/copied-cluster-id";
 /// The data directory of a stopped server.
 pub struct Offline {
     pub id: Uuid,
-    pub survivor: Survivor,
-    pub records: Records,
+    pub survivor: SurvivingServerData,
+    pub records: StoredProgressRecords,
     pub is_copy: bool,
     dir: PathBuf,
     _lock: Box<dyn Lock>,
@@ -60,16 +62,16 @@ impl Offline {
         wal.close().await;
         wal.last().ok_or_else(empty)?;
         let store = Arc::new(FjallCheckpoint::open(world, &data::checkpoint(dir)).await?);
-        let survivor = Survivor::load(world, &wal, store).await?;
+        let survivor = SurvivingServerData::load(world, &wal, store).await?;
         let (records, is_copy) = (raft::records(world, dir).await?, original::is_copy(world, &log).await?);
         Ok(Offline { id, survivor, records, is_copy, dir: dir.into(), _lock: lock })
     }
 
     /// Writes the ids and addresses of the servers that continue. Returns the path of the file.
     pub async fn write_peers(&self, world: &World, servers: Vec<(Uuid, String)>) -> Result<PathBuf> {
-        let peers = servers.into_iter().map(|(id, address)| Peer { id, address, non_voter: false }).collect();
+        let peers = servers.into_iter().map(|(id, address)| PeersFileEntry { id, address, non_voter: false }).collect();
         let peers =
-            Peers::new(peers, self.id).map_err(|reason| Error::Request(format!("the list is wrong: {reason}")))?;
+            PeersFile::new(peers, self.id).map_err(|reason| Error::Request(format!("the list is wrong: {reason}")))?;
         let path = self.dir.join(PEERS);
         let written = small::replace(world, &path, |_| peers.to_json().into_bytes()).await;
         written.map_err(|error| Error::io(format!("cannot write {}", path.display()), &error))?;
@@ -85,7 +87,7 @@ pub(super) async fn apply(
     world: &World,
     config: &Config,
     dir: &Path,
-    member: Member,
+    member: RaftNodeInfo,
     data: &mut Data,
     mut open_checkpoint: OpenCheckpoint,
 ) -> Result<OpenCheckpoint> {
@@ -93,7 +95,7 @@ pub(super) async fn apply(
     let Some(peers) = read_peers(world, &path, data.id).await? else {
         return remove_note(world, dir, JOINING).await.map(|()| open_checkpoint);
     };
-    let (Some(cluster), Some(last)) = (Cluster::open(world, dir, data.id).await?.id(), data.wal.last()) else {
+    let (Some(cluster), Some(last)) = (ClusterIdStore::open(world, dir, data.id).await?.id(), data.wal.last()) else {
         if let Some(recovered) = raft::read_id(world, dir, JOINING).await? {
             probe!("a survivor resumes joining a recovered cluster after a crash");
             enter_cluster(world, dir, recovered).await?;
@@ -107,15 +109,15 @@ pub(super) async fn apply(
     tracing::warn!(term = last.term, index = last.index, "found peers.json; recovering the cluster");
     let identity = rpc::RpcIdentity::new(data.id);
     let _protection = Protection::begin((world, world), config, dir, &identity.guard).await?;
-    let election = Election::new(world, &identity, &peers, cluster, last);
+    let election = RecoveryElection::new(world, &identity, &peers, cluster, last);
     let listener = match config.ports.server {
         Some(port) => Some(election.listen(SocketAddr::new(server::listen(config), port)).await?),
         None => None,
     };
     match election.outcome().await? {
-        Outcome::Chosen => {
+        RecoveryElectionOutcome::Chosen => {
             let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
-            let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
+            let mut survivor = SurvivingServerData::load(world, &data.wal, store.clone()).await?;
             election.check_lost(&survivor).await?;
             probe!("a survivor is chosen, and has stored nothing yet");
             let cause = ForkCause::Recovery(peers.iter().map(|peer| peer.id).collect());
@@ -132,7 +134,7 @@ pub(super) async fn apply(
             );
             open_checkpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
         }
-        Outcome::Join(recovered) => {
+        RecoveryElectionOutcome::Join(recovered) => {
             debug_assert!(rpc::supersedes(recovered, cluster), "data is set aside only for a successor");
             let noted = small::replace(world, &dir.join(JOINING), |_| format!("{recovered}\n").into_bytes()).await;
             noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(JOINING).display()), &error))?;
@@ -167,25 +169,25 @@ pub(super) async fn is_pending(world: &World, dir: &Path, data: &Data) -> bool {
 pub(super) async fn fork_copy(
     world: &World,
     dir: &Path,
-    member: Member,
+    member: RaftNodeInfo,
     data: &mut Data,
     open_checkpoint: OpenCheckpoint,
 ) -> Result<(OpenCheckpoint, bool)> {
     if data.copied.is_none() {
         return Ok((open_checkpoint, raft::read_id(world, dir, COPIED).await?.is_some()));
     }
-    let Records { refused, .. } = raft::records(world, dir).await?;
+    let StoredProgressRecords { refused, .. } = raft::records(world, dir).await?;
     if let Some(reason) = refused {
         return Err(Error::Operator(reason));
     }
     let store = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
-    let mut survivor = Survivor::load(world, &data.wal, store.clone()).await?;
+    let mut survivor = SurvivingServerData::load(world, &data.wal, store.clone()).await?;
     let reopen: OpenCheckpoint = Box::new(|_, _| Box::pin(async { Ok(store) }));
     // Raft refuses the copy of one of several servers.
     if !survivor.members().map(|(id, _)| id).eq([data.id]) {
         return Ok((reopen, false));
     }
-    let known = raft::read_id(world, dir, COPIED).await?.or(Cluster::open(world, dir, data.id).await?.id());
+    let known = raft::read_id(world, dir, COPIED).await?.or(ClusterIdStore::open(world, dir, data.id).await?.id());
     let original = known.unwrap_or_else(|| world.entropy.uuid());
     let noted = small::replace(world, &dir.join(COPIED), |_| format!("{original}\n").into_bytes()).await;
     noted.map_err(|error| Error::io(format!("cannot write {}", dir.join(COPIED).display()), &error))?;
@@ -214,7 +216,13 @@ pub(super) async fn listen(world: &World, dir: &Path, raft: &Raft) -> Result<()>
     }
 }
 
-async fn plan(world: &World, dir: &Path, cause: ForkCause, original: Uuid, own: (Uuid, Member)) -> Result<ForkPlan> {
+async fn plan(
+    world: &World,
+    dir: &Path,
+    cause: ForkCause,
+    original: Uuid,
+    own: (Uuid, RaftNodeInfo),
+) -> Result<ForkPlan> {
     let (lan, wan) = (stored_members(world, dir, LAN_MEMBERS).await?, stored_members(world, dir, WAN_MEMBERS).await?);
     Ok(ForkPlan { cause, original, own, remembered: RememberedAddresses { lan, wan } })
 }
@@ -279,10 +287,10 @@ pub(super) async fn rejoin(world: &World, config: &mut Config, dir: &Path, data:
     Ok(())
 }
 
-async fn read_peers(world: &World, path: &Path, own: Uuid) -> Result<Option<Peers>> {
+async fn read_peers(world: &World, path: &Path, own: Uuid) -> Result<Option<PeersFile>> {
     let text = small::read(world, path).await;
     let text = text.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))?;
-    let peers = text.map(|text| Peers::parse(&text, own)).transpose();
+    let peers = text.map(|text| PeersFile::parse(&text, own)).transpose();
     peers.map_err(|reason| Error::Operator(format!("cannot use {}: {reason}", path.display())))
 }
 

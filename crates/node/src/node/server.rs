@@ -13,7 +13,7 @@ use crate::error::Result;
 use crate::gossip::GossipMembers;
 use crate::identity::Identity;
 use crate::leader::{self, DatacenterMembers, LeaderDuties, StateUpdates};
-use crate::raft::{Checkpoints, Cluster, Discovery, Member, Observer, Options, Raft};
+use crate::raft::{Checkpoints, ClusterIdStore, Raft, RaftNodeInfo, RaftOptions, ServerDiscovery, StateViewObserver};
 use crate::state::AutopilotConfig;
 use crate::state::acl::Change;
 use crate::state::history::Bounds;
@@ -24,7 +24,7 @@ use crate::{acl, limits, rpc};
 
 /// A server whose port is open, but that does not take part in raft yet.
 pub(super) struct Bound {
-    pub(super) cluster: Cluster,
+    pub(super) cluster: ClusterIdStore,
     service: Service,
     /// `None` if the port is off. Then the server is alone.
     rpc: Option<rpc::RpcServer>,
@@ -43,7 +43,7 @@ pub(super) struct Server {
 
 /// Opens the port for other nodes: on `bind_addr`, or else on all IPv4 addresses, as Consul does. With `-dev` only on
 /// loopback.
-pub(super) async fn bind(world: &World, workers: &World, config: &Config, cluster: Cluster) -> Result<Bound> {
+pub(super) async fn bind(world: &World, workers: &World, config: &Config, cluster: ClusterIdStore) -> Result<Bound> {
     let service = Service::new(workers, cluster.supported_version());
     let Some(port) = config.ports.server else { return Ok(Bound { cluster, service, rpc: None }) };
     let addr = SocketAddr::new(listen(config), port);
@@ -76,15 +76,15 @@ impl Bound {
         identity: &Identity,
         nodes: Option<DatacenterMembers>,
         (dir, wal, copied): (&Path, Wal, Option<PathBuf>),
-        (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn Observer>>),
+        (open_checkpoint, mut observers): (OpenCheckpoint, Vec<Arc<dyn StateViewObserver>>),
     ) -> Result<Server> {
         let checkpoint: Arc<dyn CheckpointStore> = open_checkpoint(world.clone(), data::checkpoint(dir)).await?;
         let watch = Arc::new(WatchIndex::remembering(world.entropy.portion(limits::WATCH_RECENT)));
         let updates = StateUpdates::new(world);
         let address = SocketAddr::new(identity.advertise, identity.server_port).to_string();
-        let options = Options {
+        let options = RaftOptions {
             cluster: self.cluster,
-            member: Member { name: identity.name.clone(), address },
+            member: RaftNodeInfo { name: identity.name.clone(), address },
             bootstrap: config.bootstrap || config.bootstrap_expect == 1,
             multiplier: config.performance.raft_multiplier,
             checkpoints: Checkpoints { interval: config.checkpoints.interval, trailing: config.checkpoints.trailing },
@@ -92,7 +92,7 @@ impl Bound {
             discovery: discovery(config, nodes.as_ref().map(|nodes| nodes.members.clone())),
             copied: copied.clone(),
         };
-        observers.extend([watch.clone() as Arc<dyn Observer>, updates.clone()]);
+        observers.extend([watch.clone() as Arc<dyn StateViewObserver>, updates.clone()]);
         let raft = Raft::start(world, options, wal, checkpoint.clone(), observers).await?;
         raft.share_settings(super::settings::shared(config));
         if config.lease_reads {
@@ -168,11 +168,11 @@ pub(super) fn initial_acl(config: &Config, world: &World) -> Option<Change> {
 }
 
 /// How this server finds others: by gossip, or else at the configured addresses.
-fn discovery(config: &Config, members: Option<watch::Receiver<GossipMembers>>) -> Discovery {
+fn discovery(config: &Config, members: Option<watch::Receiver<GossipMembers>>) -> ServerDiscovery {
     let join = &config.join;
     let told: Vec<String> = join.retry_join.iter().chain(&join.start_join).cloned().collect();
     let gossips = members.is_some();
-    Discovery {
+    ServerDiscovery {
         expect: config.bootstrap_expect,
         rejoin: join.rejoin_after_leave || (gossips && !told.is_empty()),
         addresses: if gossips { Vec::new() } else { told },

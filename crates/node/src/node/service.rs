@@ -27,7 +27,7 @@ pub(super) struct Service {
     pub(super) workers: World,
     dns_settings: Arc<dns::SettingsCache>,
     supported_version: u8,
-    pub(super) raft: raft::Service,
+    pub(super) raft: raft::RaftRpcService,
     edges: Arc<OnceLock<Edges>>,
     pub(super) streams: Streams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
@@ -46,7 +46,7 @@ pub(super) struct Edges {
 
 impl Service {
     pub(super) fn new(workers: &World, supported_version: u8) -> Service {
-        let (raft, streams) = (raft::Service::default(), Streams::default());
+        let (raft, streams) = (raft::RaftRpcService::default(), Streams::default());
         let (edges, gossip_port, wan, guard, dns_settings) = Default::default();
         Service {
             workers: workers.clone(),

@@ -13,7 +13,7 @@ use futures_util::future::{LocalBoxFuture, poll_fn};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, TryFutureExt};
 use quorate_node::config::Flags;
-use quorate_node::raft::{Observer, View};
+use quorate_node::raft::{StateView, StateViewObserver};
 use quorate_node::state::{Entry, Response, State, Touched};
 use quorate_node::world::{BoxStream, World};
 use quorate_testkit::machine::{Link, Site};
@@ -118,8 +118,8 @@ impl Drop for Nodes {
 /// A script has its nodes for itself, so it has caused every entry.
 struct Log;
 
-impl Observer for Log {
-    fn published(&self, _: &Arc<View>, _: Option<&[Touched]>) {}
+impl StateViewObserver for Log {
+    fn published(&self, _: &Arc<StateView>, _: Option<&[Touched]>) {}
 
     fn applied(&self, _: u64, entry: &Entry, response: &Response, _: &State) {
         obligations::count_entry(obligations::Origin::Fixed, &entry.command, response.reply.as_ref().err());

@@ -11,7 +11,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 
 use quorate_cluster::budget::charged::charged_bytes;
-use quorate_node::raft::{Observer, View};
+use quorate_node::raft::{StateView, StateViewObserver};
 use quorate_node::state::{Command, Entry, Response, State, Touched};
 use quorate_node::visits;
 use quorate_node::world::{Abort, BoxTask, Pool, Spawn};
@@ -112,8 +112,8 @@ impl Spawn for Threads {
 #[derive(Default)]
 pub struct Entries(Mutex<Option<State>>);
 
-impl Observer for Entries {
-    fn published(&self, view: &Arc<View>, _: Option<&[Touched]>) {
+impl StateViewObserver for Entries {
+    fn published(&self, view: &Arc<StateView>, _: Option<&[Touched]>) {
         *hold(&self.0) = Some(view.state.clone());
     }
 

@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering::Relaxed;
 
 use super::Value::{Counter, Gauge, Seconds, Timer};
 use super::{Metric, Value};
-use crate::raft::{Activity, Lag, Raft};
+use crate::raft::{LagReason, Raft, RaftActivityCounters};
 use crate::storage::CheckpointStore;
 use crate::store::Figures;
 
@@ -57,7 +57,7 @@ pub fn collect(figures: &Figures) -> Vec<Metric> {
     metrics
 }
 
-pub fn activity(activity: &Activity) -> [Metric; 3] {
+pub fn activity(activity: &RaftActivityCounters) -> [Metric; 3] {
     let (candidacies, won) = (activity.candidacies.load(Relaxed), activity.elections_won.load(Relaxed));
     [
         (
@@ -95,11 +95,11 @@ pub fn fitness(raft: &Raft, relayed: u64) -> [Metric; 3] {
 /// Why this server lags, and what it does for followers that lag.
 pub fn catch_up(raft: &Raft) -> Vec<Metric> {
     let lag = raft.lag();
-    let sample = |cause: &Lag| ([("cause", cause.label().into())].into(), Gauge((lag == Some(*cause)).into()));
+    let sample = |cause: &LagReason| ([("cause", cause.label().into())].into(), Gauge((lag == Some(*cause)).into()));
     let help = "1 if this server lags for the labelled cause, else 0.";
     let stats = raft.retention_stats();
     vec![
-        Metric { name: "quorate_raft_lag_cause", help, samples: Lag::ALL.iter().map(sample).collect() },
+        Metric { name: "quorate_raft_lag_cause", help, samples: LagReason::ALL.iter().map(sample).collect() },
         Metric::one(
             "quorate_log_disk_bytes",
             "Size of the Raft log on disk, including entries kept for followers.",

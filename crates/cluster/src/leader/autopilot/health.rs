@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::plan::ServerStatus;
 use crate::gossip::MemberStatus;
 use crate::limits;
-use crate::raft::Contact;
+use crate::raft::FollowerContact;
 use crate::state::AutopilotConfig;
 use crate::world::Instant;
 
@@ -42,7 +42,7 @@ struct ServerHealthRecord {
 /// The facts about a server.
 pub struct Look<'a> {
     /// What the leader knows from its heartbeats.
-    pub contact: &'a Contact,
+    pub contact: &'a FollowerContact,
     /// What gossip says. `None` if the nodes do not gossip.
     pub life: Option<MemberStatus>,
     /// Whether it is a read replica. `None` if it has not responded yet.
@@ -108,7 +108,7 @@ impl ServerHealthTracker {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Member, Server};
+    use crate::raft::{RaftNodeInfo, RaftServerInfo};
 
     const HEARTBEAT: Duration = Duration::from_millis(100);
     const CONFIG: AutopilotConfig = AutopilotConfig {
@@ -133,10 +133,10 @@ mod tests {
             life: Option<MemberStatus>,
         ) -> (Option<u64>, Option<u64>) {
             let last = 10_000 + millis;
-            let contact = |id: u128, last_index, silence: Option<u64>| Contact {
-                server: Server {
+            let contact = |id: u128, last_index, silence: Option<u64>| FollowerContact {
+                server: RaftServerInfo {
                     id: Uuid::from_u128(id),
-                    member: Member::default(),
+                    member: RaftNodeInfo::default(),
                     leader: id == 1,
                     voter: true,
                     last_index,

@@ -6,7 +6,7 @@
 //! A server must not be removed by mistake. So:
 //! - This leader itself must have missed the server for the whole stabilization time, and gossip must agree.
 //! - The remaining voters must be a working majority.
-//! - The change is made only if the membership is still the one that the decision was about ([`Roster`]).
+//! - The change is made only if the membership is still the one that the decision was about ([`ServerRoster`]).
 //! - A removed server that is alive joins again (`raft/join.rs`).
 //!
 //! Start with [`plan::next`].
@@ -27,7 +27,7 @@ use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::gossip::{GossipMembers, MemberStatus};
 use crate::limits;
-use crate::raft::{Roster, Server};
+use crate::raft::{RaftServerInfo, ServerRoster};
 use crate::sync::{Mutex, MutexExt};
 
 use health::{Look, ServerHealthTracker};
@@ -42,7 +42,7 @@ stored!(ServerHealthResponse, "health of the servers", version 1);
 /// The health of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Condition {
-    pub server: Server,
+    pub server: RaftServerInfo,
     /// Whether it is a read replica, which never votes.
     pub read_replica: bool,
     /// Whether it responds, has almost all entries, and has not failed or left.
@@ -169,19 +169,19 @@ impl AutopilotState {
 }
 
 /// The status of a server in gossip. One that runs as a client agent now has left.
-fn life(members: &GossipMembers, server: &Server) -> MemberStatus {
+fn life(members: &GossipMembers, server: &RaftServerInfo) -> MemberStatus {
     match members.iter().find(|member| member.id == server.id) {
         Some(member) if member.server_port.is_none() && !server.leader => MemberStatus::Left,
         member => member.map_or(MemberStatus::Unknown, |member| member.life),
     }
 }
 
-async fn execute(inner: &LeaderDutiesInner, roster: &Roster, step: AutopilotStep) -> Result<()> {
+async fn execute(inner: &LeaderDutiesInner, roster: &ServerRoster, step: AutopilotStep) -> Result<()> {
     let AutopilotStep::Change { promote, remove } = step else {
         tracing::info!("this leader is a read replica now: handing over to another server");
         return inner.raft.hand_over(None).await;
     };
-    for Server { id, member, .. } in roster.servers.iter().map(|contact| &contact.server) {
+    for RaftServerInfo { id, member, .. } in roster.servers.iter().map(|contact| &contact.server) {
         if promote.contains(id) {
             probe!("autopilot promotes a learner");
             tracing::info!(server = %id, name = %member.name, "a server gets a vote");

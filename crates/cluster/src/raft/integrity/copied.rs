@@ -9,11 +9,11 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::raft::types::{Membership, to_raft_entry};
-use crate::raft::view::View;
+use crate::raft::view::StateView;
 use crate::storage::{CURE, Wal};
 
 /// Refuses to start if the cluster has other servers. `mark` is the file that shows that the data is a copy.
-pub(crate) fn check(own: Uuid, wal: &Wal, stored: &View, mark: &Path) -> Result<()> {
+pub(crate) fn check(own: Uuid, wal: &Wal, stored: &StateView, mark: &Path) -> Result<()> {
     if newest(wal, stored).nodes().all(|(id, _)| *id == own) {
         return Ok(());
     }
@@ -27,7 +27,7 @@ pub(crate) fn check(own: Uuid, wal: &Wal, stored: &View, mark: &Path) -> Result<
 }
 
 /// The newest membership in the log or the checkpoint, committed or not.
-fn newest(wal: &Wal, stored: &View) -> Membership {
+fn newest(wal: &Wal, stored: &StateView) -> Membership {
     let entry = wal.last_membership().map(to_raft_entry);
     match entry.map(|entry| entry.map(|entry| entry.payload)) {
         Some(Ok(openraft::EntryPayload::Membership(membership))) => membership,

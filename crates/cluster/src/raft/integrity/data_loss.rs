@@ -2,8 +2,9 @@
 //!
 //! A server can lose entries or votes that it has acknowledged, for example when its whole disk is reset to an old
 //! state. Such a server could elect a leader without writes that clients rely on. Its own disk does not show the loss,
-//! but the other servers know. Every server tells the others again and again how far each member was ([`Progress`]). A
-//! server that was once further than it is now has lost data. It stops, and its data directory cannot be used again.
+//! but the other servers know. Every server tells the others again and again how far each member was
+//! ([`ServerLogProgress`]). A server that was once further than it is now has lost data. It stops, and its data
+//! directory cannot be used again.
 //!
 //! Two servers exchange no message of raft before they have told each other what they know, since both of them started
 //! ([`DataLossCheck::hear`]). So a server with old data learns of it before it can vote, be elected or accept entries.
@@ -28,16 +29,16 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use uuid::Uuid;
 
-use super::digests::{Digests, Fingerprint};
-use super::meeting::{Meeting, Reaction};
+use super::digests::{RecentDigests, StateFingerprint};
+use super::meeting::{ForeignClusterMeeting, ForeignClusterReaction};
 use crate::codec::{self, stored};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
-use crate::raft::links::Links;
+use crate::raft::links::PeerConnections;
 use crate::raft::message::WireVote;
-use crate::raft::types::{LogId, Member, Vote, to_vote};
-use crate::raft::view::Published;
+use crate::raft::types::{LogId, RaftNodeInfo, Vote, to_vote};
+use crate::raft::view::ViewPublisher;
 use crate::rpc::{CallError, CallType, ConnectionRefusal, RpcError, TypedCall};
 use crate::state::fork::{ForkView, is_unused};
 use crate::storage::{CURE, Wal, small};
@@ -46,16 +47,16 @@ use crate::world::{ProblemKind, World};
 
 /// How far a server was at some time. This never becomes wrong.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Progress {
+pub(crate) struct ServerLogProgress {
     /// The vote that the server had given.
     vote: WireVote,
     /// The number of committed entries that the server had on disk.
     committed: u64,
 }
 
-impl Progress {
+impl ServerLogProgress {
     /// Keeps the larger of both values.
-    fn advance(&mut self, other: Progress) {
+    fn advance(&mut self, other: ServerLogProgress) {
         if other.vote.vote() > self.vote.vote() {
             self.vote = other.vote;
         }
@@ -78,9 +79,9 @@ impl Progress {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct DataLossCheckMessage {
     /// All members, with the sender.
-    members: Vec<(Uuid, Progress)>,
+    members: Vec<(Uuid, ServerLogProgress)>,
     /// A digest of the sender's state. The response contains the digest after the same entry, if it is known.
-    state: Option<Fingerprint>,
+    state: Option<StateFingerprint>,
 }
 
 struct DataLossCheckCall;
@@ -94,12 +95,12 @@ impl TypedCall for DataLossCheckCall {
 stored!(DataLossCheckMessage, "what a server remembers", version 1);
 
 pub(crate) struct DataLossCheck {
-    links: Arc<Links>,
+    links: Arc<PeerConnections>,
     wal: Wal,
-    published: Arc<Published>,
-    digests: Arc<Digests>,
+    published: Arc<ViewPublisher>,
+    digests: Arc<RecentDigests>,
     /// How far the other members are known to be.
-    known: Mutex<BTreeMap<Uuid, Progress>>,
+    known: Mutex<BTreeMap<Uuid, ServerLogProgress>>,
     /// The servers that have told this server what they know, since it started.
     heard: Mutex<BTreeSet<Uuid>>,
     /// The reason why this server has stopped.
@@ -122,13 +123,13 @@ fn count(last: Option<u64>) -> u64 {
 }
 
 /// What a server has stored about itself and the others.
-pub struct Records {
+pub struct StoredProgressRecords {
     /// Why its data must not be used again.
     pub refused: Option<String>,
-    known: BTreeMap<Uuid, Progress>,
+    known: BTreeMap<Uuid, ServerLogProgress>,
 }
 
-impl Records {
+impl StoredProgressRecords {
     /// The index of the last committed entry that another server is known to have had.
     pub fn committed(&self, id: Uuid) -> Option<u64> {
         self.known.get(&id)?.committed.checked_sub(1)
@@ -136,7 +137,7 @@ impl Records {
 }
 
 /// Reads the records in a data directory.
-pub async fn records(world: &World, dir: &Path) -> Result<Records> {
+pub async fn records(world: &World, dir: &Path) -> Result<StoredProgressRecords> {
     let read = async |name| {
         let path = dir.join(name);
         small::read(world, &path).await.map_err(|error| Error::io(format!("cannot read {}", path.display()), &error))
@@ -144,7 +145,10 @@ pub async fn records(world: &World, dir: &Path) -> Result<Records> {
     let refused = read(REFUSED).await?.map(|reason| String::from_utf8_lossy(&reason).into_owned());
     // If this file is missing, the other servers tell everything again.
     let kept = read(FILE).await?.and_then(|bytes| codec::decode::<DataLossCheckMessage>(&bytes).ok());
-    Ok(Records { refused, known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default() })
+    Ok(StoredProgressRecords {
+        refused,
+        known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default(),
+    })
 }
 
 impl DataLossCheck {
@@ -153,12 +157,12 @@ impl DataLossCheck {
     /// # Errors
     /// [`Error::Operator`] if the data directory must not be used, or cannot be read.
     pub(crate) async fn open(
-        links: Arc<Links>,
+        links: Arc<PeerConnections>,
         wal: Wal,
-        published: Arc<Published>,
-        digests: Arc<Digests>,
+        published: Arc<ViewPublisher>,
+        digests: Arc<RecentDigests>,
     ) -> Result<Self> {
-        let Records { refused, known } = records(&links.world, &links.cluster.file("")).await?;
+        let StoredProgressRecords { refused, known } = records(&links.world, &links.cluster.file("")).await?;
         if let Some(reason) = refused {
             return Err(Error::Operator(reason));
         }
@@ -167,17 +171,20 @@ impl DataLossCheck {
     }
 
     /// The progress that this server cannot lose in a crash. `None` before its first vote.
-    fn own(&self) -> Option<Progress> {
+    fn own(&self) -> Option<ServerLogProgress> {
         let durable = self.wal.durable();
         let vote = WireVote::of(&to_vote(durable.vote?));
-        Some(Progress { vote, committed: count(durable.last).min(count(self.published.view().applied_index())) })
+        Some(ServerLogProgress {
+            vote,
+            committed: count(durable.last).min(count(self.published.view().applied_index())),
+        })
     }
 
     fn id(&self) -> Uuid {
         self.links.cluster.identity().node
     }
 
-    fn tell(&self, state: Option<Fingerprint>) -> DataLossCheckMessage {
+    fn tell(&self, state: Option<StateFingerprint>) -> DataLossCheckMessage {
         let own = self.own().map(|progress| (self.id(), progress));
         expensive_check(|| {
             assert_eq!(own.and_then(|(_, own)| self.lacks(&own)), None, "a server claims more than it has")
@@ -193,7 +200,7 @@ impl DataLossCheck {
     /// Anybody who reaches the server port can send such a message. So only a response from a member, at its address in
     /// the membership, can stop this server, or is passed on to others. A server without entries does not know the members,
     /// so it cannot ask them, and has at most a vote to lose.
-    fn take(&self, peer: Uuid, members: &[(Uuid, Progress)], asked: bool) -> Result<()> {
+    fn take(&self, peer: Uuid, members: &[(Uuid, ServerLogProgress)], asked: bool) -> Result<()> {
         if members.len() > limits::MAX_SERVERS {
             return Err(Error::Request(format!("a server remembers {} others", members.len())));
         }
@@ -214,7 +221,7 @@ impl DataLossCheck {
     }
 
     /// What this server has lost, if it was once this far.
-    fn lacks(&self, known: &Progress) -> Option<String> {
+    fn lacks(&self, known: &ServerLogProgress) -> Option<String> {
         known.is_more_than(self.wal.vote().map(to_vote), count(self.last()))
     }
 
@@ -254,7 +261,7 @@ impl DataLossCheck {
     ///
     /// # Errors
     /// If the peer cannot be reached, or knows that this server has lost data.
-    pub(crate) async fn hear(&self, peer: Uuid, member: &Member) -> Result<()> {
+    pub(crate) async fn hear(&self, peer: Uuid, member: &RaftNodeInfo) -> Result<()> {
         if let Some(error) = &*self.refused.borrow() {
             return Err(error.clone());
         }
@@ -268,10 +275,10 @@ impl DataLossCheck {
     async fn ask(
         &self,
         peer: Uuid,
-        member: &Member,
-        state: Option<Fingerprint>,
+        member: &RaftNodeInfo,
+        state: Option<StateFingerprint>,
         deadline: Duration,
-    ) -> Result<Option<Fingerprint>> {
+    ) -> Result<Option<StateFingerprint>> {
         let client = self.links.client(peer, member)?;
         match client.request::<DataLossCheckCall>(&self.tell(state), deadline).await {
             Ok(DataLossCheckMessage { members, state }) => self.take(peer, &members, true).map(|()| state),
@@ -298,7 +305,7 @@ impl DataLossCheck {
         let is_declared = fork.is_declared();
         // After a restart, the data can still be in the log.
         let is_empty = view.applied_index() == self.last() && is_unused(&view.state);
-        let meeting = Meeting {
+        let meeting = ForeignClusterMeeting {
             own_cluster,
             other_cluster,
             is_at_member_address,
@@ -308,20 +315,20 @@ impl DataLossCheck {
             is_empty,
         };
         match meeting.reaction() {
-            Reaction::Refuse => Ok(()),
-            Reaction::StopAsLost => {
+            ForeignClusterReaction::Refuse => Ok(()),
+            ForeignClusterReaction::StopAsLost => {
                 probe!("a server hears that the cluster was recovered without it");
                 Err(self.stop(format!(
                     "the cluster was recovered without this server, and continues at {at}. Move this server's data \
                      directory away and start it again, so that it joins as a new server"
                 )))
             }
-            Reaction::AwaitRestore => {
+            ForeignClusterReaction::AwaitRestore => {
                 probe!("an empty cluster meets the cluster whose server it replaces");
                 self.links.cluster.displace(other_cluster).await;
                 Ok(())
             }
-            Reaction::StopAsCopy => {
+            ForeignClusterReaction::StopAsCopy => {
                 probe!("a copy meets a server of its original");
                 Err(self.stop(format!(
                     "this server has started from an old copy of its data, and the original cluster still has a server at {}. \
@@ -337,7 +344,7 @@ impl DataLossCheck {
     /// A follower has this number of committed entries on disk. It may not have responded to a call of this module yet.
     fn follows(&self, id: Uuid, committed: u64) {
         if committed > 0 && id != self.id() {
-            let progress = Progress { vote: WireVote::of(&Vote::new(0, Uuid::nil())), committed };
+            let progress = ServerLogProgress { vote: WireVote::of(&Vote::new(0, Uuid::nil())), committed };
             hold(&self.known).entry(id).or_insert(progress).advance(progress);
         }
     }
@@ -422,17 +429,17 @@ pub(crate) async fn run(raft: Raft) {
 
 #[cfg(test)]
 mod tests {
-    use super::super::terms::Terms;
+    use super::super::terms::TermValidator;
     use super::*;
-    use crate::raft::membership::cluster::Cluster;
-    use crate::raft::view::View;
+    use crate::raft::membership::cluster::ClusterIdStore;
+    use crate::raft::view::StateView;
     use crate::storage::wal;
     use crate::world::{MemoryDisk, real};
 
     #[test]
     fn what_a_server_had_for_certain_is_told_from_what_it_may_lose() {
         let [one, two] = [1, 2].map(Uuid::from_u128);
-        let was = Progress { vote: WireVote::of(&Vote::new(3, one)), committed: 5 };
+        let was = ServerLogProgress { vote: WireVote::of(&Vote::new(3, one)), committed: 5 };
         let forgot = |vote, entries| was.is_more_than(vote, entries).is_some();
         assert!(!forgot(Some(Vote::new(3, one)), 5));
         assert!(!forgot(Some(Vote::new(4, two)), 9));
@@ -446,11 +453,11 @@ mod tests {
     /// A server that has voted, and has no entries.
     async fn server(mut world: World, id: Uuid) -> DataLossCheck {
         world.disk = Arc::new(MemoryDisk::default());
-        let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
+        let cluster = ClusterIdStore::open(&world, Path::new(""), id).await.unwrap();
         let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
-        let terms = Terms::new(world.clock.clone(), wal.clone());
-        let published = Arc::new(Published::new(View::default(), Vec::new()));
-        let links = Arc::new(Links::new(&world, cluster, terms, published.clone()));
+        let terms = TermValidator::new(world.clock.clone(), wal.clone());
+        let published = Arc::new(ViewPublisher::new(StateView::default(), Vec::new()));
+        let links = Arc::new(PeerConnections::new(&world, cluster, terms, published.clone()));
         wal.save_vote(wal::WalVote { term: 1, candidate: 1, committed: true }, Box::new(drop));
         DataLossCheck::open(links, wal, published, Arc::default()).await.unwrap()
     }
@@ -473,7 +480,7 @@ mod tests {
     fn a_server_that_went_back_to_a_vote_stops_although_it_knows_nobody_to_ask() {
         real::block_on(|world| async move {
             let [own, peer] = [1, 2].map(Uuid::from_u128);
-            let more = [(own, Progress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
+            let more = [(own, ServerLogProgress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
             assert!(matches!(server(world, own).await.take(peer, &more, false), Err(Error::Operator(_))));
         })
         .unwrap();
@@ -486,7 +493,7 @@ mod tests {
             let data_loss_check = server(world, own).await;
             let (at, kind) = (wal::LogPosition { term: 1, index: 0 }, wal::EntryKind::Blank);
             data_loss_check.wal.append(vec![wal::LogEntry { at, kind, bytes: bytes::Bytes::new() }], Box::new(drop));
-            let more = [(own, Progress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
+            let more = [(own, ServerLogProgress { vote: WireVote::of(&Vote::new(1, own)), committed: 9 })];
 
             assert!(matches!(data_loss_check.take(peer, &more, false), Err(Error::Retry(_))));
             assert!(data_loss_check.refused.borrow().is_none() && !hold(&data_loss_check.heard).contains(&peer));

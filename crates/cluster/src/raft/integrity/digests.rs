@@ -12,12 +12,12 @@ use uuid::Uuid;
 
 use crate::identity::VERSION;
 use crate::limits;
-use crate::raft::view::View;
+use crate::raft::view::StateView;
 use crate::sync::MutexExt;
 
 /// The digest of a state, with what it depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Fingerprint {
+pub(crate) struct StateFingerprint {
     /// Another version can compute another state or another digest from the same entries.
     version: u32,
     /// The raft index of the last applied entry.
@@ -25,9 +25,9 @@ pub(crate) struct Fingerprint {
     digest: u128,
 }
 
-impl Fingerprint {
-    fn of(view: &View) -> Self {
-        Fingerprint {
+impl StateFingerprint {
+    fn of(view: &StateView) -> Self {
+        StateFingerprint {
             version: version(view.state.cluster_version()),
             index: view.applied_index(),
             digest: view.state.digest().0,
@@ -46,31 +46,31 @@ fn version(cluster: u8) -> u32 {
 
 /// The recent digests of this server.
 #[derive(Default)]
-pub(crate) struct Digests(Mutex<Marks>);
+pub(crate) struct RecentDigests(Mutex<DigestHistory>);
 
 #[derive(Default)]
-struct Marks {
+struct DigestHistory {
     /// The digests after every [`limits::DIGEST_STRIDE`]th entry, ascending.
-    marks: VecDeque<Fingerprint>,
-    /// The state at the last call of [`Digests::chosen`].
-    looked_at: Option<Fingerprint>,
+    marks: VecDeque<StateFingerprint>,
+    /// The state at the last call of [`RecentDigests::chosen`].
+    looked_at: Option<StateFingerprint>,
     /// The newest digest at that time. The other servers have reached it by now.
-    passed: Option<Fingerprint>,
-    /// See [`Digests::undecided`].
+    passed: Option<StateFingerprint>,
+    /// See [`RecentDigests::undecided`].
     undecided: Vec<Uuid>,
 }
 
-impl Digests {
-    fn marks(&self) -> MutexGuard<'_, Marks> {
+impl RecentDigests {
+    fn marks(&self) -> MutexGuard<'_, DigestHistory> {
         // A panic cannot leave the data half changed.
         self.0.locked()
     }
 
     /// Must be called after each applied batch.
-    pub(crate) fn applied(&self, view: &View) {
+    pub(crate) fn applied(&self, view: &StateView) {
         if view.applied_index().is_some_and(|index| index.is_multiple_of(limits::DIGEST_STRIDE)) {
             let mut marks = self.marks();
-            marks.marks.push_back(Fingerprint::of(view));
+            marks.marks.push_back(StateFingerprint::of(view));
             if marks.marks.len() > limits::DIGEST_MARKS {
                 marks.marks.pop_front();
             }
@@ -80,19 +80,19 @@ impl Digests {
 
     /// The state came from another server, so the old digests are useless.
     pub(crate) fn replaced(&self) {
-        *self.marks() = Marks::default();
+        *self.marks() = DigestHistory::default();
     }
 
     /// This server's digest for the same entry as `other`, if it is known.
-    pub(crate) fn like(&self, other: &Fingerprint, view: &View) -> Option<Fingerprint> {
-        let now = (view.applied_index() == other.index).then(|| Fingerprint::of(view));
+    pub(crate) fn like(&self, other: &StateFingerprint, view: &StateView) -> Option<StateFingerprint> {
+        let now = (view.applied_index() == other.index).then(|| StateFingerprint::of(view));
         now.or_else(|| self.marks().marks.iter().find(|mark| mark.is_comparable(other)).copied())
     }
 
     /// The digest to compare next. While nothing is written, this is the current one. Otherwise it is an older one,
     /// which the other servers also know.
-    pub(crate) fn chosen(&self, view: &View) -> Fingerprint {
-        let now = Fingerprint::of(view);
+    pub(crate) fn chosen(&self, view: &StateView) -> StateFingerprint {
+        let now = StateFingerprint::of(view);
         let marks = &mut *self.marks();
         let idle = marks.looked_at.replace(now) == Some(now);
         let passed = std::mem::replace(&mut marks.passed, marks.marks.back().copied());
@@ -100,8 +100,13 @@ impl Digests {
     }
 
     /// The reason to stop, if a majority of the voters agrees on another digest.
-    pub(crate) fn judge(&self, own: &Fingerprint, others: &[(Uuid, Fingerprint)], voters: usize) -> Option<String> {
-        let differs = |other: &Fingerprint| own.is_comparable(other) && other.digest != own.digest;
+    pub(crate) fn judge(
+        &self,
+        own: &StateFingerprint,
+        others: &[(Uuid, StateFingerprint)],
+        voters: usize,
+    ) -> Option<String> {
+        let differs = |other: &StateFingerprint| own.is_comparable(other) && other.digest != own.digest;
         let differ: Vec<_> = others.iter().filter(|(_, other)| differs(other)).collect();
         let mut votes: BTreeMap<u128, usize> = BTreeMap::new();
         differ.iter().for_each(|(_, other)| *votes.entry(other.digest).or_default() += 1);
@@ -127,14 +132,14 @@ impl Digests {
 mod tests {
     use super::*;
 
-    fn at(index: u64, digest: u128) -> Fingerprint {
-        Fingerprint { version: version(View::default().state.cluster_version()), index: Some(index), digest }
+    fn at(index: u64, digest: u128) -> StateFingerprint {
+        StateFingerprint { version: version(StateView::default().state.cluster_version()), index: Some(index), digest }
     }
 
     #[test]
     fn only_a_majority_that_agrees_stops_a_server() {
-        let (digests, own) = (Digests::default(), at(5, 1));
-        let stops = |others: &[Fingerprint], voters| {
+        let (digests, own) = (RecentDigests::default(), at(5, 1));
+        let stops = |others: &[StateFingerprint], voters| {
             let others: Vec<_> = others.iter().map(|other| (Uuid::nil(), *other)).collect();
             digests.judge(&own, &others, voters).is_some()
         };
@@ -142,7 +147,7 @@ mod tests {
         assert!(!stops(&[at(5, 2)], 3), "one is missing, and may agree with either");
         assert!(!stops(&[at(5, 2), at(5, 3)], 3), "all differ");
         assert!(!stops(&[at(5, 2), at(6, 2)], 3), "another entry");
-        assert!(!stops(&[at(5, 2), Fingerprint { version: 0, ..at(5, 2) }], 3), "another version");
+        assert!(!stops(&[at(5, 2), StateFingerprint { version: 0, ..at(5, 2) }], 3), "another version");
         assert!(!stops(&[at(5, 1), at(5, 1)], 3));
         assert!(!stops(&[at(5, 2), at(5, 2)], 5));
         assert!(stops(&[at(5, 2), at(5, 1), at(5, 2), at(5, 2)], 5));
@@ -150,8 +155,8 @@ mod tests {
 
     #[test]
     fn a_server_compares_its_state_while_it_is_idle_and_else_what_the_others_have_passed() {
-        let digests = Digests::default();
-        let view = |index| View::after(index);
+        let digests = RecentDigests::default();
+        let view = |index| StateView::after(index);
         let stride = limits::DIGEST_STRIDE;
         let indexes = |from: u64, to: u64| (from..=to).for_each(|index| digests.applied(&view(index)));
         indexes(1, stride + 3);

@@ -10,7 +10,7 @@ use crate::rpc::supersedes;
 
 /// This server has met a server of another cluster.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Meeting {
+pub(super) struct ForeignClusterMeeting {
     pub own_cluster: Uuid,
     pub other_cluster: Uuid,
     /// The other server has responded at the address that this cluster's membership has for it.
@@ -26,7 +26,7 @@ pub(super) struct Meeting {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Reaction {
+pub(super) enum ForeignClusterReaction {
     /// Refuses the other server, and goes on.
     Refuse,
     StopAsLost,
@@ -34,29 +34,29 @@ pub(super) enum Reaction {
     AwaitRestore,
 }
 
-impl Meeting {
-    pub fn reaction(self) -> Reaction {
+impl ForeignClusterMeeting {
+    pub fn reaction(self) -> ForeignClusterReaction {
         // An operator has recovered a member in its place, and has left this server off the list. A drill or a stolen disk
         // can announce any other address.
         if supersedes(self.other_cluster, self.own_cluster) && self.is_at_member_address {
-            return Reaction::StopAsLost;
+            return ForeignClusterReaction::StopAsLost;
         }
         // The original runs, and nobody has decided for this copy, by a declaration or by adding servers to it.
         if self.is_copy_of_other && self.is_alone && !self.is_declared {
-            return Reaction::StopAsCopy;
+            return ForeignClusterReaction::StopAsCopy;
         }
         // The first server has started with its usual command on a new disk, and would tell clients that nothing exists. Anybody
         // can claim to be a server, so this never concerns a cluster that clients use.
         if self.is_empty && self.is_alone {
-            return Reaction::AwaitRestore;
+            return ForeignClusterReaction::AwaitRestore;
         }
-        Reaction::Refuse
+        ForeignClusterReaction::Refuse
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Reaction::*;
+    use super::ForeignClusterReaction::*;
     use super::*;
     use crate::rpc::lineage::{copy_of, successor};
     use crate::world::Entropy;
@@ -89,7 +89,7 @@ mod tests {
             ("a copy meets a stranger", copy, stranger, [true, true, false], Refuse),
         ] {
             let is_copy_of_other = own_cluster == copy && other_cluster == original;
-            let meeting = Meeting {
+            let meeting = ForeignClusterMeeting {
                 own_cluster,
                 other_cluster,
                 is_copy_of_other,
@@ -100,7 +100,7 @@ mod tests {
             };
             assert_eq!(meeting.reaction(), expected, "{name}");
             let if_empty = if expected == Refuse && is_alone { AwaitRestore } else { expected };
-            assert_eq!(Meeting { is_empty: true, ..meeting }.reaction(), if_empty, "{name}");
+            assert_eq!(ForeignClusterMeeting { is_empty: true, ..meeting }.reaction(), if_empty, "{name}");
         }
     }
 }

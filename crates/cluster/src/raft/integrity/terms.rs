@@ -34,14 +34,14 @@ fn newest(own: u64, wall: WallTime) -> u64 {
 
 /// Checks the terms in messages of other servers.
 #[derive(Clone)]
-pub(crate) struct Terms {
+pub(crate) struct TermValidator {
     clock: Arc<dyn Clock>,
     wal: Wal,
 }
 
-impl Terms {
+impl TermValidator {
     pub(crate) fn new(clock: Arc<dyn Clock>, wal: Wal) -> Self {
-        Terms { clock, wal }
+        TermValidator { clock, wal }
     }
 
     /// Refuses a vote with an impossible term. Every message to openraft contains a vote, and nothing in it has a later

@@ -26,7 +26,7 @@ pub(in crate::raft) type StopReason = watch::Sender<Option<Error>>;
 
 /// Who supports the leader that a server follows. That leader can be the server itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Support {
+enum LeaderSupport {
     /// The server leads, and its log names no other voter.
     OnlyItself,
     /// A majority of several voters has responded to the leader lately.
@@ -36,7 +36,7 @@ enum Support {
 
 /// What a server does with the message of a leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
+enum LeaderMessageVerdict {
     /// Raft decides as usual.
     Pass,
     /// The server ignores this leader, and continues.
@@ -45,23 +45,23 @@ enum Verdict {
 }
 
 /// Decides for a server with the vote `own`, which has a message from `leader`.
-fn decide(own: &Vote, support: Support, leader: &Vote, leader_has_majority: bool) -> Verdict {
+fn decide(own: &Vote, support: LeaderSupport, leader: &Vote, leader_has_majority: bool) -> LeaderMessageVerdict {
     if !own.committed
         || own.leader_id.voted_for == leader.leader_id.voted_for
         || leader.leader_id.term < own.leader_id.term
     {
-        return Verdict::Pass;
+        return LeaderMessageVerdict::Pass;
     }
     match support {
         // Nobody can be elected without the only voter. So the cluster has grown, and this server has forgotten it.
-        Support::OnlyItself => Verdict::Stop,
+        LeaderSupport::OnlyItself => LeaderMessageVerdict::Stop,
         // An ordinary successor.
-        _ if leader.leader_id.term > own.leader_id.term => Verdict::Pass,
+        _ if leader.leader_id.term > own.leader_id.term => LeaderMessageVerdict::Pass,
         // One term has two leaders. The side with a majority continues, and its messages stop the other side.
-        Support::Majority => Verdict::Refuse,
-        Support::NoMajority if leader_has_majority => Verdict::Stop,
+        LeaderSupport::Majority => LeaderMessageVerdict::Refuse,
+        LeaderSupport::NoMajority if leader_has_majority => LeaderMessageVerdict::Stop,
         // Either side may still get its majority back.
-        Support::NoMajority => Verdict::Refuse,
+        LeaderSupport::NoMajority => LeaderMessageVerdict::Refuse,
     }
 }
 
@@ -76,9 +76,9 @@ impl Raft {
             return Ok(());
         }
         let support = match (self.leads_alone(), self.knows_leader()) {
-            (true, _) => Support::OnlyItself,
-            (false, true) => Support::Majority,
-            (false, false) => Support::NoMajority,
+            (true, _) => LeaderSupport::OnlyItself,
+            (false, true) => LeaderSupport::Majority,
+            (false, false) => LeaderSupport::NoMajority,
         };
         let has_majority = u128::from(progress.silence) <= membership::max_silence(self.inner.multiplier).as_millis();
         let finding = || {
@@ -89,9 +89,9 @@ impl Raft {
             )
         };
         match decide(&own, support, leader, has_majority) {
-            Verdict::Pass => Ok(()),
-            Verdict::Refuse => Err(Error::Retry(format!("the cluster has two leaders: {}", finding()))),
-            Verdict::Stop => Err(self.stop_for_second_leader(&finding())),
+            LeaderMessageVerdict::Pass => Ok(()),
+            LeaderMessageVerdict::Refuse => Err(Error::Retry(format!("the cluster has two leaders: {}", finding()))),
+            LeaderMessageVerdict::Stop => Err(self.stop_for_second_leader(&finding())),
         }
     }
 
@@ -143,8 +143,8 @@ impl Raft {
 
 #[cfg(test)]
 mod tests {
-    use super::Support::{Majority, NoMajority, OnlyItself};
-    use super::Verdict::{Pass, Refuse, Stop};
+    use super::LeaderMessageVerdict::{Pass, Refuse, Stop};
+    use super::LeaderSupport::{Majority, NoMajority, OnlyItself};
     use super::*;
 
     #[test]

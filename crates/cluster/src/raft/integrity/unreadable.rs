@@ -11,9 +11,9 @@ use crate::raft::types::LogId;
 
 /// The reason to stop. openraft would hide it in a longer text.
 #[derive(Clone, Default)]
-pub(crate) struct Unreadable(Arc<OnceLock<Error>>);
+pub(crate) struct UnreadableEntrySlot(Arc<OnceLock<Error>>);
 
-impl Unreadable {
+impl UnreadableEntrySlot {
     /// Notes that an entry cannot be read. Returns the error for openraft.
     pub(crate) fn note(&self, at: &LogId, reason: impl std::fmt::Display) -> io::Error {
         let text = format!("raft entry {} cannot be read: {reason}. This server's data is unchanged", at.index);

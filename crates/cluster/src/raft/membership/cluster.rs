@@ -22,7 +22,7 @@ use crate::world::World;
 
 /// The ids of a server, and the directory that contains them.
 #[derive(Clone)]
-pub struct Cluster {
+pub struct ClusterIdStore {
     world: World,
     dir: PathBuf,
     identity: RpcIdentity,
@@ -43,12 +43,12 @@ pub(crate) const FILE: &str = "cluster-id";
 pub(crate) const LEFT: &str = "left-cluster-id";
 /// The id of the cluster that has expected one of its servers here.
 const DISPLACED: &str = "displaced-cluster-id";
-/// The position of [`Cluster::first_version`] in the id.
+/// The position of [`ClusterIdStore::first_version`] in the id.
 const VERSION_BYTE: usize = 7;
 /// The end of the id of a cluster that was bootstrapped to wait for a restore.
 const FOR_RESTORE: &[u8] = b"await";
 
-impl Cluster {
+impl ClusterIdStore {
     /// Reads the cluster's id from a data directory.
     ///
     /// # Errors
@@ -62,7 +62,7 @@ impl Cluster {
         let left = Arc::new(AtomicBool::new(read_id(world, dir, LEFT).await?.is_some()));
         let is_displacing = Arc::new(AtomicBool::new(read_id(world, dir, DISPLACED).await?.is_some()));
         let (world, keeping) = (world.clone(), Arc::default());
-        Ok(Cluster {
+        Ok(ClusterIdStore {
             world,
             dir: dir.into(),
             identity,
@@ -76,13 +76,13 @@ impl Cluster {
 
     /// Makes this server support no cluster version above this one. So tests can play an upgrade with one program.
     pub fn supporting(self, version: u8) -> Self {
-        Cluster { supported_version: version.min(STATE_FORMAT), ..self }
+        ClusterIdStore { supported_version: version.min(STATE_FORMAT), ..self }
     }
 
     /// Says whether a cluster that this server helps to bootstrap waits for a restore. It changes no cluster that
     /// exists.
     pub fn expecting_restore(self, expects_restore: bool) -> Self {
-        Cluster { expects_restore, ..self }
+        ClusterIdStore { expects_restore, ..self }
     }
 
     /// Whether the cluster was bootstrapped to wait for a restore, or will be. This is part of the id, so a server

@@ -25,7 +25,7 @@ use crate::gossip::GossipMembers;
 use crate::limits;
 use crate::raft::Raft;
 use crate::raft::message::{BootstrapHello, JoinRequest, JoinResponse, call};
-use crate::raft::types::Member;
+use crate::raft::types::RaftNodeInfo;
 use crate::sync::MutexExt;
 use crate::world::{Instant, ProblemKind, World};
 
@@ -35,7 +35,7 @@ const NAME_TAKEN: &str = "a running server has this name already";
 
 /// How a server finds the others.
 #[derive(Debug, Clone, Default)]
-pub struct Discovery {
+pub struct ServerDiscovery {
     /// The number of servers that bootstrap the cluster together. 0 if this one only joins.
     pub expect: u32,
     /// The addresses of other servers, `host[:port]`.
@@ -53,11 +53,11 @@ pub struct Discovery {
 }
 
 /// This server, and the servers that it knows while it looks for a cluster.
-pub(crate) struct Joining {
+pub(crate) struct JoiningServer {
     pub(crate) id: Uuid,
-    pub(crate) member: Member,
-    pub(crate) discovery: Discovery,
-    /// [`Discovery::rejoin`], or an operator has told it to join.
+    pub(crate) member: RaftNodeInfo,
+    pub(crate) discovery: ServerDiscovery,
+    /// [`ServerDiscovery::rejoin`], or an operator has told it to join.
     pub(super) may_rejoin: watch::Sender<bool>,
     /// The reason why this server has given up.
     pub(crate) gave_up: watch::Sender<Option<Error>>,
@@ -65,26 +65,26 @@ pub(crate) struct Joining {
     /// take effect after the server has left.
     pub(crate) leaving: tokio::sync::Mutex<Instant>,
     /// Other servers without a cluster, and when they last responded.
-    met: Mutex<BTreeMap<Uuid, (Member, Instant)>>,
+    met: Mutex<BTreeMap<Uuid, (RaftNodeInfo, Instant)>>,
     /// Members of a cluster that have sent a hello to this server. It can ask them to join, even if the configuration
     /// does not name them.
-    hosts: Mutex<BTreeMap<Uuid, Member>>,
+    hosts: Mutex<BTreeMap<Uuid, RaftNodeInfo>>,
     /// While this server asks to join: the members of the cluster that have responded to its last hellos.
-    responsive: Mutex<Vec<(Uuid, Member)>>,
+    responsive: Mutex<Vec<(Uuid, RaftNodeInfo)>>,
     /// One permit for each check of a server that asks to join.
     visits: Semaphore,
 }
 
-impl Joining {
-    pub(crate) fn new(id: Uuid, member: Member, discovery: Discovery) -> Self {
+impl JoiningServer {
+    pub(crate) fn new(id: Uuid, member: RaftNodeInfo, discovery: ServerDiscovery) -> Self {
         let (met, hosts, responsive) = Default::default();
         let (may_rejoin, gave_up) = (watch::Sender::new(discovery.rejoin), watch::Sender::new(None));
         let (leaving, visits) = (tokio::sync::Mutex::default(), Semaphore::new(limits::MAX_SERVERS));
-        Joining { id, member, discovery, may_rejoin, gave_up, leaving, met, hosts, responsive, visits }
+        JoiningServer { id, member, discovery, may_rejoin, gave_up, leaving, met, hosts, responsive, visits }
     }
 
     /// Remembers a member of a cluster.
-    fn hear_of(&self, id: Uuid, member: &Member) {
+    fn hear_of(&self, id: Uuid, member: &RaftNodeInfo) {
         let mut hosts = self.hosts.locked();
         if hosts.len() < limits::MAX_SERVERS || hosts.contains_key(&id) {
             hosts.insert(id, member.clone());
@@ -92,11 +92,11 @@ impl Joining {
         debug_assert!(hosts.len() <= limits::MAX_SERVERS, "too many members are remembered");
     }
 
-    fn hosts(&self) -> Vec<Member> {
+    fn hosts(&self) -> Vec<RaftNodeInfo> {
         self.hosts.locked().values().cloned().collect()
     }
 
-    pub(crate) fn responsive(&self) -> Vec<(Uuid, Member)> {
+    pub(crate) fn responsive(&self) -> Vec<(Uuid, RaftNodeInfo)> {
         self.responsive.locked().clone()
     }
 
@@ -125,7 +125,7 @@ impl Joining {
 
     /// Gives up if nobody has responded for as long as `retry_max` allows.
     fn gives_up(&self, silence: Duration) -> bool {
-        let Discovery { addresses, interval, most, .. } = &self.discovery;
+        let ServerDiscovery { addresses, interval, most, .. } = &self.discovery;
         // Measures the time and not the rounds, because rounds can be closer together than the interval.
         if *most == 0 || addresses.is_empty() || silence < *interval * *most {
             return false;
@@ -139,7 +139,7 @@ impl Joining {
     }
 
     /// This server, and all others without a cluster that have responded recently.
-    fn sees(&self, world: &World) -> BTreeMap<Uuid, Member> {
+    fn sees(&self, world: &World) -> BTreeMap<Uuid, RaftNodeInfo> {
         let met = self.met.locked();
         let now = world.clock.now();
         let recent = met.iter().filter(|(_, (_, last))| now.since(*last) < limits::HELLO_MEMORY);
@@ -227,7 +227,7 @@ impl Raft {
         responses
     }
 
-    pub(super) async fn responds_now(&self, server: &super::Server) -> bool {
+    pub(super) async fn responds_now(&self, server: &super::RaftServerInfo) -> bool {
         let (own, to) = (self.hello(), (server.id, &server.member));
         server.id == own.id || self.inner.links.ask::<call::Hello>(to, &own, limits::HELLO_TIMEOUT).await.is_ok()
     }
@@ -288,7 +288,7 @@ impl Raft {
 
     /// A request to join with the current address of this server.
     fn wish(&self, lost: bool) -> JoinRequest {
-        let Joining { id, member, .. } = &self.inner.joining;
+        let JoiningServer { id, member, .. } = &self.inner.joining;
         let is_member = self.view().membership.membership().get_node(id).is_some();
         JoinRequest {
             id: *id,
@@ -355,7 +355,7 @@ impl Raft {
 }
 
 /// Whether two servers at different addresses have one name. The catalog ignores its case.
-fn is_namesake(one: &Member, other: &Member) -> bool {
+fn is_namesake(one: &RaftNodeInfo, other: &RaftNodeInfo) -> bool {
     one.address != other.address && one.name.eq_ignore_ascii_case(&other.name)
 }
 
@@ -411,8 +411,11 @@ fn check_bootstrap_count(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapH
 /// The members of the new cluster, if the server `own` has to bootstrap it. There must be exactly as many as expected.
 /// Each of them must see exactly these, have no cluster, and expect the same number. Servers that only join do not
 /// count.
-fn initial_members(own: &BootstrapHello, hellos: &[(SocketAddr, BootstrapHello)]) -> Option<BTreeMap<Uuid, Member>> {
-    let members: BTreeMap<Uuid, Member> = own.sees.iter().cloned().collect();
+fn initial_members(
+    own: &BootstrapHello,
+    hellos: &[(SocketAddr, BootstrapHello)],
+) -> Option<BTreeMap<Uuid, RaftNodeInfo>> {
+    let members: BTreeMap<Uuid, RaftNodeInfo> = own.sees.iter().cloned().collect();
     // A server that only joins cannot bootstrap another cluster, so it does not matter whether others see it.
     let responsive = hellos.iter().map(|(_, hello)| hello).filter(|hello| hello.expect > 0);
     let responsive: BTreeMap<Uuid, &BootstrapHello> = responsive.map(|hello| (hello.id, hello)).collect();
@@ -501,7 +504,7 @@ mod tests {
     use super::*;
 
     fn hello(id: u128, sees: &[u128]) -> BootstrapHello {
-        let member = |id: u128| Member { name: format!("n{id}"), address: format!("10.0.0.{id}:8300") };
+        let member = |id: u128| RaftNodeInfo { name: format!("n{id}"), address: format!("10.0.0.{id}:8300") };
         let sees = sees.iter().map(|id| (Uuid::from_u128(*id), member(*id))).collect();
         BootstrapHello { id: Uuid::from_u128(id), member: member(id), initialized: false, expect: 3, sees }
     }

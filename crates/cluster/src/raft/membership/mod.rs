@@ -20,9 +20,9 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::forward::Leader;
+use super::forward::LeaderLocation;
 use super::message::{Empty, JoinRequest, ServersResponse, TargetServer, VersionRequest, VersionResponse, call};
-use super::types::{Member, Membership, TypeConfig};
+use super::types::{Membership, RaftNodeInfo, TypeConfig};
 use super::{Raft, cause, no_leader};
 use crate::api::phrase::{NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::error::{Error, Result};
@@ -31,14 +31,14 @@ use crate::rpc::TypedCall;
 use crate::world::retry::Retry;
 
 /// Leaves only the new voters of a joint membership. It changes no other membership.
-const SECOND_STEP: ChangeMembers<Uuid, Member> = ChangeMembers::AddVoterIds(BTreeSet::new());
+const SECOND_STEP: ChangeMembers<Uuid, RaftNodeInfo> = ChangeMembers::AddVoterIds(BTreeSet::new());
 
 /// A server, as the leader knows it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Server {
+pub struct RaftServerInfo {
     pub id: Uuid,
     /// The name, and the address of the server port.
-    pub member: Member,
+    pub member: RaftNodeInfo,
     pub leader: bool,
     /// Whether it has a vote. A server without a vote is new, or a read replica.
     pub voter: bool,
@@ -51,7 +51,7 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`] if no leader responds.
-    pub async fn servers(&self, stale: bool) -> Result<Vec<Server>> {
+    pub async fn servers(&self, stale: bool) -> Result<Vec<RaftServerInfo>> {
         if stale || self.lead().is_ok() {
             let mut servers = self.servers_agreed();
             // Raft remembers the last leader until there is another one.
@@ -62,7 +62,7 @@ impl Raft {
         }
         // Asks all of them, and only the leader responds. A removed server would not know the leader.
         let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
-        let ask = |Server { id, member, .. }: Server| {
+        let ask = |RaftServerInfo { id, member, .. }: RaftServerInfo| {
             Box::pin(async move {
                 let asked = self.inner.links.ask::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
                 asked.await.map(|ServersResponse(servers)| servers)
@@ -150,8 +150,8 @@ impl Raft {
         let told = self.tell_leader::<call::HandOver>(&TargetServer(to)).await;
         // The new leader may be known before the old leader responds. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
-            Some(Leader::Here) => to.is_none_or(|to| to == self.inner.joining.id),
-            Some(Leader::There(id, _)) => to.is_none_or(|to| to == id),
+            Some(LeaderLocation::Here) => to.is_none_or(|to| to == self.inner.joining.id),
+            Some(LeaderLocation::There(id, _)) => to.is_none_or(|to| to == id),
             None => false,
         };
         if taken && before != self.whereabouts() { Ok(()) } else { told }
@@ -173,13 +173,13 @@ impl Raft {
     /// Adds a server, or changes its address. A new server has no vote yet.
     pub(super) async fn join(&self, join: JoinRequest) -> Result<()> {
         match self.whereabouts() {
-            Some(Leader::Here) => {
+            Some(LeaderLocation::Here) => {
                 self.visit(&join).await?;
                 self.check_version_of(&join).await?;
                 self.check_name_of(&join).await?;
                 self.join_here(join).await
             }
-            Some(Leader::There(leader, at)) => {
+            Some(LeaderLocation::There(leader, at)) => {
                 let response = self.ask_leader::<call::Join>((leader, &at), &join).await;
                 // A request to join can be repeated safely.
                 response.map(drop).map_err(|failed| Error::Retry(failed.error.to_string()))
@@ -190,7 +190,7 @@ impl Raft {
 
     async fn tell_leader<C: TypedCall>(&self, request: &C::Request) -> Result<()> {
         match self.whereabouts() {
-            Some(Leader::There(id, member)) => {
+            Some(LeaderLocation::There(id, member)) => {
                 let response = self.ask_leader::<C>((id, &member), request).await;
                 response.map(drop).map_err(|failed| failed.error)
             }
@@ -199,17 +199,17 @@ impl Raft {
     }
 
     /// The servers in the newest membership, which may not be committed yet. On the leader, with how far each one is.
-    pub(super) fn servers_here(&self) -> Vec<Server> {
+    pub(super) fn servers_here(&self) -> Vec<RaftServerInfo> {
         let membership = self.inner.raft.server_metrics().borrow_watched().membership_config.membership().clone();
         self.servers_in(&membership)
     }
 
     /// The servers in the committed membership.
-    pub(super) fn servers_agreed(&self) -> Vec<Server> {
+    pub(super) fn servers_agreed(&self) -> Vec<RaftServerInfo> {
         self.servers_in(self.view().membership.membership())
     }
 
-    pub(super) fn servers_in(&self, membership: &Membership) -> Vec<Server> {
+    pub(super) fn servers_in(&self, membership: &Membership) -> Vec<RaftServerInfo> {
         let raft = &self.inner.raft;
         let (server, data) =
             (raft.server_metrics().borrow_watched().clone(), raft.data_metrics().borrow_watched().clone());
@@ -219,7 +219,7 @@ impl Raft {
             Some(replication) => replication.get(id).copied().flatten(),
             None => None,
         };
-        let servers = membership.nodes().map(|(id, member)| Server {
+        let servers = membership.nodes().map(|(id, member)| RaftServerInfo {
             id: *id,
             member: member.clone(),
             leader: server.current_leader == Some(*id),
@@ -230,8 +230,8 @@ impl Raft {
     }
 
     /// The versions of these servers. `None` for one that does not respond.
-    pub async fn versions(&self, servers: &[&Server]) -> Vec<(Uuid, Option<String>)> {
-        let ask = async |server: &Server| {
+    pub async fn versions(&self, servers: &[&RaftServerInfo]) -> Vec<(Uuid, Option<String>)> {
+        let ask = async |server: &RaftServerInfo| {
             let to = (server.id, &server.member);
             let response =
                 self.inner.links.ask::<call::Version>(to, &VersionRequest::default(), limits::MEMBERS_WAIT).await;
@@ -244,7 +244,7 @@ impl Raft {
 
     /// Whether the committed membership has this server with this address. An uncommitted membership does not count: it
     /// could be lost, and then the next leader would look for this server at its old address.
-    pub(super) fn is_member(&self, id: Uuid, member: &Member) -> bool {
+    pub(super) fn is_member(&self, id: Uuid, member: &RaftNodeInfo) -> bool {
         self.view().membership.membership().get_node(&id) == Some(member)
     }
 
@@ -315,16 +315,19 @@ impl Raft {
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
         let moved = async {
-            while self.whereabouts().is_none_or(|leader| leader == Leader::Here) {
+            while self.whereabouts().is_none_or(|leader| leader == LeaderLocation::Here) {
                 let _ = metrics.borrow_and_update();
-                if self.whereabouts().is_none_or(|leader| leader == Leader::Here) && metrics.changed().await.is_err() {
+                if self.whereabouts().is_none_or(|leader| leader == LeaderLocation::Here)
+                    && metrics.changed().await.is_err()
+                {
                     return;
                 }
             }
         };
         let moved = self.inner.world.timeout(limits::HAND_OVER_WAIT, moved).await;
         probe!(moved.is_none(), "no server takes over after a hand-over");
-        let is_other = matches!(self.whereabouts(), Some(Leader::There(id, _)) if asked.is_some_and(|to| to != id));
+        let is_other =
+            matches!(self.whereabouts(), Some(LeaderLocation::There(id, _)) if asked.is_some_and(|to| to != id));
         moved.filter(|()| !is_other).ok_or_else(|| Error::Retry(format!("server {to} did not take over the lead")))
     }
 
@@ -333,7 +336,7 @@ impl Raft {
         let (alive, mut rest) = (self.alive(), self.servers_here());
         rest.retain(|server| server.voter && !removed.contains(&server.id));
         // One that has just died still counts as alive.
-        let responds = async |server: &Server| alive.contains(&server.id) && self.responds_now(server).await;
+        let responds = async |server: &RaftServerInfo| alive.contains(&server.id) && self.responds_now(server).await;
         let responded = join_all(rest.iter().map(responds)).await;
         let silent = rest.iter().zip(responded).filter(|(_, responded)| !responded);
         let silent = Vec::from_iter(silent.map(|(server, _)| &*server.member.name));
@@ -350,7 +353,7 @@ impl Raft {
     /// Changes the membership, after all earlier changes. A change of voters has two steps, unless every old quorum
     /// overlaps every new one. A failed leader may have made only the first step. Then this change also makes the second.
     /// Removed voters always leave the cluster. If a removed leader stayed as a learner, it would continue to lead.
-    async fn change(&self, change: ChangeMembers<Uuid, Member>) -> Result<()> {
+    async fn change(&self, change: ChangeMembers<Uuid, RaftNodeInfo>) -> Result<()> {
         let keep_removed_voters = false;
         let changing = async {
             let _turn = self.inner.membership.lock().await;
@@ -424,7 +427,7 @@ pub(super) async fn finish_changes(raft: Raft) {
     }
 }
 
-/// Tells [`super::links::Links`] the addresses of the newest membership. Runs until the node stops.
+/// Tells [`super::links::PeerConnections`] the addresses of the newest membership. Runs until the node stops.
 pub(super) async fn addresses(raft: Raft) {
     let mut metrics = raft.inner.changes.clone();
     loop {

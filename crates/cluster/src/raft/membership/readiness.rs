@@ -4,7 +4,7 @@
 use uuid::Uuid;
 
 use crate::error::{Error, Result};
-use crate::raft::types::{Member, Membership};
+use crate::raft::types::{Membership, RaftNodeInfo};
 use crate::raft::{Raft, no_leader};
 
 impl Raft {
@@ -28,7 +28,7 @@ impl Raft {
 }
 
 /// Checks that a committed membership has a server in its final role.
-fn check_role(membership: &Membership, id: Uuid, member: &Member, is_read_replica: bool) -> Result<(), String> {
+fn check_role(membership: &Membership, id: Uuid, member: &RaftNodeInfo, is_read_replica: bool) -> Result<(), String> {
     if membership.get_node(&id) != Some(member) {
         return Err("This server is not a member at its address yet: wait until it has joined".into());
     }
@@ -59,8 +59,8 @@ mod tests {
     use super::*;
 
     /// Server 4 has the name of server 3.
-    fn member(number: u128) -> Member {
-        Member { name: format!("s{}", number.min(3)), address: format!("10.0.0.{number}:8300") }
+    fn member(number: u128) -> RaftNodeInfo {
+        RaftNodeInfo { name: format!("s{}", number.min(3)), address: format!("10.0.0.{number}:8300") }
     }
 
     fn membership(configs: &[&[u128]]) -> Membership {
@@ -83,7 +83,7 @@ mod tests {
     fn a_read_replica_needs_no_vote_and_every_server_its_address() {
         let three = membership(&[&[1, 2, 3]]);
         assert_eq!(check_role(&three, Uuid::from_u128(4), &member(4), true), Ok(()));
-        let moved = Member { address: "10.0.0.9:8300".into(), ..member(1) };
+        let moved = RaftNodeInfo { address: "10.0.0.9:8300".into(), ..member(1) };
         assert!(check_role(&three, Uuid::from_u128(1), &moved, false).unwrap_err().contains("its address"));
     }
 }

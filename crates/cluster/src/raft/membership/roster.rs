@@ -1,6 +1,6 @@
 //! The leader's view of the servers, and changes of their votes.
 //!
-//! A decision about votes relies on a [`Roster`]. [`Raft::change_votes`] makes the change only if the roster's
+//! A decision about votes relies on a [`ServerRoster`]. [`Raft::change_votes`] makes the change only if the roster's
 //! membership is still the newest, and the term is the same. So two independent decisions cannot both take effect.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,7 +11,7 @@ use openraft::async_runtime::WatchReceiver;
 use openraft::{ChangeMembers, Precondition};
 use uuid::Uuid;
 
-use super::{Server, max_silence, refusal};
+use super::{RaftServerInfo, max_silence, refusal};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::raft::Raft;
@@ -20,8 +20,8 @@ use crate::raft::types::LogId;
 
 /// The servers of the committed membership, as the leader sees them.
 #[derive(Debug, Clone)]
-pub struct Roster {
-    pub servers: Vec<Contact>,
+pub struct ServerRoster {
+    pub servers: Vec<FollowerContact>,
     term: u64,
     /// The log entry with this membership.
     membership: Option<LogId>,
@@ -29,8 +29,8 @@ pub struct Roster {
 
 /// When a server last responded to the leader, and how far it is.
 #[derive(Debug, Clone)]
-pub struct Contact {
-    pub server: Server,
+pub struct FollowerContact {
+    pub server: RaftServerInfo,
     /// The term of the last entry that it is known to have. 0 if none.
     pub last_term: u64,
     /// The time since its last response. `None` if it has never responded.
@@ -40,7 +40,7 @@ pub struct Contact {
 impl Raft {
     /// The servers as this leader sees them. `None` if this server does not lead, or if the membership is changing,
     /// because then the voters are not certain.
-    pub fn roster(&self) -> Option<Roster> {
+    pub fn roster(&self) -> Option<ServerRoster> {
         let term = self.leads_in()?;
         let newest = self.inner.raft.server_metrics().borrow_watched().membership_config.clone();
         let (membership, at) = (newest.membership(), *newest.log_id());
@@ -49,16 +49,16 @@ impl Raft {
         }
         let data = self.inner.raft.data_metrics().borrow_watched().clone();
         let silence = self.silence();
-        let contact = |server: Server| {
+        let contact = |server: RaftServerInfo| {
             let last = match server.leader {
                 true => data.last_log,
                 false => data.replication.as_ref().and_then(|all| all.get(&server.id).copied().flatten()),
             };
             let silence = if server.leader { Some(Duration::ZERO) } else { silence.get(&server.id).copied().flatten() };
-            Contact { last_term: last.map_or(0, |last| last.committed_leader_id().term), silence, server }
+            FollowerContact { last_term: last.map_or(0, |last| last.committed_leader_id().term), silence, server }
         };
         let servers = self.servers_in(membership).into_iter().map(contact).collect();
-        Some(Roster { servers, term, membership: at })
+        Some(ServerRoster { servers, term, membership: at })
     }
 
     /// Gives votes to some servers and removes others in one change. It needs a majority of both the old and the new
@@ -67,7 +67,12 @@ impl Raft {
     /// # Errors
     /// [`Error::Retry`] if the membership or the leader has changed since the roster was made. Then nothing was done.
     /// [`Error::Unknown`].
-    pub async fn change_votes(&self, roster: &Roster, promote: &BTreeSet<Uuid>, remove: &BTreeSet<Uuid>) -> Result<()> {
+    pub async fn change_votes(
+        &self,
+        roster: &ServerRoster,
+        promote: &BTreeSet<Uuid>,
+        remove: &BTreeSet<Uuid>,
+    ) -> Result<()> {
         let votes = |id: &Uuid| roster.servers.iter().any(|contact| contact.server.id == *id && contact.server.voter);
         let (voters, learners) = remove.iter().copied().partition(votes);
         let change = ChangeMembers::Batch(vec![
@@ -124,8 +129,8 @@ impl Raft {
     }
 
     /// Asks servers whether they are read replicas. Servers that do not respond are missing in the result.
-    pub async fn roles(&self, servers: &[&Server]) -> Vec<(Uuid, bool)> {
-        let ask = async |server: &Server| {
+    pub async fn roles(&self, servers: &[&RaftServerInfo]) -> Vec<(Uuid, bool)> {
+        let ask = async |server: &RaftServerInfo| {
             if server.id == self.inner.joining.id {
                 return Some((server.id, self.inner.read_replica));
             }

@@ -10,7 +10,7 @@ use super::*;
 use crate::error::{Error, Result};
 use crate::raft::message::{AppendOutcome, log_id};
 use crate::raft::types::{Proposal, RaftEntry, Vote};
-use crate::raft::view::{Published, View};
+use crate::raft::view::{StateView, ViewPublisher};
 use crate::rpc::{RpcClient, RpcIdentity, RpcPeer, RpcService, serve};
 use crate::world::{World, real};
 
@@ -93,8 +93,8 @@ fn run(test: impl AsyncFnOnce(Ends)) {
         let input = futures_util::stream::poll_fn(move |cx| asked.poll_recv(cx));
         let ends = Ends { requests, heard: hears, tell, responses };
         let pipe = async {
-            let published = Arc::new(Published::new(View::default(), Vec::new()));
-            let contact = Contact::new(&world, LEADER, published);
+            let published = Arc::new(ViewPublisher::new(StateView::default(), Vec::new()));
+            let contact = LeaderContact::new(&world, LEADER, published);
             pipeline(&world, &contact, watch::Sender::new(false), sender, receiver, input, response).await.unwrap();
             // The test decides when the stream ends.
             std::future::pending().await

@@ -35,20 +35,20 @@ fn sent(next: impl Future<Output = Option<(Request, bool)>>) -> Option<[u64; 3]>
 }
 
 /// Writes flow, and the follower that defers commits has lost the race for entry 2.
-fn with_spare(test: impl FnOnce(Leader, &mut Requests<BoxStream<Request>>)) {
+fn with_spare(test: impl FnOnce(Leader, &mut AppendRequestBatcher<BoxStream<Request>>)) {
     let ((world, clock), (input, mut offered)) = (stepped_world(), mpsc::unbounded_channel());
-    let (deferrals, race) = (CommitDeferrals::default(), Race::default());
+    let (deferrals, race) = (CommitDeferrals::default(), AppendStreamRace::default());
     let defers_commit = deferrals.of(FOLLOWER);
     defers_commit.send_replace(true);
     let offered = futures_util::stream::poll_fn(move |cx| offered.poll_recv(cx)).boxed();
-    let mut requests = Requests::new(&world, offered, defers_commit.subscribe(), &race);
+    let mut requests = AppendRequestBatcher::new(&world, offered, defers_commit.subscribe(), &race);
     let leader = Leader { clock, input, deferrals: &deferrals };
     for last in [1, 2] {
         leader.offer(last - 1, last, last);
         assert_eq!(sent(requests.next()), Some([last - 1, last, last]));
     }
     let now = leader.clock.now();
-    race.note_response(Sent { at: now, was_held: false }, Some(log_id((1, 2))), now);
+    race.note_response(PendingMessageGuard { at: now, was_held: false }, Some(log_id((1, 2))), now);
     test(leader, &mut requests);
 }
 

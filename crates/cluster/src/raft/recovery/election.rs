@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::super::message;
-use super::{Peers, Survivor};
+use super::{PeersFile, SurvivingServerData};
 use crate::codec::stored;
 use crate::error::{Error, Result};
 use crate::limits;
@@ -32,7 +32,7 @@ pub(in crate::raft) struct Candidate {
     cluster: Uuid,
     /// The term and the index of its last entry.
     last: (u64, u64),
-    /// See [`Peers::roles`].
+    /// See [`PeersFile::roles`].
     roles: BTreeMap<Uuid, bool>,
 }
 
@@ -48,7 +48,7 @@ pub(in crate::raft) enum RecoveryResponse {
 stored!(RecoveryResponse, "recovery response", version 1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Outcome {
+pub enum RecoveryElectionOutcome {
     /// The cluster continues with the data of this server.
     Chosen,
     /// Another server has created this cluster.
@@ -64,13 +64,16 @@ impl Candidate {
     }
 
     /// The outcome according to the responses of all other listed servers, by address. Otherwise the reason to wait.
-    fn decide(&self, responses: &[(&str, Result<RecoveryResponse, String>)]) -> Result<Outcome, String> {
+    fn decide(
+        &self,
+        responses: &[(&str, Result<RecoveryResponse, String>)],
+    ) -> Result<RecoveryElectionOutcome, String> {
         let (mut obstacle, mut chosen) = (None, self.roles.get(&self.id) == Some(&true));
         for (address, response) in responses {
             let reason = match response {
                 Ok(RecoveryResponse::Running { cluster: Some(cluster) }) if supersedes(*cluster, self.cluster) => {
                     probe!("a survivor finds that another has recovered the cluster");
-                    return Ok(Outcome::Join(*cluster));
+                    return Ok(RecoveryElectionOutcome::Join(*cluster));
                 }
                 Ok(RecoveryResponse::Running { cluster: None }) => continue,
                 Ok(RecoveryResponse::Running { .. }) => "runs without peers.json: restart it with the same file".into(),
@@ -89,7 +92,7 @@ impl Candidate {
         }
         match obstacle {
             Some(obstacle) => Err(obstacle),
-            None if chosen => Ok(Outcome::Chosen),
+            None if chosen => Ok(RecoveryElectionOutcome::Chosen),
             None => Err("another server is chosen, and has not started yet".into()),
         }
     }
@@ -108,25 +111,25 @@ impl rpc::RpcService for Candidate {
 }
 
 /// This server's part in a recovery.
-pub struct Election<'a> {
+pub struct RecoveryElection<'a> {
     world: &'a World,
     identity: &'a rpc::RpcIdentity,
     pool: RpcClientPool,
-    peers: &'a Peers,
+    peers: &'a PeersFile,
     own: Candidate,
 }
 
-impl<'a> Election<'a> {
+impl<'a> RecoveryElection<'a> {
     /// `identity` must have no cluster id, because the peers can be in the old cluster or in the new one.
     pub fn new(
         world: &'a World,
         identity: &'a rpc::RpcIdentity,
-        peers: &'a Peers,
+        peers: &'a PeersFile,
         cluster: Uuid,
         last: LogPosition,
     ) -> Self {
         let own = Candidate { id: identity.node, cluster, last: (last.term, last.index), roles: peers.roles() };
-        Election { world, identity, pool: RpcClientPool::new(world, identity), peers, own }
+        RecoveryElection { world, identity, pool: RpcClientPool::new(world, identity), peers, own }
     }
 
     /// Responds to the other servers at this address. Keep the result until the recovery is stored: of two servers that
@@ -142,7 +145,7 @@ impl<'a> Election<'a> {
     ///
     /// # Errors
     /// [`Error::Operator`] after `limits::RECOVERY_TIMEOUT`.
-    pub async fn outcome(&self) -> Result<Outcome> {
+    pub async fn outcome(&self) -> Result<RecoveryElectionOutcome> {
         let deadline = self.world.clock.now() + limits::RECOVERY_TIMEOUT;
         let others: Vec<_> = self.peers.iter().filter(|peer| peer.id != self.own.id).collect();
         let mut logged = String::new();
@@ -166,13 +169,13 @@ impl<'a> Election<'a> {
     }
 
     /// Refuses a recovery while a server responds that the list calls lost. It could be part of a working majority.
-    pub async fn check_lost(&self, survivor: &Survivor) -> Result<()> {
+    pub async fn check_lost(&self, survivor: &SurvivingServerData) -> Result<()> {
         self.ask_lost(survivor).await?;
         self.world.sleep(limits::RECOVERY_RECHECK).await;
         self.ask_lost(survivor).await
     }
 
-    async fn ask_lost(&self, survivor: &Survivor) -> Result<()> {
+    async fn ask_lost(&self, survivor: &SurvivingServerData) -> Result<()> {
         let lost: Vec<_> = survivor.members().filter(|(id, _)| !self.own.roles.contains_key(id)).collect();
         let responses = join_all(lost.iter().map(|(id, member)| self.request(*id, &member.address))).await;
         for ((_, member), response) in lost.into_iter().zip(responses) {
@@ -239,9 +242,12 @@ mod tests {
             (waiting(Candidate { cluster: Uuid::max(), ..older.clone() }), "another cluster"),
         ] {
             assert!(own.decide(&[("a", obstacle.clone())]).unwrap_err().contains(reason), "{reason}");
-            assert_eq!(own.decide(&[("a", obstacle), ("b", running(Some(new)))]), Ok(Outcome::Join(new)));
+            assert_eq!(
+                own.decide(&[("a", obstacle), ("b", running(Some(new)))]),
+                Ok(RecoveryElectionOutcome::Join(new))
+            );
         }
-        assert_eq!(own.decide(&[("a", waiting(older)), ("b", running(None))]), Ok(Outcome::Chosen));
+        assert_eq!(own.decide(&[("a", waiting(older)), ("b", running(None))]), Ok(RecoveryElectionOutcome::Chosen));
     }
 
     proptest! {

@@ -5,9 +5,9 @@ use std::path::Path;
 
 use uuid::Uuid;
 
-use super::Survivor;
+use super::SurvivingServerData;
 use crate::error::Result;
-use crate::raft::types::Member;
+use crate::raft::types::RaftNodeInfo;
 use crate::rpc::lineage::{copy_of, successor};
 use crate::state::enrollment::recovery::recover_roll;
 use crate::state::fork::{RememberedAddresses, begin_fork};
@@ -22,15 +22,16 @@ pub enum ForkCause {
 pub struct ForkPlan {
     pub cause: ForkCause,
     pub original: Uuid,
-    pub own: (Uuid, Member),
+    pub own: (Uuid, RaftNodeInfo),
     pub remembered: RememberedAddresses,
 }
 
-/// [`Survivor::recover`], which also revokes the servers that do not continue, and records the fork in the state.
+/// [`SurvivingServerData::recover`], which also revokes the servers that do not continue, and records the fork in the
+/// state.
 ///
 /// # Errors
 /// The same.
-pub async fn fork(survivor: &mut Survivor, world: &World, dir: &Path, plan: ForkPlan) -> Result<()> {
+pub async fn fork(survivor: &mut SurvivingServerData, world: &World, dir: &Path, plan: ForkPlan) -> Result<()> {
     let copied = matches!(plan.cause, ForkCause::Copy).then_some(plan.original);
     let (cluster, kept) = match plan.cause {
         ForkCause::Recovery(listed) => (successor(plan.original, &*world.entropy), listed),

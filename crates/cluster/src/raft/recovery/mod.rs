@@ -1,10 +1,10 @@
 //! Recovery from a lost majority: the servers in `raft/peers.json` continue without the others.
 //!
 //! It runs before raft starts, and never merges logs. The listed servers choose the one with the newest log
-//! (`election.rs`). This one becomes the only member of a cluster with a new id ([`Survivor::recover`]). The others set
-//! their data aside and join it. The lost servers have the old id, so they cannot return with their data.
+//! (`election.rs`). This one becomes the only member of a cluster with a new id ([`SurvivingServerData::recover`]). The
+//! others set their data aside and join it. The lost servers have the old id, so they cannot return with their data.
 //!
-//! Start with [`Survivor`]. `state/recovery.rs` says what happens to indexes, sessions and locks.
+//! Start with [`SurvivingServerData`]. `state/recovery.rs` says what happens to indexes, sessions and locks.
 
 mod election;
 pub mod fork;
@@ -22,8 +22,8 @@ use uuid::Uuid;
 use super::checkpointer::Checkpointer;
 use super::integrity::data_loss;
 use super::membership::cluster;
-use super::types::{Member, Membership, StoredMembership, to_log_id, to_position, to_raft_entry};
-use super::view::View;
+use super::types::{Membership, RaftNodeInfo, StoredMembership, to_log_id, to_position, to_raft_entry};
+use super::view::StateView;
 use crate::error::{Error, Result};
 use crate::state::{Entry, State};
 use crate::storage::wal::{LogPosition, WalVote, WalWriteCallback};
@@ -32,25 +32,25 @@ use crate::world::World;
 use crate::{codec, rpc};
 
 pub(super) use election::RecoveryResponse;
-pub use election::{Election, Outcome};
-pub use peers::{Peer, Peers};
+pub use election::{RecoveryElection, RecoveryElectionOutcome};
+pub use peers::{PeersFile, PeersFileEntry};
 
 /// The data of a stopped server, with its whole log applied. An entry that it does not know to be committed may have
 /// been acknowledged by the lost leader.
-pub struct Survivor {
-    view: View,
+pub struct SurvivingServerData {
+    view: StateView,
     checkpointer: Checkpointer,
     wal: Wal,
 }
 
-impl Survivor {
+impl SurvivingServerData {
     /// Reads the data, and changes nothing.
     ///
     /// # Errors
     /// [`Error::Operator`] if it is damaged, or from a newer version.
-    pub async fn load(world: &World, wal: &Wal, store: Arc<dyn CheckpointStore>) -> Result<Survivor> {
+    pub async fn load(world: &World, wal: &Wal, store: Arc<dyn CheckpointStore>) -> Result<SurvivingServerData> {
         let checkpointer = Checkpointer::open(world, store, wal.clone()).await?;
-        let mut view = View::clone(&checkpointer.stored());
+        let mut view = StateView::clone(&checkpointer.stored());
         super::check_contiguous(wal, &view)?;
         for entry in wal.read(view.applied_index().map_or(0, |index| index + 1), u64::MAX).await? {
             let LogPosition { term, index } = entry.at;
@@ -71,7 +71,7 @@ impl Survivor {
                 }
             }
         }
-        Ok(Survivor { view, checkpointer, wal: wal.clone() })
+        Ok(SurvivingServerData { view, checkpointer, wal: wal.clone() })
     }
 
     pub fn state(&self) -> &State {
@@ -84,7 +84,7 @@ impl Survivor {
     }
 
     /// The servers of the old cluster.
-    pub fn members(&self) -> impl Iterator<Item = (Uuid, &Member)> {
+    pub fn members(&self) -> impl Iterator<Item = (Uuid, &RaftNodeInfo)> {
         self.view.membership.membership().nodes().map(|(id, member)| (*id, member))
     }
 
@@ -92,12 +92,12 @@ impl Survivor {
     ///
     /// # Errors
     /// [`Error::Operator`] if the disk fails.
-    pub async fn recover(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, Member)) -> Result<()> {
+    pub async fn recover(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, RaftNodeInfo)) -> Result<()> {
         self.continue_as(world, dir, rpc::successor(cluster, &*world.entropy), own).await
     }
 
     /// Makes this server the only member of the cluster with this new id.
-    async fn continue_as(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, Member)) -> Result<()> {
+    async fn continue_as(&mut self, world: &World, dir: &Path, cluster: Uuid, own: (Uuid, RaftNodeInfo)) -> Result<()> {
         self.view.state.recover_at(world.clock.wall().0)?;
         let last = self.last();
         let term = last.term.max(self.wal.vote().map_or(0, |vote| vote.term)) + 1;

@@ -8,8 +8,8 @@ use uuid::Uuid;
 use crate::limits;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Peer {
+#[serde(deny_unknown_fields, expecting = "struct Peer")]
+pub struct PeersFileEntry {
     #[serde(alias = "ID", alias = "Id")]
     pub id: Uuid,
     /// The `host:port` of its server port.
@@ -22,18 +22,18 @@ pub struct Peer {
 
 /// A checked list of servers.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Peers(Vec<Peer>);
+pub struct PeersFile(Vec<PeersFileEntry>);
 
 const EXAMPLE: &str = r#"[{"id": "<content of node-id>", "address": "10.0.0.1:8300", "non_voter": false}]"#;
 
-impl Peers {
+impl PeersFile {
     /// Checks the list of the server with the id `own`. The error has cause and cure.
-    pub fn new(peers: Vec<Peer>, own: Uuid) -> Result<Peers, String> {
+    pub fn new(peers: Vec<PeersFileEntry>, own: Uuid) -> Result<PeersFile, String> {
         if peers.len() > limits::MAX_SERVERS {
             return Err(format!("it has {} servers, and a cluster at most {}", peers.len(), limits::MAX_SERVERS));
         }
         let (mut ids, mut addresses) = (BTreeSet::new(), BTreeSet::new());
-        for Peer { id, address, .. } in &peers {
+        for PeersFileEntry { id, address, .. } in &peers {
             if !address.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok()) {
                 return Err(format!("the address {address:?} needs a host and the server port, as in 10.0.0.1:8300"));
             }
@@ -47,20 +47,20 @@ impl Peers {
         if peers.iter().all(|peer| peer.non_voter) {
             return Err("it has no voter: set non_voter to false for at least one server".into());
         }
-        Ok(Peers(peers))
+        Ok(PeersFile(peers))
     }
 
-    pub fn parse(bytes: &[u8], own: Uuid) -> Result<Peers, String> {
+    pub fn parse(bytes: &[u8], own: Uuid) -> Result<PeersFile, String> {
         let text = quorate_base::text::decode(bytes).map_err(|reason| format!("it {reason}"))?;
         let peers = serde_json::from_str(&text).map_err(|error| format!("{error}. It must look like {EXAMPLE}"))?;
-        Peers::new(peers, own)
+        PeersFile::new(peers, own)
     }
 
     pub fn to_json(&self) -> String {
         format!("{:#}\n", serde_json::json!(self.0))
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = &Peer> {
+    pub fn iter(&self) -> impl Iterator<Item = &PeersFileEntry> {
         self.0.iter()
     }
 
@@ -74,9 +74,9 @@ impl Peers {
 mod tests {
     use super::*;
 
-    fn parse(text: &str) -> Result<Peers, String> {
+    fn parse(text: &str) -> Result<PeersFile, String> {
         let [own, other] = [1, 2].map(Uuid::from_u128);
-        Peers::parse(text.replace("OWN", &own.to_string()).replace("OTHER", &other.to_string()).as_bytes(), own)
+        PeersFile::parse(text.replace("OWN", &own.to_string()).replace("OTHER", &other.to_string()).as_bytes(), own)
     }
 
     #[test]
@@ -85,7 +85,7 @@ mod tests {
         let peers = parse(&format!("\u{feff}{text}\r\n")).unwrap();
         assert_eq!(peers.roles().into_values().collect::<Vec<_>>(), [true, false]);
         let utf16 = Vec::from_iter(format!("\u{feff}{}", peers.to_json()).encode_utf16().flat_map(u16::to_le_bytes));
-        assert_eq!(Peers::parse(&utf16, Uuid::from_u128(1)).as_ref(), Ok(&peers));
+        assert_eq!(PeersFile::parse(&utf16, Uuid::from_u128(1)).as_ref(), Ok(&peers));
         assert_eq!(parse(&peers.to_json()), Ok(peers));
     }
 

@@ -26,7 +26,7 @@ use crate::storage::wal::EntryKind;
 struct Server {
     raft: Raft,
     id: Uuid,
-    member: Member,
+    member: RaftNodeInfo,
     disk: Arc<stuck::StickingDisk>,
     _rpc: rpc::RpcServer,
 }
@@ -44,12 +44,12 @@ async fn start_on(
 ) -> Server {
     let world = World { disk: disk.clone(), ..world.clone() };
     let id = Uuid::from_u128(number);
-    let cluster = Cluster::open(&world, Path::new(""), id).await.unwrap();
-    let service = Service::default();
+    let cluster = ClusterIdStore::open(&world, Path::new(""), id).await.unwrap();
+    let service = RaftRpcService::default();
     let rpc = rpc::serve(&world, at, cluster.identity(), Arc::new(service.clone())).await.unwrap();
-    let member = Member { name: format!("n{number}"), address: rpc.addr.to_string() };
+    let member = RaftNodeInfo { name: format!("n{number}"), address: rpc.addr.to_string() };
     let addresses = join.iter().map(|other| other.member.address.clone()).collect();
-    let options = Options {
+    let options = RaftOptions {
         cluster,
         member: member.clone(),
         bootstrap: join.is_none(),
@@ -57,7 +57,7 @@ async fn start_on(
         multiplier: 3,
         read_replica: number >= REPLICA,
         checkpoints: Checkpoints::default(),
-        discovery: Discovery { addresses, ..Discovery::default() },
+        discovery: ServerDiscovery { addresses, ..ServerDiscovery::default() },
         copied: None,
     };
     let wal = Wal::open(&world, Path::new("wal"), limits::SEGMENT_BYTES).await.unwrap();
@@ -73,7 +73,7 @@ const REPLICA: u128 = 100;
 async fn promote(world: &World, leader: &Raft, voters: usize) {
     while leader.voters().len() != voters {
         if let Some(roster) = leader.roster() {
-            let ready = |contact: &&Contact| !contact.server.voter && contact.server.last_index > 0;
+            let ready = |contact: &&FollowerContact| !contact.server.voter && contact.server.last_index > 0;
             let ready = roster.servers.iter().filter(ready).map(|contact| contact.server.id).collect();
             let _ = leader.change_votes(&roster, &ready, &BTreeSet::new()).await;
         }
@@ -121,7 +121,7 @@ fn a_leader_whose_removal_was_left_halfway_is_gone_after_the_next_change() {
         // Prevents that the change is finished.
         let turn = one.raft.inner.membership.lock().await;
         one.raft.inner.raft.append_membership(half, EntryPayload::Blank, []).await.unwrap();
-        let member = Member { name: "renamed".into(), ..two.member.clone() };
+        let member = RaftNodeInfo { name: "renamed".into(), ..two.member.clone() };
         let moving = one.raft.join_here(JoinRequest { id: two.id, member, moves: true });
         let (moved, ()) = futures_util::join!(moving, async { drop(turn) });
         moved.unwrap();
@@ -217,7 +217,7 @@ fn a_member_is_known_by_its_id_and_where_it_comes_from() {
     run(2, |world, servers| async move {
         let [one, two] = &servers[..] else { unreachable!() };
         until(&world, || one.raft.inner.links.is_member(&two.id)).await;
-        let service = Service::default();
+        let service = RaftRpcService::default();
         service.open(one.raft.clone());
         let is_member = |node, ip: [u8; 4]| {
             rpc::RpcService::is_member(
@@ -261,7 +261,8 @@ async fn lie(client: &rpc::RpcClient, term: u64) {
     for (kind, body) in said {
         let _ = client.call(kind, body, limits::HELLO_TIMEOUT).await;
     }
-    let members = Membership::new(vec![BTreeSet::from([STRANGER])], BTreeMap::from([(STRANGER, Member::default())]));
+    let members =
+        Membership::new(vec![BTreeSet::from([STRANGER])], BTreeMap::from([(STRANGER, RaftNodeInfo::default())]));
     let membership = StoredMembership::new(Some(log_id((1, 0))), members.unwrap());
     let head = SnapshotMeta { last_log_id: Some(log_id((term, 1))), last_membership: membership };
     let head = message::encode(&SnapshotHead::of(&leader, &head).unwrap()).unwrap();
@@ -310,7 +311,7 @@ fn no_term_that_a_stranger_claims_is_the_last() {
 #[test]
 fn a_stranger_that_speaks_for_members_moves_none() {
     run(3, |world, servers| async move {
-        let nowhere = Member { name: "n".into(), address: "127.0.0.1:1".into() };
+        let nowhere = RaftNodeInfo { name: "n".into(), address: "127.0.0.1:1".into() };
         for to in &servers {
             let client = stranger(&world, to).await;
             for Server { id, .. } in &servers {

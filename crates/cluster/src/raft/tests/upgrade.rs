@@ -13,7 +13,7 @@ use crate::state::refusal::Refusal;
 use crate::state::{ClusterChange, Guard, STATE_FORMAT};
 
 struct Versioned {
-    service: Service,
+    service: RaftRpcService,
     old: Arc<AtomicBool>,
 }
 
@@ -42,15 +42,15 @@ fn new_machine(world: &World) -> World {
     World { disk: Arc::new(MemoryDisk::default()), ..world.clone() }
 }
 
-async fn start(world: &World, number: u128, is_old: bool, discovery: Discovery) -> Result<Node> {
-    let cluster = Cluster::open(world, Path::new(""), Uuid::from_u128(number)).await.unwrap();
-    let (service, is_old) = (Service::default(), Arc::new(AtomicBool::new(is_old)));
+async fn start(world: &World, number: u128, is_old: bool, discovery: ServerDiscovery) -> Result<Node> {
+    let cluster = ClusterIdStore::open(world, Path::new(""), Uuid::from_u128(number)).await.unwrap();
+    let (service, is_old) = (RaftRpcService::default(), Arc::new(AtomicBool::new(is_old)));
     let versioned = Arc::new(Versioned { service: service.clone(), old: is_old.clone() });
     let port = rpc::serve(world, SocketAddr::from((Ipv4Addr::LOCALHOST, 0)), cluster.identity(), versioned);
     let port = port.await.unwrap();
-    let member = Member { name: format!("n{number}"), address: port.addr.to_string() };
+    let member = RaftNodeInfo { name: format!("n{number}"), address: port.addr.to_string() };
     let checkpoints = Checkpoints::default();
-    let options = Options {
+    let options = RaftOptions {
         cluster,
         member,
         bootstrap: false,
@@ -95,7 +95,7 @@ fn a_majority_raises_the_version_of_old_data_and_sends_an_outdated_server_nothin
     run_bounded(async |world| {
         let mut nodes = Vec::new();
         for number in 1..=3 {
-            nodes.push(start(&new_machine(world), number, number == 3, Discovery::default()).await.unwrap());
+            nodes.push(start(&new_machine(world), number, number == 3, ServerDiscovery::default()).await.unwrap());
         }
         let [one, two, old] = [0, 1, 2].map(|at| &nodes[at]);
         give_old_data(&[one, two, old]).await;
@@ -111,7 +111,7 @@ fn a_majority_raises_the_version_of_old_data_and_sends_an_outdated_server_nothin
         let unknown = Command::Cluster(ClusterChange::Upgrade { version: STATE_FORMAT + 1, new: false });
         let refusal = follower.submit(None, unknown).await.unwrap_err().to_string();
         assert!(refusal.contains("only the leader raises the cluster version"), "{refusal}");
-        let new = start(&new_machine(world), 4, true, Discovery::default()).await.unwrap();
+        let new = start(&new_machine(world), 4, true, ServerDiscovery::default()).await.unwrap();
         let joining = &new.raft.inner.joining;
         let refusal = leader.join(JoinRequest { id: joining.id, member: joining.member.clone(), moves: false }).await;
         assert!(refusal.as_ref().unwrap_err().to_string().contains("server n4 supports only"), "{refusal:?}");
@@ -125,8 +125,8 @@ fn a_majority_raises_the_version_of_old_data_and_sends_an_outdated_server_nothin
 fn a_server_with_old_data_neither_elects_an_outdated_one_nor_starts_beside_it() {
     run_bounded(async |world| {
         let machine = new_machine(world);
-        let new = start(&machine, 1, false, Discovery::default()).await.unwrap();
-        let old = start(&new_machine(world), 2, true, Discovery::default()).await.unwrap();
+        let new = start(&machine, 1, false, ServerDiscovery::default()).await.unwrap();
+        let old = start(&new_machine(world), 2, true, ServerDiscovery::default()).await.unwrap();
         give_old_data(&[&new, &old]).await;
         let refusal = new.raft.check_sender(Uuid::from_u128(2)).await.unwrap_err().to_string();
         assert!(refusal.contains("server n2 is older than quorate 0.5.0"), "{refusal}");
@@ -135,12 +135,12 @@ fn a_server_with_old_data_neither_elects_an_outdated_one_nor_starts_beside_it() 
 
         new.raft.shutdown().await;
         new.port.shutdown().await;
-        let refusal = start(&machine, 1, false, Discovery::default()).await.err().unwrap().to_string();
+        let refusal = start(&machine, 1, false, ServerDiscovery::default()).await.err().unwrap().to_string();
         assert!(refusal.contains("server n2 at") && refusal.contains("whole cluster to 0.5.0 first"), "{refusal}");
 
         old.raft.shutdown().await;
         old.port.shutdown().await;
-        assert!(start(&machine, 1, false, Discovery::default()).await.is_ok(), "a dead server is no obstacle");
+        assert!(start(&machine, 1, false, ServerDiscovery::default()).await.is_ok(), "a dead server is no obstacle");
     });
 }
 
@@ -149,13 +149,13 @@ fn a_server_with_old_data_starts_beside_an_outdated_one_if_that_makes_an_upgrade
     run_bounded(async |world| {
         // At first, only the first server is upgraded.
         let machine = new_machine(world);
-        let first = start(&new_machine(world), 1, false, Discovery::default()).await.unwrap();
-        let second = start(&machine, 2, true, Discovery::default()).await.unwrap();
-        let third = start(&new_machine(world), 3, true, Discovery::default()).await.unwrap();
+        let first = start(&new_machine(world), 1, false, ServerDiscovery::default()).await.unwrap();
+        let second = start(&machine, 2, true, ServerDiscovery::default()).await.unwrap();
+        let third = start(&new_machine(world), 3, true, ServerDiscovery::default()).await.unwrap();
         give_old_data(&[&first, &second, &third]).await;
         second.raft.shutdown().await;
         second.port.shutdown().await;
-        let started = start(&machine, 2, false, Discovery::default()).await;
+        let started = start(&machine, 2, false, ServerDiscovery::default()).await;
         assert_eq!(started.unwrap().raft.outdated_servers(), ["n3"]);
     });
 }
@@ -163,8 +163,8 @@ fn a_server_with_old_data_starts_beside_an_outdated_one_if_that_makes_an_upgrade
 #[test]
 fn no_cluster_is_founded_with_an_outdated_server() {
     run_bounded(async |world| {
-        let new = start(&new_machine(world), 1, false, Discovery::default()).await.unwrap();
-        let old = start(&new_machine(world), 2, true, Discovery::default()).await.unwrap();
+        let new = start(&new_machine(world), 1, false, ServerDiscovery::default()).await.unwrap();
+        let old = start(&new_machine(world), 2, true, ServerDiscovery::default()).await.unwrap();
         let initial_members =
             [&new, &old].map(|node| (node.raft.inner.joining.id, node.raft.inner.joining.member.clone()));
         let refusal = new.raft.common_version(initial_members.into()).await.unwrap_err().to_string();

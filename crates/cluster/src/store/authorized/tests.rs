@@ -11,7 +11,7 @@ use super::*;
 use crate::acl::{self, AccessLevel, AclResource, CommandAuthorization};
 use crate::identity::Identity;
 use crate::leader::{self, LeaderDuties, StateUpdates};
-use crate::raft::{Cluster, Member, Options, Raft};
+use crate::raft::{ClusterIdStore, Raft, RaftNodeInfo, RaftOptions};
 use crate::secret::Secret;
 use crate::state::acl::{Change, Grants, Policy, Token};
 use crate::state::catalog::Node;
@@ -62,9 +62,9 @@ async fn start(world: &World) -> (Raft, LeaderDuties, Server) {
         server_port: 8300,
         version: "0",
     };
-    let options = Options {
-        cluster: Cluster::open(world, Path::new(""), identity.id).await.unwrap(),
-        member: Member { name: "s1".into(), address: "127.0.0.1:8300".into() },
+    let options = RaftOptions {
+        cluster: ClusterIdStore::open(world, Path::new(""), identity.id).await.unwrap(),
+        member: RaftNodeInfo { name: "s1".into(), address: "127.0.0.1:8300".into() },
         bootstrap: true,
         multiplier: 1,
         checkpoints: Default::default(),

@@ -209,7 +209,7 @@ impl EtcdWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::{Observer, View};
+    use crate::raft::{StateView, StateViewObserver};
     use crate::state::etcd::{Change, Op, Put, Txn};
     use crate::state::{Command, Entry};
     use crate::store::watch::WatchIndex;
@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn a_late_watch_skips_the_changes_of_other_keys_but_none_that_the_index_lacks() {
         let index = Arc::<WatchIndex>::default();
-        index.starting_at(&View::default());
+        index.starting_at(&StateView::default());
         let wait = Arc::new(index.wait_for_range(&KeyRange::new(b"own", b"")).unwrap());
         let mut watch = EtcdWatch { range: KeyRange::new(b"own", b""), wait, position: 1, start: 2, has_started: true };
         let mut state = State::default();
@@ -228,7 +228,7 @@ mod tests {
             let mut touched = Vec::new();
             state.apply(1, &Entry::new(state.log_time(), command), &mut touched);
             if is_published {
-                let mut view = View::default();
+                let mut view = StateView::default();
                 view.state.clone_from(&state);
                 index.published(&Arc::new(view), Some(&touched));
             }

@@ -18,7 +18,7 @@ use tokio::sync::Notify;
 
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::{Error, Result};
-use crate::raft::View;
+use crate::raft::StateView;
 use crate::state::cursor::znode_events_after;
 use crate::state::zookeeper::{Code, Event, EventKind};
 use crate::state::{Key, Subject};
@@ -64,7 +64,7 @@ struct ZnodeWatchTableInner {
     /// All events up to this zxid are with their connections.
     position: u64,
     /// The state that the table is on its way to, and how many of its events after `position` have been fired.
-    backlog: Option<(Arc<View>, usize)>,
+    backlog: Option<(Arc<StateView>, usize)>,
     last_id: u64,
     paths: BTreeMap<Key, PathWatchers>,
     /// Those that have set a watch. One that is missing later has lost events.
@@ -242,7 +242,7 @@ impl ZnodeWatchTable {
 
     /// Takes one step towards the newest state, and returns that once it is reached. Under the lock, no later call gets an
     /// older one.
-    fn advance(&self, inner: &mut ZnodeWatchTableInner) -> Option<Arc<View>> {
+    fn advance(&self, inner: &mut ZnodeWatchTableInner) -> Option<Arc<StateView>> {
         expensive_check(|| inner.assert_counted());
         let mut work = self.store.world().entropy.portion(limits::ZOOKEEPER_FIRED_AT_ONCE);
         if let Some((older, fired)) = inner.backlog.take()
@@ -257,7 +257,7 @@ impl ZnodeWatchTable {
 
 impl ZnodeWatchTableInner {
     /// Fires the events of a state, and takes them and their watches off `work`. Returns whether it has reached the state.
-    fn fire_events(&mut self, view: &Arc<View>, mut fired: usize, work: &mut usize) -> bool {
+    fn fire_events(&mut self, view: &Arc<StateView>, mut fired: usize, work: &mut usize) -> bool {
         let namespace = view.state.zookeeper();
         if self.len > 0 && self.position < namespace.zxid() {
             match znode_events_after(namespace, self.position, fired) {
@@ -414,7 +414,7 @@ impl ZnodeWatcher {
     }
 
     /// Locks the table at the newest state. That takes only a moment after [`ZnodeWatcher::catch_up`].
-    pub fn lock(&self, account: &BudgetAccount) -> Result<(Arc<View>, LockedWatches<'_>)> {
+    pub fn lock(&self, account: &BudgetAccount) -> Result<(Arc<StateView>, LockedWatches<'_>)> {
         let mut inner = self.table.lock();
         let view = loop {
             if let Some(view) = self.table.advance(&mut inner) {

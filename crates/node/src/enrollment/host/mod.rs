@@ -42,7 +42,7 @@ use crate::error::{Error, Result};
 use crate::gossip::{Gossip, GossipKeyring};
 use crate::http::OriginalCheck;
 use crate::raft::membership::cluster::NODE_ID_FILE;
-use crate::raft::{self, Observer};
+use crate::raft::{self, StateViewObserver};
 use crate::rpc::Guard;
 use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::secret::Secret;
@@ -175,7 +175,7 @@ impl Host {
     }
 
     /// Lets the guards of a server follow its state.
-    pub fn observer(&self) -> Arc<dyn Observer> {
+    pub fn observer(&self) -> Arc<dyn StateViewObserver> {
         self.guards.clone()
     }
 

@@ -17,7 +17,7 @@ use crate::http::server::reply::Failure;
 use crate::http::server_call::{no_state, whole};
 use crate::http::{Outcome, ServerCall};
 use crate::state::{Catalog, State, Subject};
-use crate::store::{ReadResult, Server};
+use crate::store::{RaftServerInfo, ReadResult};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -76,7 +76,7 @@ pub async fn configuration(call: ServerCall) -> Outcome {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
 }
 
-fn server(server: Server) -> RaftServer {
+fn server(server: RaftServerInfo) -> RaftServer {
     RaftServer {
         id: server.id,
         node: server.member.name,

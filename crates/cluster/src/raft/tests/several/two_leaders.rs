@@ -31,7 +31,7 @@ fn a_server_that_is_rolled_back_to_when_it_was_alone_stops_and_the_others_contin
         let (old_disk, at) = stop(servers.remove(0)).await;
         let disk = Arc::<stuck::StickingDisk>::default();
         let on_disk = World { disk: disk.clone(), ..world.clone() };
-        Cluster::open(&on_disk, Path::new(""), Uuid::from_u128(1)).await.unwrap().adopt(cluster).await.unwrap();
+        ClusterIdStore::open(&on_disk, Path::new(""), Uuid::from_u128(1)).await.unwrap().adopt(cluster).await.unwrap();
         let one = start_on(&world, 1, None, disk, at).await;
         let others = [start(&world, 2, Some(&one)).await, start(&world, 3, Some(&one)).await];
         promote(&world, &one.raft, 3).await;

@@ -16,7 +16,7 @@ use super::Duty;
 use crate::error::Result;
 use crate::gossip::{Gossip, GossipMember, GossipMembers, MemberStatus};
 use crate::limits;
-use crate::raft::Server;
+use crate::raft::RaftServerInfo;
 use crate::secret::Secret;
 use crate::state::enrollment::roll::{RebuildKey, Roll, RollChange};
 use crate::state::enrollment::view::EnrollmentView;
@@ -72,7 +72,7 @@ impl<'a> RollUpdater<'a> {
         RollUpdater { store, gossip, searched: Default::default() }
     }
 
-    fn observe_servers(&self, state: &State, servers: &[Server]) -> Observed {
+    fn observe_servers(&self, state: &State, servers: &[RaftServerInfo]) -> Observed {
         let (view, alive) = (EnrollmentView::of(state), self.store.raft().alive());
         let servers = servers.iter().map(|server| RaftMember {
             id: server.id,

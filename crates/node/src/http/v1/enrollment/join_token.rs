@@ -28,7 +28,7 @@ use crate::http::server_call::{Reuse, seen};
 use crate::http::v1::acl::primary;
 use crate::http::{Outcome, ServerCall, extract};
 use crate::limits;
-use crate::raft::Server;
+use crate::raft::RaftServerInfo;
 use crate::secret::Secret;
 use crate::state::enrollment::datacenters::DatacenterChange;
 use crate::state::enrollment::roll::{RollChange, RollRow};
@@ -191,10 +191,10 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
 }
 
 /// The server ports as other datacenters reach them, for the servers that advertise another address to those.
-fn wan_addresses(call: &ServerCall, servers: &[Server]) -> Vec<String> {
+fn wan_addresses(call: &ServerCall, servers: &[RaftServerInfo]) -> Vec<String> {
     let pool = call.edge.node.wan.as_ref().and_then(|wan| wan.pool());
     let members = pool.map(|pool| pool.members()).unwrap_or_default();
-    let address = |server: &Server| {
+    let address = |server: &RaftServerInfo| {
         let lan: SocketAddr = server.member.address.parse().ok()?;
         let wan = members.iter().find(|member| member.id == server.id)?.address.ip();
         (wan != lan.ip()).then(|| SocketAddr::new(wan, lan.port()).to_string())
@@ -344,7 +344,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
 
 async fn check_quorum_without(store: &Store, id: Uuid, roll: &RollRow) -> Result<(), Failure> {
     let servers = store.servers(false).await?;
-    let stays = |server: &&Server| server.voter && server.id != id && !roll.leaving.contains_key(&server.id);
+    let stays = |server: &&RaftServerInfo| server.voter && server.id != id && !roll.leaving.contains_key(&server.id);
     let staying = Vec::from_iter(servers.iter().filter(stays));
     if staying.is_empty() {
         return Err(Failure::bad_request("This is the last voting server: add another one before you revoke it"));
