@@ -12,7 +12,7 @@ use super::messages::{
 };
 use super::status::{self, Code, Status};
 use super::{Call, short_id};
-use crate::acl::{AccessLevel, CommandAuthorization};
+use crate::acl::{AccessLevel, Permission};
 use crate::backup::AsyncBackupEncoder;
 use crate::error::Error;
 use crate::limits;
@@ -29,7 +29,7 @@ pub(super) const VERSION: &str = "3.7.5";
 pub(super) const CLUSTER_VERSION: &str = "3.7.0";
 
 /// What etcd leaves to the role `root`.
-const OPERATOR: &[CommandAuthorization] = &[CommandAuthorization::Operator(AccessLevel::Write)];
+const OPERATOR: &[Permission] = &[Permission::Operator(AccessLevel::Write)];
 
 const ALARM_NO_SPACE: i32 = 1;
 /// The actions on alarms, but for the one that raises them.
@@ -120,7 +120,7 @@ pub(super) async fn snapshot(
     call: &Call,
     _: Empty,
 ) -> Result<BoxStream<'static, Result<SnapshotResponse, Status>>, Status> {
-    const NEEDS: &[CommandAuthorization] = &[CommandAuthorization::Everything];
+    const NEEDS: &[Permission] = &[Permission::Everything];
     call.authorize(NEEDS, ConfirmWithLeader::Always).await?;
     let (store, permits) = (call.service.store(), &call.service.downloads);
     let permit = permits.acquire(store.world()).await?;

@@ -40,7 +40,7 @@ use self::messages::ResponseHeader;
 use self::metrics::Counters;
 use self::router::Router;
 use self::status::Status;
-use crate::acl::{AccessLevel, AclResource, Authorizer, CommandAuthorization, TokenBearer};
+use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, TokenBearer};
 use crate::budget::BudgetAccount;
 use crate::budget::eviction::on_pressure;
 use crate::config::{Config, Etcd};
@@ -274,11 +274,7 @@ impl Call {
     }
 
     /// Checks permissions that are about no key.
-    async fn authorize(
-        &self,
-        needs: &'static [CommandAuthorization],
-        confirm: ConfirmWithLeader,
-    ) -> Result<(), Status> {
+    async fn authorize(&self, needs: &'static [Permission], confirm: ConfirmWithLeader) -> Result<(), Status> {
         let caller = self.caller.clone().needing(needs).confirming(confirm);
         Ok(Box::pin(self.service.keys.authorized().authorize(&caller, &|_| Ok(()))).await.map(drop)?)
     }

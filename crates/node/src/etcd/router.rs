@@ -15,7 +15,7 @@ use super::transport::{Format, GRPC};
 use super::{
     Call, Service, auth, chunked, cluster, election, health, kv, lease, lock, maintenance, metrics, range_stream, watch,
 };
-use crate::acl::{AccessLevel, CommandAuthorization};
+use crate::acl::{AccessLevel, Permission};
 use crate::api::metrics::{Labels, PROMETHEUS};
 use crate::budget::BudgetResource;
 use crate::limits;
@@ -416,18 +416,17 @@ async fn serve(call: &Call, route: &Route, requests: Requests) -> Result<Respons
 /// It needs the same permission as `/v1/agent/metrics`, and no leader.
 async fn metrics_page(call: &Call, head: &Parts) -> Response<Body> {
     let audited = call.service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
-    let response =
-        match call.authorize(&[CommandAuthorization::Agent(AccessLevel::Read)], ConfirmWithLeader::IfPossible).await {
-            Ok(()) => {
-                let page = metrics::page(call.service.clone());
-                Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
-            }
-            Err(status) => {
-                call.report_denial(&status);
-                let reason = format!("{}: the metrics need a token that may read this agent", status.message);
-                Format::Json.refuse(&Status::new(Code::PermissionDenied, reason))
-            }
-        };
+    let response = match call.authorize(&[Permission::Agent(AccessLevel::Read)], ConfirmWithLeader::IfPossible).await {
+        Ok(()) => {
+            let page = metrics::page(call.service.clone());
+            Response::builder().header(CONTENT_TYPE, PROMETHEUS).body(page.into()).unwrap_or_default()
+        }
+        Err(status) => {
+            call.report_denial(&status);
+            let reason = format!("{}: the metrics need a token that may read this agent", status.message);
+            Format::Json.refuse(&Status::new(Code::PermissionDenied, reason))
+        }
+    };
     if let Some(audited) = audited {
         audited.end(response.status().as_u16());
     }

@@ -16,7 +16,7 @@ use super::routes::{Content, Route};
 use super::server::body::{self, Limit};
 use super::server::reply::Failure;
 use super::{Call, Edge, Incoming};
-use crate::acl::{AccessLevel, AclResource, Authorizer, CommandAuthorization, PermissionDenied};
+use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, PermissionDenied};
 use crate::api::decode;
 use crate::budget::{self, BudgetAccount, BudgetConnection, BudgetPermit};
 use crate::context::Backend;
@@ -169,19 +169,19 @@ impl Call {
 }
 
 /// Checks that some body exists that the client may send to a route with these permissions.
-fn could_use(authorizer: &Authorizer, needs: &[CommandAuthorization]) -> Result<(), PermissionDenied> {
+fn could_use(authorizer: &Authorizer, needs: &[Permission]) -> Result<(), PermissionDenied> {
     use AclResource::{EtcdKey, Event, Intention, Key, Mesh, Node, Service, Session};
     let (resources, access): (&[AclResource], AccessLevel) = match needs.first() {
-        Some(CommandAuthorization::Key(access)) => (&[Key], *access),
-        Some(CommandAuthorization::Session(access)) => (&[Session], *access),
-        Some(CommandAuthorization::Event(access)) => (&[Event], *access),
-        Some(CommandAuthorization::EtcdKey(access)) => (&[EtcdKey], *access),
-        Some(CommandAuthorization::Node(access)) => (&[Node, Service], *access),
-        Some(CommandAuthorization::Intention(access)) => (&[Intention, Service], *access),
+        Some(Permission::Key(access)) => (&[Key], *access),
+        Some(Permission::Session(access)) => (&[Session], *access),
+        Some(Permission::Event(access)) => (&[Event], *access),
+        Some(Permission::EtcdKey(access)) => (&[EtcdKey], *access),
+        Some(Permission::Node(access)) => (&[Node, Service], *access),
+        Some(Permission::Intention(access)) => (&[Intention, Service], *access),
         // A check can belong to the node, and the kind of a config entry decides its resource.
-        Some(CommandAuthorization::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
-        Some(CommandAuthorization::EachOperation) => (&[Key, Node, Service, Session], AccessLevel::Read),
-        Some(CommandAuthorization::Query(access)) => (&[AclResource::Query, Session, Service], *access),
+        Some(Permission::Service(access)) => (&[Service, Node, Intention, Mesh], *access),
+        Some(Permission::EachOperation) => (&[Key, Node, Service, Session], AccessLevel::Read),
+        Some(Permission::Query(access)) => (&[AclResource::Query, Session, Service], *access),
         // The others are checked before the handler runs.
         _ => return Ok(()),
     };

@@ -16,7 +16,7 @@ use std::future::Future;
 
 use super::{Outcome, v1};
 
-pub use row::{AccessLevel, By, CommandAuthorization, Content, Route};
+pub use row::{AccessLevel, By, Content, Permission, Route};
 pub(super) use row::{Handler, NodeHandler, Owner, ResponseFuture, ServerHandler};
 
 /// The rows of each family. If several paths are equally close to an unknown one, the hint names the first.

@@ -12,7 +12,7 @@ use crate::state::{SessionRow, State};
 /// A permission, by its kind. The name of the key or the node is in the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the names say it")]
-pub enum CommandAuthorization {
+pub enum Permission {
     Key(AccessLevel),
     Session(AccessLevel),
     Node(AccessLevel),
@@ -32,17 +32,17 @@ pub enum CommandAuthorization {
     Znode(AccessLevel),
 }
 
-impl CommandAuthorization {
+impl Permission {
     /// The resource by which this permission filters a list.
     pub(super) fn filtered(self) -> Option<AclResource> {
         match self {
-            CommandAuthorization::Key(_) => Some(AclResource::Key),
-            CommandAuthorization::Session(_) => Some(AclResource::Session),
-            CommandAuthorization::Node(_) => Some(AclResource::Node),
-            CommandAuthorization::Service(_) => Some(AclResource::Service),
-            CommandAuthorization::Query(_) => Some(AclResource::Query),
-            CommandAuthorization::Event(_) => Some(AclResource::Event),
-            CommandAuthorization::Intention(_) => Some(AclResource::Intention),
+            Permission::Key(_) => Some(AclResource::Key),
+            Permission::Session(_) => Some(AclResource::Session),
+            Permission::Node(_) => Some(AclResource::Node),
+            Permission::Service(_) => Some(AclResource::Service),
+            Permission::Query(_) => Some(AclResource::Query),
+            Permission::Event(_) => Some(AclResource::Event),
+            Permission::Intention(_) => Some(AclResource::Intention),
             _ => None,
         }
     }
@@ -51,21 +51,21 @@ impl CommandAuthorization {
     /// that only its handler can check it.
     pub fn fixed(self, agent: &str) -> Option<(AclResource, &str, AccessLevel)> {
         match self {
-            CommandAuthorization::Acl(access) => Some((AclResource::Acl, "", access)),
-            CommandAuthorization::Everything => Some((AclResource::Acl, "", AccessLevel::Write)),
-            CommandAuthorization::Keyring(access) => Some((AclResource::Keyring, "", access)),
-            CommandAuthorization::Operator(access) => Some((AclResource::Operator, "", access)),
-            CommandAuthorization::Agent(access) => Some((AclResource::Agent, agent, access)),
-            CommandAuthorization::Key(_)
-            | CommandAuthorization::Session(_)
-            | CommandAuthorization::Node(_)
-            | CommandAuthorization::Service(_)
-            | CommandAuthorization::Query(_)
-            | CommandAuthorization::Event(_)
-            | CommandAuthorization::Intention(_)
-            | CommandAuthorization::EtcdKey(_)
-            | CommandAuthorization::Znode(_)
-            | CommandAuthorization::EachOperation => None,
+            Permission::Acl(access) => Some((AclResource::Acl, "", access)),
+            Permission::Everything => Some((AclResource::Acl, "", AccessLevel::Write)),
+            Permission::Keyring(access) => Some((AclResource::Keyring, "", access)),
+            Permission::Operator(access) => Some((AclResource::Operator, "", access)),
+            Permission::Agent(access) => Some((AclResource::Agent, agent, access)),
+            Permission::Key(_)
+            | Permission::Session(_)
+            | Permission::Node(_)
+            | Permission::Service(_)
+            | Permission::Query(_)
+            | Permission::Event(_)
+            | Permission::Intention(_)
+            | Permission::EtcdKey(_)
+            | Permission::Znode(_)
+            | Permission::EachOperation => None,
         }
     }
 }
@@ -139,7 +139,7 @@ impl Authorizer {
     }
 
     /// Whether a list that needs these permissions can lack rows, whatever rows exist. Its keys begin with `prefix`.
-    pub fn may_filter(&self, needs: &[CommandAuthorization], prefix: &[u8]) -> bool {
+    pub fn may_filter(&self, needs: &[Permission], prefix: &[u8]) -> bool {
         needs.iter().filter_map(|permission| permission.filtered()).any(|resource| {
             !self.permissions.allows_all(
                 resource,
@@ -239,7 +239,7 @@ impl Authorizer {
     ///
     /// # Errors
     /// A permission is missing.
-    pub fn authorize_endpoint(&self, needs: &[CommandAuthorization], agent: &str) -> Result<(), PermissionDenied> {
+    pub fn authorize_endpoint(&self, needs: &[Permission], agent: &str) -> Result<(), PermissionDenied> {
         // An empty list would have the index of the whole one, so its client would not ask again after the outage.
         if self.permissions.is_unconfirmed() {
             needs

@@ -29,7 +29,7 @@ mod visibility;
 
 pub use authorization::CommandAuthorization;
 pub use authorize::{PROXY, guarding, permit, permit_on_node, refused_parts, reserved_for};
-pub use authorizer::{Authorizer, CommandAuthorization, FilteredByAclFlag};
+pub use authorizer::{Authorizer, FilteredByAclFlag, Permission};
 pub use control::{AccessControl, ClusterView, DownPolicy, UnknownToken, initial_acl, manager};
 pub use permissions::{AccessLevel, AclResource, PermissionDenied, Permissions, TokenBearer};
 pub use purpose::{AgentTokenPurpose, TokensByPurpose};

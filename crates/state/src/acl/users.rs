@@ -39,7 +39,7 @@ impl PermittedKeyRanges {
         false
     }
 
-    /// As [`RuleLayers::boundaries`](super::layers::Layers::boundaries).
+    /// As [`RuleLayers::boundaries`](super::layers::RuleLayers::boundaries).
     pub fn boundaries(&self) -> impl Iterator<Item = Vec<u8>> {
         let ranges = self.0.iter().flat_map(|role| &role.permissions).map(|permission| &permission.range);
         ranges.flat_map(|own| [Some(own.from.clone()), key_after(own)]).flatten().map(|key| key.as_bytes().into())

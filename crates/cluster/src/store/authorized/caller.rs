@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::DenialReporter;
-use crate::acl::{CommandAuthorization, FilteredByAclFlag};
+use crate::acl::{FilteredByAclFlag, Permission};
 use crate::budget::ClientHost;
 use crate::secret::Secret;
 use crate::state::{Fence, State};
@@ -20,7 +20,7 @@ pub struct Caller {
     is_agent: bool,
     pub(super) may_be_user: bool,
     pub(super) common_name: Option<Arc<str>>,
-    pub(super) needs: &'static [CommandAuthorization],
+    pub(super) needs: &'static [Permission],
     pub(super) confirm: ConfirmWithLeader,
     filtered: FilteredByAclFlag,
     fence: Option<Arc<Fence>>,
@@ -65,7 +65,7 @@ impl Caller {
 
     /// Checks these permissions again in every state that the request sees, because a read can be served from a newer
     /// state than the one that admitted it.
-    pub fn needing(self, needs: &'static [CommandAuthorization]) -> Caller {
+    pub fn needing(self, needs: &'static [Permission]) -> Caller {
         Caller { needs, ..self }
     }
 

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use uuid::Uuid;
 
 use super::*;
-use crate::acl::{self, AccessLevel, AclResource, CommandAuthorization};
+use crate::acl::{self, AccessLevel, AclResource, Permission};
 use crate::identity::Identity;
 use crate::leader::{self, LeaderDuties, StateUpdates};
 use crate::raft::{ClusterIdStore, Raft, RaftNodeInfo, RaftOptions};
@@ -149,9 +149,7 @@ fn a_caller_reads_and_writes_what_its_token_allows() {
         assert_eq!(response.value, Some(response.index));
         assert!(is_denied(server.get(&client(""), 0).await));
         assert!(is_denied(server.get(&client(""), u64::MAX).await), "a refusal does not wait");
-        assert!(is_denied(
-            server.get(&client(TOKEN).needing(&[CommandAuthorization::Operator(AccessLevel::Read)]), 0).await
-        ));
+        assert!(is_denied(server.get(&client(TOKEN).needing(&[Permission::Operator(AccessLevel::Read)]), 0).await));
     });
 }
 

@@ -21,7 +21,7 @@ use crate::context::Backend;
 use crate::error::Error;
 use crate::forward::{self, AGENT, ELSEWHERE, ORIGIN, OtherDatacenter};
 use crate::http::extract;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Owner};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Owner, Permission};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
 use crate::http::{BodyPermits, Edge, Incoming, Outcome};
@@ -56,7 +56,7 @@ impl InSecondary<'_> {
 pub(in crate::http) fn may_leave(edge: &Edge, incoming: &Incoming) -> bool {
     let route = incoming.route;
     // Of the endpoints about one node, only events can be for another datacenter.
-    if route.by == By::Node && route.needs != [CommandAuthorization::Event(AccessLevel::Write)] {
+    if route.by == By::Node && route.needs != [Permission::Event(AccessLevel::Write)] {
         return false;
     }
     let is_server = matches!(edge.backend, Backend::Server(_));

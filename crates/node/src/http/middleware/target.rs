@@ -10,7 +10,7 @@ use serde_json::Value;
 
 use crate::api::decode::same_name;
 use crate::http::extract::Query;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Route};
+use crate::http::routes::{AccessLevel, By, Permission, Route};
 use crate::http::server::reply::Failure;
 
 /// A parameter of Consul's API that selects a target.
@@ -75,6 +75,5 @@ pub(crate) fn check_datacenter(named: &str, ours: &str) -> Result<(), Failure> {
 /// Consul's client libraries add their configured datacenter to every request. When a program reads from its own agent,
 /// or registers its services there, the address has selected the target, and `dc` selects nothing.
 fn is_for_any_datacenter(route: &Route) -> bool {
-    route.by == By::Node
-        && (route.method.is_safe() || route.needs == [CommandAuthorization::Service(AccessLevel::Write)])
+    route.by == By::Node && (route.method.is_safe() || route.needs == [Permission::Service(AccessLevel::Write)])
 }

@@ -8,7 +8,7 @@ use http::Method;
 
 use super::super::parameters::Parameter;
 use super::super::{Call, ServerCall};
-pub use crate::acl::{AccessLevel, CommandAuthorization};
+pub use crate::acl::{AccessLevel, Permission};
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::server::reply::{Failure, Response};
 
@@ -53,7 +53,7 @@ pub struct Route {
     pub parameters: &'static [&'static [Parameter]],
     pub body: Content,
     /// The permissions that a client needs, all of them. If there are none, everybody may ask.
-    pub needs: &'static [CommandAuthorization],
+    pub needs: &'static [Permission],
     /// Who may respond.
     pub by: By,
     pub(in crate::http) handler: Handler,
@@ -65,7 +65,7 @@ impl Route {
         path: &'static str,
         docs: &'static str,
         parameters: &'static [&'static [Parameter]],
-        needs: &'static [CommandAuthorization],
+        needs: &'static [Permission],
         handler: ServerHandler,
     ) -> Route {
         let handler = Handler::Server(handler);
@@ -93,7 +93,7 @@ impl Route {
 
     /// Whether it reads or replaces etcd's keys, so that `auth enable` protects it like etcd's port.
     pub(in crate::http) fn has_etcd_keys(&self) -> bool {
-        self.path == "/v1/snapshot" || matches!(self.needs, [CommandAuthorization::EtcdKey(_)])
+        self.path == "/v1/snapshot" || matches!(self.needs, [Permission::EtcdKey(_)])
     }
 
     /// Whether the endpoint has this parameter.

@@ -26,7 +26,7 @@ use crate::api::decode::Unknown;
 use crate::api::login::Extended;
 use crate::api::{acl as api, json, phrase};
 use crate::http::parameters::{ETAG, FRESH, Parameter, WAIT, flag, text};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, ServerHandler, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, ServerHandler, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
                 text("authmethod", "Only tokens issued by this auth method."),
             ],
         ],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(tokens(call)),
     )
     .in_primary(primary::token_read),
@@ -90,7 +90,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/token/{*accessor}",
         "Shows a token by its accessor, the token's public id (blocking).",
         &[FRESH, WAIT, &[flag("expanded", "Adds the token's policies and roles in full.")]],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(token(call)),
     )
     .in_primary(primary::token_read),
@@ -107,7 +107,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/policies",
         "Lists the policies, without their rules (blocking).",
         &[FRESH, WAIT],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(policies(call)),
     ),
     write_route(
@@ -121,7 +121,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/policy/{*id}",
         "Shows a policy by its id, or by its name at `/v1/acl/policy/name/NAME` (blocking).",
         &[FRESH, WAIT],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(policy(call)),
     ),
     conditional(write_route(
@@ -137,7 +137,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/roles",
         "Lists the roles (blocking).",
         &[FRESH, WAIT, &[WITH_POLICY]],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(roles(call)),
     ),
     write_route("/v1/acl/role", "Creates a role.", Content::Json("The role's `Name` and policies."), |call, body| {
@@ -148,7 +148,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/acl/role/{*id}",
         "Shows a role by its id, or by its name at `/v1/acl/role/name/NAME` (blocking).",
         &[FRESH, WAIT],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(role(call)),
     ),
     conditional(write_route(
@@ -166,7 +166,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Sets an ACL token of this agent, such as `default`, which applies to requests without a token.",
         parameters: &[],
         body: Content::Json("The secret, as `Token`. An empty string removes the token."),
-        needs: &[CommandAuthorization::Agent(AccessLevel::Write)],
+        needs: &[Permission::Agent(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(agent_token(call, body))),
     },
@@ -176,7 +176,7 @@ const fn read_route(
     path: &'static str,
     docs: &'static str,
     parameters: &'static [&'static [Parameter]],
-    needs: &'static [CommandAuthorization],
+    needs: &'static [Permission],
     handler: ServerHandler,
 ) -> Route {
     Route {
@@ -198,7 +198,7 @@ const fn write_route(path: &'static str, docs: &'static str, body: Content, hand
         docs,
         parameters: &[],
         body,
-        needs: &[CommandAuthorization::Acl(AccessLevel::Write)],
+        needs: &[Permission::Acl(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(handler),
     }
@@ -218,7 +218,7 @@ const fn delete_route(path: &'static str, docs: &'static str, handler: ServerHan
         docs,
         parameters: &[],
         body,
-        needs: &[CommandAuthorization::Acl(AccessLevel::Write)],
+        needs: &[Permission::Acl(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(handler),
     }

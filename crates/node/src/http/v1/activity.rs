@@ -7,7 +7,7 @@ use http::{HeaderMap, Method};
 use crate::api::json;
 use crate::api::summary::Moment;
 use crate::http::parameters::number;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Edge, Outcome, ServerCall};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
@@ -21,7 +21,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Lists periodic samples of the number of reads, the number of writes and the newest index.",
     parameters: &[&[number("since", "Only samples after this time, in milliseconds since 1970.")]],
     body: Content::Nothing,
-    needs: &[CommandAuthorization::Agent(AccessLevel::Read)],
+    needs: &[Permission::Agent(AccessLevel::Read)],
     by: By::Server,
     handler: Handler::Server(|call, _| boxed(get(call))),
 }];

@@ -12,7 +12,7 @@ use crate::api::coordinate::Coord;
 use crate::api::json;
 use crate::context::Backend;
 use crate::gossip::{Gossip, MemberStatus};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::ui;
 use crate::http::{Ask, Call, Edge, Outcome};
@@ -24,7 +24,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Describes this node: its configuration, its membership and its metrics.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Agent(AccessLevel::Read)],
+        needs: &[Permission::Agent(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(own(call))),
     },
@@ -34,7 +34,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads the configuration again: services, checks and the log level take effect at once.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Agent(AccessLevel::Write)],
+        needs: &[Permission::Agent(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(reload(call))),
     },

@@ -10,7 +10,7 @@ use crate::api::json;
 use crate::api::time::date;
 use crate::error::Error;
 use crate::http::parameters::{CACHED, FRESH, WAIT, flag};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::Reuse;
@@ -53,7 +53,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the configuration of the certificate authority, without a private key.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
@@ -63,7 +63,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Configures the certificate authority, and rotates the root certificate if the key changes.",
         parameters: &[],
         body: Content::Json("`Provider` and `Config`."),
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
@@ -73,7 +73,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Replaces the root certificate and its private key.",
         parameters: &[&[flag("revoke", "Stops trusting certificates signed by earlier roots.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(rotate(call))),
     },
@@ -83,7 +83,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Signs a service's public key; agents call this route to get leaf certificates.",
         parameters: &[],
         body: Content::Json("`Service` and `PublicKey`."),
-        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
+        needs: &[Permission::Service(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(sign(call, body))),
     },

@@ -12,7 +12,7 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::time::date;
 use crate::http::parameters::{FRESH, number};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
@@ -28,7 +28,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the settings of autopilot: when servers get a vote, and when dead servers are removed.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
@@ -38,7 +38,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Replaces the settings of autopilot.",
         parameters: &[&[number("cas", "Replaces the settings only if this is their `ModifyIndex`.")]],
         body: Content::Json("All settings. A missing setting gets its default, but `MinQuorum` becomes 0."),
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the health of each server, with status 429 if any server is unhealthy.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Leader,
         handler: Handler::Server(|call, _| boxed(health(call))),
     },
@@ -58,7 +58,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the health of each server, the voters, and how many of them can fail.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Leader,
         handler: Handler::Server(|call, _| boxed(state(call))),
     },

@@ -18,7 +18,7 @@ use crate::filter::Filter;
 use crate::http::extract::{self, Query};
 use crate::http::lists::{Part, Table};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -46,7 +46,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the nodes (blocking).",
         parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
@@ -56,7 +56,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the services with their tags (blocking).",
         parameters: &[FRESH, WAIT, &[CACHED, NODE_META, FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(services(call))),
     },
@@ -66,7 +66,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the instances of a service with their nodes (blocking).",
         parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(service(call))),
     },
@@ -76,7 +76,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the proxies of a service in a service mesh, and the instances that need no proxy (blocking).",
         parameters: &[FRESH, WAIT, &[CACHED, TAG, NODE_META, NEAR, FILTER, IN_MESH]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(connect(call))),
     },
@@ -86,7 +86,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a node with its services (blocking).",
         parameters: &[FRESH, WAIT, &[FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
@@ -96,7 +96,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a node with its services as a list (blocking).",
         parameters: &[FRESH, WAIT, &[FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(node_services(call))),
     },
@@ -106,7 +106,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Registers a node, a service and checks.",
         parameters: &[],
         body: Content::Json("A node, and a service and checks on it."),
-        needs: &[CommandAuthorization::Node(AccessLevel::Write), CommandAuthorization::Service(AccessLevel::Write)],
+        needs: &[Permission::Node(AccessLevel::Write), Permission::Service(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(register(call, body))),
     },
@@ -116,7 +116,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Deregisters a node, a service or a check.",
         parameters: &[],
         body: Content::Json("The `Node`, and optionally a `ServiceID` or `CheckID`."),
-        needs: &[CommandAuthorization::Node(AccessLevel::Write), CommandAuthorization::Service(AccessLevel::Write)],
+        needs: &[Permission::Node(AccessLevel::Write), Permission::Service(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(deregister(call, body))),
     },

@@ -10,7 +10,7 @@ use crate::api::cluster::{ClusterStatus, ClusterUpdate, ServerVersion, WithAgree
 use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Outcome, ServerCall};
@@ -24,7 +24,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the cluster version, the versions that the servers support, and the settings of the cluster.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call))),
     },
@@ -37,7 +37,7 @@ pub static ROUTES: &[Route] = &[
             "Any of `AwaitRestore`, `LockDelay`, `QuotaBytes`, `ACL` and `EnforceAgentTokens`. The last two also need \
              `acl:write`. A missing setting keeps its value.",
         ),
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(configure(call, body))),
     },

@@ -11,7 +11,7 @@ use crate::api::phrase;
 use crate::filter;
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::parameters::{FILTER, FRESH, Parameter, WAIT, number};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Owner, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Owner, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::Reuse;
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Creates or replaces a config entry, which holds settings of the service mesh.",
         parameters: &[&[CAS]],
         body: Content::Json("The entry, with its `Kind` and `Name`."),
-        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
+        needs: &[Permission::Service(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(set(call, body))),
     }
@@ -43,7 +43,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the config entries of `KIND`, or shows the entry `KIND/NAME` (blocking).",
         parameters: &[FRESH, WAIT, &[FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -53,7 +53,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Deletes the config entry `KIND/NAME`.",
         parameters: &[&[CAS]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
+        needs: &[Permission::Service(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     }

@@ -12,7 +12,7 @@ use crate::api::json;
 use crate::coordinate::Coordinate;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::{FRESH, SEGMENT, WAIT};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the network coordinates of each datacenter's servers.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(datacenters(call))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the nodes' network coordinates, from which round-trip times are estimated (blocking).",
         parameters: &[FRESH, WAIT, &[SEGMENT]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the network coordinate of a node (blocking).",
         parameters: &[FRESH, WAIT, &[SEGMENT]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
@@ -59,7 +59,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Updates the network coordinate of a node, with a delay of a few seconds.",
         parameters: &[],
         body: Content::Json("A `Node` and its `Coord`."),
-        needs: &[CommandAuthorization::Node(AccessLevel::Write)],
+        needs: &[Permission::Node(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     },

@@ -7,7 +7,7 @@ use http::{HeaderMap, Method};
 use crate::api::datacenter::{Federation, Link, Replica};
 use crate::api::metrics::Labels;
 use crate::api::{acl, json};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Edge, Outcome, ServerCall};
 use crate::replication::{ReplicaStatus, Replication};
@@ -25,7 +25,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the links to other datacenters, and the replication lag.",
         parameters: &[super::problems::STALE],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(federation(call))),
     },

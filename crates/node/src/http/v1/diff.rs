@@ -8,7 +8,7 @@ use similar::ChangeTag;
 use crate::acl::{AccessLevel, AclResource};
 use crate::api::decode::Unknown;
 use crate::api::diff::{DiffRequest, DiffRun};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
@@ -24,7 +24,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Compares two texts line by line, for a token that may read some key, some service or the tokens.",
     parameters: &[],
     body: Content::Json("The two texts."),
-    needs: &[CommandAuthorization::Key(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+    needs: &[Permission::Key(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
     by: By::Server,
     handler: Handler::Server(|call, body| boxed(compare(call, body))),
 }];

@@ -8,7 +8,7 @@ use crate::api::decode::Unknown;
 use crate::api::etcd::{Entry, Import, Keys, lease_id, lease_text};
 use crate::api::json;
 use crate::http::parameters::{FRESH, WAIT, number, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -35,7 +35,7 @@ pub static ROUTES: &[Route] = &[
             FRESH,
         ],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Read)],
+        needs: &[Permission::EtcdKey(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(keys(call))),
     },
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
         body: Content::Json(
             "`Revision`, `Leases` with `ID` and `TTL`, and `Keys` with values, as `/v1/etcd/keys` returns them.",
         ),
-        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Write)],
+        needs: &[Permission::EtcdKey(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(import(call, body))),
     },

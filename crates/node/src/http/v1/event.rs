@@ -12,7 +12,7 @@ use crate::api::exec::EVENT;
 use crate::api::json;
 use crate::gossip::GossipUserEvent;
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
             text("tag", "With `service`: a tag of the service must match this regular expression."),
         ]],
         body: Content::Bytes("The event's payload."),
-        needs: &[CommandAuthorization::Event(AccessLevel::Write)],
+        needs: &[Permission::Event(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(fire(call, body))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the events that this agent has received (blocking).",
         parameters: &[FRESH, WAIT, &[text("name", "Only events with this name.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Event(AccessLevel::Read)],
+        needs: &[Permission::Event(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(list(call))),
     },

@@ -12,7 +12,7 @@ use crate::convert::to_api;
 use crate::http::extract;
 use crate::http::lists::{Part, Table};
 use crate::http::parameters::{CACHED, FILTER, FRESH, IN_MESH, NEAR, NODE_META, TAG, WAIT, flag};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::Failure;
 use crate::http::server_call::Reuse;
@@ -28,7 +28,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the checks on a node (blocking).",
         parameters: &[FRESH, WAIT, &[FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
@@ -38,7 +38,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the checks of a service (blocking).",
         parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(checks(call))),
     },
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
             &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER],
         ],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(service(call))),
     },
@@ -66,7 +66,7 @@ pub static ROUTES: &[Route] = &[
             &[CACHED, flag("passing", "Only instances whose checks all pass."), TAG, NODE_META, NEAR, FILTER, IN_MESH],
         ],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(connect(call))),
     },
@@ -76,7 +76,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the checks with a status: `passing`, `warning`, `critical` or `any` (blocking).",
         parameters: &[FRESH, WAIT, &[NODE_META, NEAR, FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(state(call))),
     },

@@ -7,7 +7,7 @@ use http::{HeaderMap, Method};
 
 use crate::api::host::{Cpu, Disk, Host, Memory, System};
 use crate::api::json;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome};
 use crate::limits;
@@ -19,7 +19,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Describes the machine: its memory, processors, system, and the disk of the data directory.",
     parameters: &[],
     body: Content::Nothing,
-    needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+    needs: &[Permission::Operator(AccessLevel::Read)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];

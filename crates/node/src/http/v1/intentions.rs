@@ -25,7 +25,7 @@ use crate::api::phrase;
 use crate::api::time::date;
 use crate::client::path::Path;
 use crate::http::parameters::{CACHED, ETAG, FILTER, FRESH, Parameter, WAIT, text, texts};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, no_state, seen};
@@ -46,8 +46,8 @@ const PAIR: &[Parameter] = &[
     text("destination", "The service that receives the connection, or `*`."),
 ];
 const INTENTION: Content = Content::Json("The intention, with its `Action`.");
-const READ: &[CommandAuthorization] = &[CommandAuthorization::Intention(AccessLevel::Read)];
-const WRITE: &[CommandAuthorization] = &[CommandAuthorization::Intention(AccessLevel::Write)];
+const READ: &[Permission] = &[Permission::Intention(AccessLevel::Read)];
+const WRITE: &[Permission] = &[Permission::Intention(AccessLevel::Write)];
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
@@ -87,7 +87,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/connect/intentions/check",
         "Checks whether the intentions allow a connection from `source` to `destination`.",
         &[FRESH, PAIR, &[text("source-type", "Must be `consul`.")]],
-        &[CommandAuthorization::Service(AccessLevel::Read)],
+        &[Permission::Service(AccessLevel::Read)],
         |call, _| boxed(check(call)),
     ),
     Route::summary(EXACT, "Shows the intention from `source` to `destination`.", &[FRESH, PAIR], READ, |call, _| {
@@ -144,7 +144,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Checks whether a client may connect to a service; the caller must verify the client's certificate.",
         parameters: &[],
         body: Content::Json("`Target` and `ClientCertURI`."),
-        needs: &[CommandAuthorization::Service(AccessLevel::Write)],
+        needs: &[Permission::Service(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, body| boxed(authorize(call, body))),
     },

@@ -13,7 +13,7 @@ use crate::api::operator::{Key, Keyring};
 use crate::error::Error;
 use crate::gossip::{Gossip, KeyringOperation};
 use crate::http::parameters::{Parameter, flag, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the gossip encryption keys, and how many agents have each key.",
         parameters: &[KEYRING],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Keyring(AccessLevel::Read)],
+        needs: &[Permission::Keyring(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(list(call))),
     },
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Installs an additional gossip encryption key on all agents.",
         parameters: &[KEYRING],
         body: Content::Json("The key."),
-        needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
+        needs: &[Permission::Keyring(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Install, body))),
     },
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Makes an installed key the primary key, which encrypts outgoing gossip.",
         parameters: &[KEYRING],
         body: Content::Json("The key."),
-        needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
+        needs: &[Permission::Keyring(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Use, body))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes a gossip encryption key other than the primary key.",
         parameters: &[KEYRING],
         body: Content::Json("The key."),
-        needs: &[CommandAuthorization::Keyring(AccessLevel::Write)],
+        needs: &[Permission::Keyring(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, KeyringOperation::Remove, body))),
     },

@@ -12,7 +12,7 @@ use crate::api::json::{self, Writer};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, UNDER, WAIT, duration, flag, number, text};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Key(AccessLevel::Read)],
+        needs: &[Permission::Key(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -60,7 +60,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Bytes("The value."),
-        needs: &[CommandAuthorization::Key(AccessLevel::Write)],
+        needs: &[Permission::Key(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(put(call, body))),
     },
@@ -76,7 +76,7 @@ pub static ROUTES: &[Route] = &[
             ],
         ],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Key(AccessLevel::Write)],
+        needs: &[Permission::Key(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },

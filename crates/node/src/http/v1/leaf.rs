@@ -17,7 +17,7 @@ use crate::api::ca::{Leaf, Roots, SignRequest, SignResponse};
 use crate::api::json;
 use crate::context::Backend;
 use crate::http::parameters::{CACHED, FRESH, WAIT};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, extract};
 use crate::limits;
@@ -35,7 +35,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Shows a service's mesh certificate and private key, or waits for their renewal (blocking).",
     parameters: &[FRESH, WAIT, &[CACHED]],
     body: Content::Nothing,
-    needs: &[CommandAuthorization::Service(AccessLevel::Write)],
+    needs: &[Permission::Service(AccessLevel::Write)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(leaf(call))),
 }];

@@ -15,7 +15,7 @@ use crate::api::lock::{Granted, Lock, NotGranted, Waiting};
 use crate::api::phrase;
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, SESSION, WAIT, duration, number};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Call, Outcome, ServerCall};
 use crate::limits;
@@ -29,7 +29,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows who holds a lock and who waits for it (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Key(AccessLevel::Read)],
+        needs: &[Permission::Key(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Acquires a lock, waiting in a first-come, first-served queue.",
         parameters: &[&[SESSION, duration("wait", "How long to wait in the queue.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Key(AccessLevel::Write), CommandAuthorization::Session(AccessLevel::Write)],
+        needs: &[Permission::Key(AccessLevel::Write), Permission::Session(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(put(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Releases a lock and keeps its value.",
         parameters: &[&[SESSION, number("fence", "Releases the lock only if it is held with this fencing token.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Key(AccessLevel::Write), CommandAuthorization::Session(AccessLevel::Write)],
+        needs: &[Permission::Key(AccessLevel::Write), Permission::Session(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },

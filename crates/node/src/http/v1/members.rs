@@ -12,7 +12,7 @@ use crate::context::Backend;
 use crate::error::Error;
 use crate::gossip::{self, Gossip, MemberStatus};
 use crate::http::parameters::{FILTER, flag};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Edge, Outcome, extract};
@@ -26,7 +26,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the members of the datacenter with their status.",
         parameters: &[&[flag("wan", "Lists the servers of all datacenters instead."), FILTER]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Node(AccessLevel::Read)],
+        needs: &[Permission::Node(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(members(call))),
     },
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Joins this agent to the cluster of the node at an address.",
         parameters: &[&[flag("wan", "Joins a server of another datacenter.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Agent(AccessLevel::Write)],
+        needs: &[Permission::Agent(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(join(call))),
     },
@@ -46,7 +46,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Removes this node and its services from the datacenter, and stops its agent.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Agent(AccessLevel::Write)],
+        needs: &[Permission::Agent(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(leave(call))),
     },
@@ -59,7 +59,7 @@ pub static ROUTES: &[Route] = &[
             flag("wan", "The node is a server in the gossip between datacenters, named `NODE.DATACENTER`."),
         ]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(force_leave(call))),
     },

@@ -16,7 +16,7 @@ use crate::context::Backend;
 use crate::convert::to_api;
 use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::text;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Edge, Outcome, extract};
 use crate::limits;
@@ -38,7 +38,7 @@ pub static ROUTES: &[Route] = &[Route {
         "`prometheus` for its text format. By default, the client's `Accept` header decides.",
     )]],
     body: Content::Nothing,
-    needs: &[CommandAuthorization::Agent(AccessLevel::Read)],
+    needs: &[Permission::Agent(AccessLevel::Read)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];

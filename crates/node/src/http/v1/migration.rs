@@ -9,7 +9,7 @@ use crate::acl::{AclResource, Authorizer, PermissionDenied};
 use crate::api::json;
 use crate::error::Error;
 use crate::http::parameters::{Parameter, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::Limit;
 use crate::http::server::held;
 use crate::http::server::reply::{self, Failure};
@@ -32,7 +32,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the imports from etcd that are under way, with their positions.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Read)],
+        needs: &[Permission::EtcdKey(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call, Etcd))),
     },
@@ -42,7 +42,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Begins, continues or ends an import from etcd.",
         parameters: &[],
         body: STEP,
-        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Write)],
+        needs: &[Permission::EtcdKey(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, Etcd, body))),
     },
@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Tries the step that begins an import from etcd, and changes nothing.",
         parameters: &[],
         body: STEP,
-        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Write)],
+        needs: &[Permission::EtcdKey(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(check(call, Etcd, body))),
     },
@@ -62,7 +62,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads a page of etcd's keys, in the encoding of this release's import command.",
         parameters: &[PAGE],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::EtcdKey(AccessLevel::Read)],
+        needs: &[Permission::EtcdKey(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(records(call, Etcd))),
     },
@@ -72,7 +72,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the imports from ZooKeeper that are under way, with their positions.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(status(call, ZooKeeper))),
     },
@@ -82,7 +82,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Begins, continues or ends an import from ZooKeeper.",
         parameters: &[],
         body: STEP,
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, ZooKeeper, body))),
     },
@@ -92,7 +92,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Tries the step that begins an import from ZooKeeper, and changes nothing.",
         parameters: &[],
         body: STEP,
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(check(call, ZooKeeper, body))),
     },
@@ -102,7 +102,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Reads a page of ZooKeeper's nodes, in the encoding of this release's import command.",
         parameters: &[PAGE],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(records(call, ZooKeeper))),
     },

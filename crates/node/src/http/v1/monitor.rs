@@ -8,7 +8,7 @@ use http::{HeaderMap, HeaderValue, Method};
 use tokio::sync::oneshot;
 
 use crate::http::parameters::{flag, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Ask, Call, Outcome};
 use crate::limits;
@@ -25,7 +25,7 @@ pub static ROUTES: &[Route] = &[Route {
         flag("logjson", "Formats each line as JSON."),
     ]],
     body: Content::Nothing,
-    needs: &[CommandAuthorization::Agent(AccessLevel::Read)],
+    needs: &[Permission::Agent(AccessLevel::Read)],
     by: By::Node,
     handler: Handler::Node(|call, _| boxed(get(call))),
 }];

@@ -11,7 +11,7 @@ use crate::api::operator::{CONNECT, Counts, PROTOCOL, RaftConfiguration, RaftSer
 use crate::api::phrase::{LEADS_ALREADY, NO_OTHER_PEER, NO_SUCH_PEER};
 use crate::convert::to_api;
 use crate::http::parameters::{FRESH, WAIT, flag, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
 use crate::http::server::reply::Failure;
 use crate::http::server_call::{no_state, whole};
@@ -26,7 +26,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the servers in the leader's Raft configuration.",
         parameters: &[&[flag("stale", "Uses the responding server's configuration, which needs no leader.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Leader,
         handler: Handler::Server(|call, _| boxed(configuration(call))),
     },
@@ -39,7 +39,7 @@ pub static ROUTES: &[Route] = &[
             text("address", "The server's address and port, instead of its id."),
         ]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Leader,
         handler: Handler::Server(|call, _| boxed(remove_peer(call))),
     },
@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Transfers leadership to the server with this `id`, or else to the server with the most complete log.",
         parameters: &[&[text("id", "The id of the new leader.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Write)],
+        needs: &[Permission::Operator(AccessLevel::Write)],
         by: By::Leader,
         handler: Handler::Server(|call, _| boxed(transfer_leader(call))),
     },
@@ -59,7 +59,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Counts nodes, services and their instances (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(usage(call))),
     },

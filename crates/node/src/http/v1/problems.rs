@@ -7,7 +7,7 @@ use crate::api::problem::Diagnosis;
 use crate::gossip::diagnosis::local_details;
 use crate::gossip::local_diagnosis;
 use crate::http::parameters::{Parameter, flag};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
 use crate::http::{Call, Outcome};
 
@@ -26,7 +26,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the persistent problems and unsafe settings of this node, each with its cause and remedy.",
         parameters: &[STALE, DETAILS],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Agent(AccessLevel::Read)],
+        needs: &[Permission::Agent(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(of_node(call))),
     },
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Collects the persistent problems and unsafe settings of all members, even without a leader.",
         parameters: &[STALE, DETAILS, &[flag("servers", "Leaves out the other client agents.")]],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Operator(AccessLevel::Read)],
+        needs: &[Permission::Operator(AccessLevel::Read)],
         by: By::Node,
         handler: Handler::Node(|call, _| boxed(of_members(call))),
     },

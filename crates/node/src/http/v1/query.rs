@@ -11,7 +11,7 @@ use crate::api::decode::Unknown;
 use crate::api::query::{Created, Execution, Explanation, Origin, Query};
 use crate::api::{json, phrase};
 use crate::http::parameters::{CACHED, FRESH, NEAR, WAIT, flag, number};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -31,7 +31,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the prepared queries (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Query(AccessLevel::Read)],
+        needs: &[Permission::Query(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(all(call))),
     },
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Creates a prepared query, which is a stored service lookup, and returns its id.",
         parameters: &[],
         body: Content::Json("The query: its `Name`, and the `Service` that it asks for."),
-        needs: &[CommandAuthorization::Query(AccessLevel::Write)],
+        needs: &[Permission::Query(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
@@ -51,7 +51,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a prepared query (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Query(AccessLevel::Read)],
+        needs: &[Permission::Query(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(get(call))),
     },
@@ -61,7 +61,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Replaces a prepared query.",
         parameters: &[],
         body: Content::Json("The whole query."),
-        needs: &[CommandAuthorization::Query(AccessLevel::Write)],
+        needs: &[Permission::Query(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(update(call, body))),
     },
@@ -71,7 +71,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Deletes a prepared query.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Query(AccessLevel::Write)],
+        needs: &[Permission::Query(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(delete(call))),
     },
@@ -90,9 +90,9 @@ pub static ROUTES: &[Route] = &[
         ],
         body: Content::Nothing,
         needs: &[
-            CommandAuthorization::Query(AccessLevel::Read),
-            CommandAuthorization::Node(AccessLevel::Read),
-            CommandAuthorization::Service(AccessLevel::Read),
+            Permission::Query(AccessLevel::Read),
+            Permission::Node(AccessLevel::Read),
+            Permission::Service(AccessLevel::Read),
         ],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(execute(call))),
@@ -103,7 +103,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows the prepared query that matches a name, with its template variables filled in.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Query(AccessLevel::Read)],
+        needs: &[Permission::Query(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(explain(call))),
     },

@@ -14,7 +14,7 @@ use crate::convert::to_api;
 use crate::error::Error;
 use crate::http::extract;
 use crate::http::parameters::{FRESH, WAIT, flag};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -30,7 +30,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the sessions (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Session(AccessLevel::Read)],
+        needs: &[Permission::Session(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(all(call))),
     },
@@ -40,7 +40,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Shows a session, or an empty list if the session does not exist (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Session(AccessLevel::Read)],
+        needs: &[Permission::Session(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(info(call))),
     },
@@ -50,7 +50,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Lists the sessions of a node (blocking).",
         parameters: &[FRESH, WAIT],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Session(AccessLevel::Read)],
+        needs: &[Permission::Session(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(node(call))),
     },
@@ -60,7 +60,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Creates a session, which can hold locks.",
         parameters: &[&[flag("exact", "The session expires one TTL after its last renewal. The default is two TTLs.")]],
         body: Content::Json("The properties of the session. Can be empty."),
-        needs: &[CommandAuthorization::Session(AccessLevel::Write)],
+        needs: &[Permission::Session(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(create(call, body))),
     },
@@ -70,7 +70,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Ends a session, whose locks pass on at once or, if it is exact, after its lease.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Session(AccessLevel::Write)],
+        needs: &[Permission::Session(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(destroy(call))),
     },
@@ -80,7 +80,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Renews a session, and says how long its client may rely on it.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Session(AccessLevel::Write)],
+        needs: &[Permission::Session(AccessLevel::Write)],
         by: By::Leader,
         handler: Handler::Server(|call, _| boxed(renew(call))),
     },

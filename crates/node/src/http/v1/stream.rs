@@ -16,7 +16,7 @@ use crate::budget::eviction::KeptView;
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, duration, flag, number, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::offload::Offload;
 use crate::http::server::reply::{self, Failure};
 use crate::http::{Edge, Outcome, ServerCall};
@@ -43,7 +43,7 @@ pub static ROUTES: &[Route] = &[Route {
         ],
     ],
     body: Content::Nothing,
-    needs: &[CommandAuthorization::Key(AccessLevel::Read)],
+    needs: &[Permission::Key(AccessLevel::Read)],
     by: By::Server,
     handler: Handler::Server(|call, _| boxed(get(call))),
 }];

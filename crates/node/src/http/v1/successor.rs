@@ -6,7 +6,7 @@ use crate::acl::Authorizer;
 use crate::api::json;
 use crate::api::successor::{NO_ORIGINAL, SuccessorStatus};
 use crate::http::parameters::flag;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::no_state;
 use crate::http::{Outcome, ServerCall, extract};
@@ -16,14 +16,14 @@ use crate::state::fork::{ForkChange, ForkView};
 use crate::state::{Reply, State};
 use crate::store::ReadOptions;
 
-const WRITE: &[CommandAuthorization] = &[CommandAuthorization::Acl(AccessLevel::Write)];
+const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
 pub static ROUTES: &[Route] = &[
     Route::summary(
         "/v1/operator/successor",
         "Returns whether this cluster is a fork, and whom it calls as the successor of its original.",
         &[],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(show(call)),
     ),
     Route {

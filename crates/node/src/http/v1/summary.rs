@@ -24,7 +24,7 @@ use crate::budget::BudgetAccount;
 use crate::convert::filter::{CatalogInstance, selector};
 use crate::convert::to_api;
 use crate::http::parameters::{BELOW, FAILING, FILTER, FRESH, PART, WAIT, number, text};
-use crate::http::routes::{CommandAuthorization, Route, boxed};
+use crate::http::routes::{Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, Seen, no_state, seen, whole};
@@ -40,7 +40,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/versions/{*key}",
         "Lists the versions of a key that are still stored, newest first (blocking).",
         &[FRESH, WAIT, PART],
-        &[CommandAuthorization::Key(AccessLevel::Read)],
+        &[Permission::Key(AccessLevel::Read)],
         |call, _| boxed(versions(call)),
     ),
     Route::summary(
@@ -48,10 +48,10 @@ pub static ROUTES: &[Route] = &[
         "Counts services, nodes, checks, keys and locks, and lists the checks that are not passing, newest first (blocking).",
         &[FRESH, WAIT, &[number("limit", "The largest number of checks. The default is 100.")]],
         &[
-            CommandAuthorization::Node(AccessLevel::Read),
-            CommandAuthorization::Service(AccessLevel::Read),
-            CommandAuthorization::Key(AccessLevel::Read),
-            CommandAuthorization::Session(AccessLevel::Read),
+            Permission::Node(AccessLevel::Read),
+            Permission::Service(AccessLevel::Read),
+            Permission::Key(AccessLevel::Read),
+            Permission::Session(AccessLevel::Read),
         ],
         |call, _| boxed(overview(call)),
     ),
@@ -59,14 +59,14 @@ pub static ROUTES: &[Route] = &[
         "/v1/summary/services",
         "Counts services and lists one page of them, with the health of their instances (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
-        &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         |call, _| boxed(services(call)),
     ),
     Route::summary(
         "/v1/summary/nodes",
         "Counts nodes and lists one page of them, with the health of each node and its services (blocking).",
         &[FRESH, WAIT, PART, &[FAILING, FILTER]],
-        &[CommandAuthorization::Node(AccessLevel::Read), CommandAuthorization::Service(AccessLevel::Read)],
+        &[Permission::Node(AccessLevel::Read), Permission::Service(AccessLevel::Read)],
         |call, _| boxed(nodes(call)),
     ),
     Route::summary(
@@ -78,21 +78,21 @@ pub static ROUTES: &[Route] = &[
             PART,
             &[BELOW, text("separator", "Groups names up to this string. `/` lists one folder level.")],
         ],
-        &[CommandAuthorization::Key(AccessLevel::Read)],
+        &[Permission::Key(AccessLevel::Read)],
         |call, _| boxed(keys(call)),
     ),
     Route::summary(
         "/v1/summary/locks",
         "Counts locks and lists one page of them, with their holders and queues (blocking).",
         &[FRESH, WAIT, PART, &[BELOW]],
-        &[CommandAuthorization::Key(AccessLevel::Read), CommandAuthorization::Session(AccessLevel::Read)],
+        &[Permission::Key(AccessLevel::Read), Permission::Session(AccessLevel::Read)],
         |call, _| boxed(locks(call)),
     ),
     Route::summary(
         "/v1/summary/sessions",
         "Counts sessions and lists one page of them, with their locks and leases (blocking).",
         &[FRESH, WAIT, PART],
-        &[CommandAuthorization::Key(AccessLevel::Read), CommandAuthorization::Session(AccessLevel::Read)],
+        &[Permission::Key(AccessLevel::Read), Permission::Session(AccessLevel::Read)],
         |call, _| boxed(sessions(call)),
     ),
 ];

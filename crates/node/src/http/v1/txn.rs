@@ -21,7 +21,7 @@ use crate::budget::BudgetResource;
 use crate::convert::{to_api, to_state};
 use crate::http::middleware::fence;
 use crate::http::parameters::{FRESH, UNDER};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::{Chunked, Document};
 use crate::http::server::reply::{self, Failure};
@@ -41,7 +41,7 @@ pub static ROUTES: &[Route] = &[Route {
     docs: "Executes several operations as one atomic transaction.",
     parameters: &[FRESH, UNDER],
     body: Content::Json("A list of operations."),
-    needs: &[CommandAuthorization::EachOperation],
+    needs: &[Permission::EachOperation],
     by: By::Server,
     handler: Handler::Server(|call, body| boxed(put(call, body))),
 }];

@@ -9,7 +9,7 @@ use crate::api::decode::Unknown;
 use crate::api::json;
 use crate::api::zookeeper::{self as api, Import, Listing, Node};
 use crate::http::parameters::{FRESH, WAIT, number, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -36,7 +36,7 @@ pub static ROUTES: &[Route] = &[
             FRESH,
         ],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Znode(AccessLevel::Read)],
+        needs: &[Permission::Znode(AccessLevel::Read)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(nodes(call))),
     },
@@ -46,7 +46,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Imports znodes with their `Stat`, and raises the key space's zxid above the imported zxids.",
         parameters: &[],
         body: Content::Json("`Zxid`, and `Nodes` as `/v1/zookeeper/nodes` returns them, parents first."),
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(import(call, body))),
     },
@@ -89,7 +89,7 @@ fn readable<'a>(state: &'a State, authorizer: &Authorizer, path: &str) -> Result
         let reason = "Permission denied: the access list of this node does not let everybody read it. A token with acl = \"write\" can";
         return Err(Failure::new(StatusCode::FORBIDDEN, reason));
     }
-    Ok(Some((node, if is_listed(CommandAuthorization::Admin) { node.acl.clone() } else { node.acl.redacted() })))
+    Ok(Some((node, if is_listed(Permission::Admin) { node.acl.clone() } else { node.acl.redacted() })))
 }
 
 fn to_api(path: &str, node: &Znode, acl: &Acl) -> Node {

@@ -17,7 +17,7 @@ use crate::acl::{AccessLevel, Authorizer};
 use crate::api::login as api;
 use crate::convert::acl::{auth_method, binding_rule};
 use crate::http::parameters::{FRESH, WAIT, text};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure, Response};
 use crate::http::server_call::Reuse;
@@ -35,7 +35,7 @@ use crate::state::{Acl, Command, Reply, State};
 
 const METHOD: &str = "/v1/acl/auth-method/";
 const RULE: &str = "/v1/acl/binding-rule/";
-const READ: &[CommandAuthorization] = &[CommandAuthorization::Acl(AccessLevel::Read)];
+const READ: &[Permission] = &[Permission::Acl(AccessLevel::Read)];
 const A_METHOD: Content = Content::Json("The auth method's `Name`, `Type` and `Config`.");
 const A_RULE: Content = Content::Json("The rule's `AuthMethod`, `Selector`, `BindType` and `BindName`.");
 

@@ -11,13 +11,13 @@ use crate::acl::AccessLevel;
 use crate::acl::templates::{PolicyTemplate, TEMPLATES};
 use crate::api::decode::Unknown;
 use crate::api::{acl, login as api};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, NodeHandler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, NodeHandler, Permission, Route, boxed};
 use crate::http::server::body;
 use crate::http::server::reply::Failure;
 use crate::http::{Call, Outcome, extract};
 
 const fn route(method: Method, path: &'static str, docs: &'static str, body: Content, handler: NodeHandler) -> Route {
-    let (needs, handler) = (&[CommandAuthorization::Acl(AccessLevel::Read)], Handler::Node(handler));
+    let (needs, handler) = (&[Permission::Acl(AccessLevel::Read)], Handler::Node(handler));
     Route { method, path, docs, parameters: &[], body, needs, by: By::Node, handler }
 }
 

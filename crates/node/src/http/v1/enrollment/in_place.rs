@@ -13,7 +13,7 @@ use crate::api::decode::Unknown;
 use crate::api::join_token::{EnrollmentRequest, EnrollmentStatus};
 use crate::api::json;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::no_state;
@@ -34,7 +34,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/operator/enrollment",
         "Returns whether the cluster has join tokens, and which hosts have yet to move to them.",
         &[FRESH],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(async move { show(&call, &call.query.freshness()?).await }),
     ),
     Route {
@@ -43,7 +43,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Gives a running cluster a CA and join tokens, or ends that move.",
         parameters: &[],
         body: Content::Json("`Enforce`, which is optional."),
-        needs: &[CommandAuthorization::Acl(AccessLevel::Write)],
+        needs: &[Permission::Acl(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(change(call, body))),
     },
@@ -53,7 +53,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Gives up a move to join tokens, unless a host has already joined with one.",
         parameters: &[],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Acl(AccessLevel::Write)],
+        needs: &[Permission::Acl(AccessLevel::Write)],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(disable(call))),
     },

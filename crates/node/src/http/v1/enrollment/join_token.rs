@@ -20,7 +20,7 @@ use crate::config::rules::datacenter_name;
 use crate::error::Error;
 use crate::http::middleware::datacenter::InSecondary;
 use crate::http::parameters::{FRESH, flag, text};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Owner, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Owner, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
@@ -44,8 +44,8 @@ const PENDING: HeaderName = HeaderName::from_static("x-quorate-revocation-pendin
 
 const FOR_DATACENTER: &str = "for-datacenter";
 
-const READ: &[CommandAuthorization] = &[CommandAuthorization::Acl(AccessLevel::Read)];
-const WRITE: &[CommandAuthorization] = &[CommandAuthorization::Acl(AccessLevel::Write)];
+const READ: &[Permission] = &[Permission::Acl(AccessLevel::Read)];
+const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
 pub static ROUTES: &[Route] = &[
     Route {

@@ -16,7 +16,7 @@ use crate::api::json;
 use crate::api::rotation::{AdminToken, FormerCaStatus, RotatedSecret, RotationRequest, RotationStatus, RotationStep};
 use crate::api::time::date;
 use crate::http::parameters::FRESH;
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::no_state;
@@ -38,7 +38,7 @@ use crate::tls::issue::{Issued, Wanted};
 use crate::world::World;
 use crate::{codec, limits};
 
-const WRITE: &[CommandAuthorization] = &[CommandAuthorization::Acl(AccessLevel::Write)];
+const WRITE: &[Permission] = &[Permission::Acl(AccessLevel::Write)];
 
 const STOLEN_KEY: &str = "The cluster has this key already, so it was stolen too: give a CA with a new key";
 
@@ -57,7 +57,7 @@ pub static ROUTES: &[Route] = &[
         "/v1/operator/rotation",
         "Returns the progress of the last rotation, and the CAs that clients must trust.",
         &[FRESH],
-        &[CommandAuthorization::Acl(AccessLevel::Read)],
+        &[Permission::Acl(AccessLevel::Read)],
         |call, _| boxed(async move { show(&call, &call.query.freshness()?).await }),
     ),
     Route {

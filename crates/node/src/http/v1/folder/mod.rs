@@ -16,7 +16,7 @@ use http::{Method, StatusCode};
 
 use crate::api::time;
 use crate::http::parameters::{ETAG, FRESH, Parameter, UNDER, WAIT, flag, number, text, texts};
-use crate::http::routes::{AccessLevel, By, CommandAuthorization, Content, Handler, Route, ServerHandler, boxed};
+use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, ServerHandler, boxed};
 use crate::http::server::reply::Failure;
 use crate::http::{ServerCall, extract};
 use crate::state::Key;
@@ -24,10 +24,9 @@ use crate::state::folder::Unreachable;
 
 pub(crate) use canaries::Canaries;
 
-const READ: &[CommandAuthorization] = &[CommandAuthorization::Key(AccessLevel::Read)];
-const WRITE: &[CommandAuthorization] = &[CommandAuthorization::Key(AccessLevel::Write)];
-const OPERATE: &[CommandAuthorization] =
-    &[CommandAuthorization::Key(AccessLevel::Write), CommandAuthorization::Operator(AccessLevel::Write)];
+const READ: &[Permission] = &[Permission::Key(AccessLevel::Read)];
+const WRITE: &[Permission] = &[Permission::Key(AccessLevel::Write)];
+const OPERATE: &[Permission] = &[Permission::Key(AccessLevel::Write), Permission::Operator(AccessLevel::Write)];
 const PARTIAL: Parameter = flag("partial", "Skips a file whose lock is in use, instead of refusing the whole change.");
 const DRAFT: Parameter = text("name", "The name of the draft.");
 
@@ -239,7 +238,7 @@ pub static ROUTES: &[Route] = &[
 
 const fn change(
     method: Method,
-    (path, needs): (&'static str, &'static [CommandAuthorization]),
+    (path, needs): (&'static str, &'static [Permission]),
     docs: &'static str,
     (parameters, body): (&'static [&'static [Parameter]], Content),
     handler: ServerHandler,

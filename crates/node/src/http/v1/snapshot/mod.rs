@@ -18,7 +18,7 @@ use crate::backup::{AsyncBackupDecoder, AsyncBackupEncoder};
 use crate::budget::admission::RunningRestore;
 use crate::error::Error;
 use crate::http::parameters::{FRESH, flag};
-use crate::http::routes::{By, CommandAuthorization, Content, Handler, Route, boxed};
+use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::{body, reply};
 use crate::http::{Outcome, ServerCall};
 use crate::import::{DecodedBackup, ImportNote};
@@ -33,7 +33,7 @@ pub static ROUTES: &[Route] = &[
         docs: "Returns a backup of the whole cluster, as one file.",
         parameters: &[FRESH],
         body: Content::Nothing,
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, _| boxed(save(call))),
     },
@@ -48,7 +48,7 @@ pub static ROUTES: &[Route] = &[
             flag("report", "Responds with the revived tokens and the delay of locks. Without it, the body is empty."),
         ]],
         body: Content::Bytes("A backup, or a snapshot of Consul."),
-        needs: &[CommandAuthorization::Everything],
+        needs: &[Permission::Everything],
         by: By::Server,
         handler: Handler::Server(|call, body| boxed(restore(call, body))),
     },
