@@ -125,7 +125,7 @@ impl Client {
     }
 
     /// The last request, if a client agent keeps its response in its cache, or in a view.
-    pub fn cached_question(&mut self) -> Option<String> {
+    pub fn cached_request(&mut self) -> Option<String> {
         self.cached.take()
     }
 }

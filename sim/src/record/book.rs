@@ -52,7 +52,7 @@ impl fmt::Display for Grant {
 pub struct Glimpse {
     /// The lock.
     pub lock: String,
-    /// When it was looked at, from the question to the response.
+    /// When it was looked at, from the request to the response.
     pub seen: (Duration, Duration),
     /// The sessions that waited.
     pub queue: Vec<String>,

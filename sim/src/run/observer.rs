@@ -92,7 +92,7 @@ pub async fn observe(client: Client, nodes: Vec<Arc<Node>>, workloads: Vec<Arc<d
     };
     shared.enter(Phase::Quiet);
     let verdict = match verdict {
-        Ok(()) => let_go(world, &nodes, shared.cached_questions()).await,
+        Ok(()) => let_go(world, &nodes, shared.cached_requests()).await,
         bad => bad,
     };
     let verdict = match (verdict, last.reports) {

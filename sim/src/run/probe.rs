@@ -1,7 +1,7 @@
 //! A run for the engines' own tests: what a world gives that no workload uses yet must work on every engine.
 //!
 //! Today that is datagrams. One client responds to each that it gets, others ask it: in the storm some responses are
-//! missing, and in calm there is exactly one to each question.
+//! missing, and in calm there is exactly one to each request.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
@@ -19,8 +19,8 @@ use crate::world::hold;
 
 /// How long a response may take: longer than two datagrams do.
 const TIMEOUT: Duration = Duration::from_millis(100);
-/// Questions in calm.
-const QUESTIONS: u32 = 500;
+/// Requests in calm.
+const REQUESTS: u32 = 500;
 
 /// Plays the run, twice.
 ///
@@ -38,8 +38,8 @@ pub fn datagrams_pass<E: Engine>() {
         (count("questions"), count("answers"), report.trace)
     };
     let first = play();
-    let (questions, responses, _) = first;
-    assert!(responses > 100 && responses < questions, "{responses} answers to {questions} questions");
+    let (requests, responses, _) = first;
+    assert!(responses > 100 && responses < requests, "{responses} answers to {requests} questions");
     assert_eq!(first, play(), "the same seed gives the same run");
 }
 
@@ -48,7 +48,7 @@ pub fn datagrams_pass<E: Engine>() {
 struct Echoes {
     /// Where the one that responds is.
     at: Mutex<Option<SocketAddr>>,
-    /// Questions and responses in the storm.
+    /// Requests and responses in the storm.
     counts: Mutex<(u64, u64)>,
 }
 
@@ -83,15 +83,15 @@ impl Workload for Echoes {
             let Some(at) = at else { continue };
             let response = ask(&client.world, &*socket, at, client.rng.u64()).await;
             crate::event!("echo", "{response}");
-            let (questions, responses) = &mut *hold(&self.counts);
-            (*questions, *responses) = (*questions + 1, *responses + u64::from(response > 0));
+            let (requests, responses) = &mut *hold(&self.counts);
+            (*requests, *responses) = (*requests + 1, *responses + u64::from(response > 0));
         }
     }
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let (socket, _) = bind(&calm.world).await;
         let at = hold(&self.at).ok_or("nobody answers")?;
-        for number in 0..QUESTIONS {
+        for number in 0..REQUESTS {
             let responses = ask(&calm.world, &*socket, at, number.into()).await;
             if responses != 1 {
                 return Err(format!("{responses} answers in calm to question {number}"));
@@ -101,8 +101,8 @@ impl Workload for Echoes {
     }
 
     fn counts(&self) -> Vec<(&'static str, u64)> {
-        let (questions, responses) = *hold(&self.counts);
-        vec![("questions", questions), ("answers", responses)]
+        let (requests, responses) = *hold(&self.counts);
+        vec![("questions", requests), ("answers", responses)]
     }
 }
 

@@ -28,7 +28,7 @@ use crate::workload::{Calm, Client, display, dns};
 
 /// How soon in calm all copies must be right.
 const SOON: Duration = Duration::from_secs(30);
-/// Between two questions to caches in the storm.
+/// Between two requests to caches in the storm.
 const AGAIN: Duration = Duration::from_secs(1);
 const CONFIGURATION: &str = "/v1/operator/raft/configuration";
 const SERVICES: &str = "/v1/catalog/services";
@@ -199,7 +199,7 @@ async fn responses(own: &mut Client, server: &mut Client, asked: &BTreeSet<Strin
 /// Each cached response lets a node keep more tasks. So a run whose clients use no cache keeps its tight bound for
 /// leaks.
 fn uses_caches(client: &Client) -> bool {
-    client.shared.cached_questions() > 0
+    client.shared.cached_requests() > 0
 }
 
 async fn cached(client: &mut Client, path: &str) -> Result<Vec<Value>, String> {

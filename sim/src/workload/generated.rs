@@ -253,8 +253,8 @@ impl Generated {
                 let target = request.target();
                 crate::event!("generated", "{} {target}", request.method);
             }
-            if let Some(question) = own.cached_question() {
-                shared.asks_cache(&client.machine.name, node, &question);
+            if let Some(payload) = own.cached_request() {
+                shared.asks_cache(&client.machine.name, node, &payload);
             }
             if response.is_none() || client.rng.chance(150) {
                 self.choose_node(&mut client);

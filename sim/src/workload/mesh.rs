@@ -99,9 +99,9 @@ fn action(is_allowed: bool) -> &'static str {
 }
 
 /// For certificates and decisions, a client agent asks its own cache, and so keeps these responses current.
-fn asks_cache(client: &Client, questions: [&str; 2]) {
-    for question in questions {
-        client.shared.asks_cache(&client.machine.name, client.http.server(), question);
+fn asks_cache(client: &Client, requests: [&str; 2]) {
+    for request in requests {
+        client.shared.asks_cache(&client.machine.name, client.http.server(), request);
     }
 }
 

@@ -120,13 +120,13 @@ impl Shared {
 
     /// A client asks a node for something with `cached`. A client agent then keeps the response current for minutes,
     /// for each host of clients.
-    pub fn asks_cache(&self, host: &str, node: SocketAddr, question: &str) {
-        let question = format!("{host} {question}");
-        hold(&self.cached).extend(self.is_agent(node).then_some((node, question)));
+    pub fn asks_cache(&self, host: &str, node: SocketAddr, request: &str) {
+        let request = format!("{host} {request}");
+        hold(&self.cached).extend(self.is_agent(node).then_some((node, request)));
     }
 
     /// How many such responses there may be.
-    pub fn cached_questions(&self) -> usize {
+    pub fn cached_requests(&self) -> usize {
         hold(&self.cached).len()
     }
 

@@ -87,7 +87,7 @@ pub async fn run(cx: &mut Context, watch: Watch) -> anyhow::Result<ExitCode> {
     let ended = (cx.ended)();
     let follow = async {
         match plan {
-            Plan::Query(question) => poll::run(cx, &http, &question, watch.http.read_options(), handler.as_ref()).await,
+            Plan::Query(request) => poll::run(cx, &http, &request, watch.http.read_options(), handler.as_ref()).await,
             Plan::Events(options) => events::run(cx, &http, options, handler.as_ref()).await,
         }
     };

@@ -7,18 +7,18 @@ use crate::cli::context::Context;
 use crate::cli::output::API_INDENT;
 use crate::client::http::Http;
 use crate::client::kv::ReadOptions;
-use quorate_agent::agent::watches::plan::Question;
+use quorate_agent::agent::watches::plan::WatchRequest;
 use quorate_agent::agent::watches::query::Query;
 
 /// Runs until the handler fails. Without a handler, it ends after the first result.
 pub async fn run(
     cx: &mut Context,
     http: &Http,
-    question: &Question,
+    request: &WatchRequest,
     options: ReadOptions,
     handler: Option<&Handler>,
 ) -> anyhow::Result<ExitCode> {
-    let mut query = Query::new(http, question, options);
+    let mut query = Query::new(http, request, options);
     loop {
         let next = query.next().await;
         cx.warn_of_hidden_results();

@@ -127,8 +127,8 @@ async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result
 }
 
 /// Handles [`CallType::Rights`].
-pub async fn handle(store: &AuthorizedStore, question: &[u8]) -> Result<Bytes> {
-    let PermissionsRequest(Secret(secret)) = RightsCall::decode_request(question)?;
+pub async fn handle(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
+    let PermissionsRequest(Secret(secret)) = RightsCall::decode_request(request)?;
     store.wait_for_acl().await?;
     let permissions = |state: &State| store.access().permissions(state, &secret).ok();
     require_restored_token(store, &secret).await?;

@@ -18,7 +18,7 @@ use http_body_util::BodyExt;
 use quorate_base::probe;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-use super::question::{Question, index_of, question, with};
+use super::read_key::{ReadKey, index_of, read_key, with};
 use super::{Content, Forwarder};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -40,7 +40,7 @@ pub struct ResponseCache {
 
 struct Inner {
     /// Only the request of a client counts as a use. The task that refreshes an entry must not save it from eviction.
-    entries: Mutex<Lru<Question, Entry>>,
+    entries: Mutex<Lru<ReadKey, Entry>>,
     /// One permit for each KiB.
     room: Arc<Semaphore>,
 }
@@ -69,7 +69,7 @@ impl Drop for Entry {
     }
 }
 
-/// What the cache knows about a question.
+/// What the cache knows about a read.
 #[derive(Clone, Default)]
 enum Known {
     /// No server has responded yet.
@@ -221,16 +221,16 @@ impl ResponseCache {
 }
 
 impl Inner {
-    fn entries(&self) -> MutexGuard<'_, Lru<Question, Entry>> {
+    fn entries(&self) -> MutexGuard<'_, Lru<ReadKey, Entry>> {
         self.entries.locked()
     }
 
-    /// What the cache knows about a question. If the question is new, a task begins to keep its response up to date.
+    /// What the cache knows about a read. If the read is new, a task begins to keep its response up to date.
     fn follow(self: &Arc<Self>, forwarder: &Forwarder, head: &Parts) -> watch::Receiver<Known> {
-        let question = question(head, &ASIDE);
+        let key = key(head, &ASIDE);
         let mut entries = self.entries();
         let (own, generation) = (Opaque::downgrade(&forwarder.inner), forwarder.generation());
-        if let Some(entry) = entries.get(&question).filter(|entry| entry.is_from(forwarder, generation)) {
+        if let Some(entry) = entries.get(&key).filter(|entry| entry.is_from(forwarder, generation)) {
             entry.asked = forwarder.now();
             return entry.known.clone();
         }
@@ -238,18 +238,18 @@ impl Inner {
         let refresher = forwarder.world().spawn(keep(
             Arc::downgrade(self),
             forwarder.clone(),
-            (question.clone(), generation),
+            (key.clone(), generation),
             head.clone(),
             send,
         ));
         let entry = Entry { known: known.clone(), asked: forwarder.now(), forwarder: own, generation, refresher };
-        entries.insert(question, entry, 0);
+        entries.insert(key, entry, 0);
         known
     }
 
     /// Whether a client has asked recently.
-    fn is_wanted(&self, question: &Question, now: Instant) -> bool {
-        self.entries().peek(question).is_some_and(|entry| now.since(entry.asked) < limits::KEPT_UNASKED)
+    fn is_wanted(&self, key: &ReadKey, now: Instant) -> bool {
+        self.entries().peek(key).is_some_and(|entry| now.since(entry.asked) < limits::KEPT_UNASKED)
     }
 }
 
@@ -257,20 +257,20 @@ impl Inner {
 async fn keep(
     inner: Weak<Inner>,
     forwarder: Forwarder,
-    (question, generation): (Question, u64),
+    (key, generation): (ReadKey, u64),
     head: Parts,
     known: watch::Sender<Known>,
 ) {
     tokio::select! {
         biased;
         () = forwarder.generation_ended(generation) => {}
-        () = refresh(&inner, &forwarder, &question, &head, &known) => {}
+        () = refresh(&inner, &forwarder, &key, &head, &known) => {}
     }
     if let Some(inner) = inner.upgrade() {
         let mut entries = inner.entries();
         // Dropping the entry also ends this task.
-        if entries.peek(&question).is_some_and(|entry| entry.is_from(&forwarder, generation)) {
-            entries.remove(&question);
+        if entries.peek(&key).is_some_and(|entry| entry.is_from(&forwarder, generation)) {
+            entries.remove(&key);
         }
     }
 }
@@ -279,7 +279,7 @@ async fn keep(
 async fn refresh(
     inner: &Weak<Inner>,
     forwarder: &Forwarder,
-    question: &Question,
+    key: &ReadKey,
     head: &Parts,
     known: &watch::Sender<Known>,
 ) {
@@ -287,7 +287,7 @@ async fn refresh(
     let mut index = 0;
     while let Some(here) = inner.upgrade() {
         let lost = matches!(&*known.borrow(), Known::Cached(_, Some(_)));
-        if !lost && !here.is_wanted(question, forwarder.now()) {
+        if !lost && !here.is_wanted(key, forwarder.now()) {
             break;
         }
         let room = here.room.clone();

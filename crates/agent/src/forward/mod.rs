@@ -24,7 +24,7 @@ pub mod line;
 mod outage;
 mod pipe;
 pub mod queries;
-mod question;
+mod read_key;
 mod relay;
 mod remote;
 mod repetition;
@@ -81,7 +81,7 @@ use witness::Witness;
 
 pub use cache::{Age, ResponseCache};
 pub use health::probe_response;
-pub use question::with as with_parameters;
+pub use read_key::with as with_parameters;
 pub use relay::{RELAYED, Relay};
 pub use retry::Retry;
 pub use shared_queries::SharedQueries;

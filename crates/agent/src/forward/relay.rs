@@ -9,7 +9,7 @@ use http::{HeaderMap, HeaderName};
 use quorate_base::probe;
 
 use super::health::Status;
-use super::question::with_wait;
+use super::read_key::with_wait;
 use super::{Forwarder, Servers};
 use crate::raft::LagReason;
 use crate::store::Store;

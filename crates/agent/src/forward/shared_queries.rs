@@ -18,7 +18,7 @@ use tokio::sync::oneshot;
 
 use super::line::Line;
 use super::queries::{Poll, Source, Waiting};
-use super::question::{Question, index_of, question, with_wait};
+use super::read_key::{ReadKey, index_of, read_key, with_wait};
 use super::{Content, Forwarder};
 use crate::error::Result;
 use crate::limits;
@@ -31,9 +31,9 @@ pub struct SharedQueries {
     lines: Arc<Lines>,
 }
 
-type Lines = Mutex<BTreeMap<Question, Arc<Line<WholeResponse>>>>;
+type Lines = Mutex<BTreeMap<ReadKey, Arc<Line<WholeResponse>>>>;
 
-/// The source of equal queries. The index is a part of their question, so only a server can say whether it is outdated.
+/// The source of equal queries. The index is a part of their key, so only a server can say whether it is outdated.
 struct WholeResponse {
     head: Parts,
     /// Whether the first poll has been sent. That one is the client's own query, so the server's default wait applies.
@@ -76,9 +76,9 @@ impl SharedQueries {
         let (arrived, (responder, receiver)) = (forwarder.now(), oneshot::channel());
         let registration = {
             let mut lines = self.lines.locked();
-            let line = lines.entry(question(&head, &[])).or_insert_with_key(|question| {
+            let line = lines.entry(key(&head, &[])).or_insert_with_key(|key| {
                 let line = Line::new(WholeResponse { head: head.clone(), has_polled: false });
-                forwarder.world().spawn(serve(self.lines.clone(), forwarder.clone(), question.clone(), line.clone()));
+                forwarder.world().spawn(serve(self.lines.clone(), forwarder.clone(), key.clone(), line.clone()));
                 line
             });
             line.join(Query { arrived, wait, has_new_permissions: false, responder })
@@ -94,7 +94,7 @@ impl SharedQueries {
 }
 
 /// Polls for the queries of a line, until none is left.
-async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line: Arc<Line<WholeResponse>>) {
+async fn serve(lines: Arc<Lines>, forwarder: Forwarder, key: ReadKey, line: Arc<Line<WholeResponse>>) {
     let world = forwarder.world();
     loop {
         while let Some(poll) = line.next_poll(world, Duration::ZERO).await {
@@ -136,7 +136,7 @@ async fn serve(lines: Arc<Lines>, forwarder: Forwarder, question: Question, line
         }
         let mut lines = lines.locked();
         if line.queries().is_empty() {
-            lines.remove(&question);
+            lines.remove(&key);
             return;
         }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 use http::StatusCode;
 use serde_json::Value;
 
-use crate::agent::probe::{self, Fetched, Question};
+use crate::agent::probe::{self, Fetched, ProbeRequest};
 use crate::limits;
 use crate::tls::{self, Trust};
 use crate::world::World;
@@ -73,9 +73,15 @@ impl Remote {
         secrets: &[&str],
     ) -> Result<Vec<u8>, RemoteError> {
         let (method, body) = body.map_or(("GET", String::new()), |body| ("POST", body));
-        let question =
-            Question { url, method, headers: &self.headers, body: &body, redirects: self.redirects, tls: &self.tls };
-        let fetch = probe::fetch_response(world, &question, limits::LOGIN_FETCH, limits::LOGIN_DOCUMENT);
+        let probe_request = ProbeRequest {
+            url,
+            method,
+            headers: &self.headers,
+            body: &body,
+            redirects: self.redirects,
+            tls: &self.tls,
+        };
+        let fetch = probe::fetch_response(world, &probe_request, limits::LOGIN_FETCH, limits::LOGIN_DOCUMENT);
         accepted(Box::pin(fetch).await?, secrets)
     }
 

@@ -1,7 +1,7 @@
 //! How old this server's copy can be.
 //!
 //! Every server asks the source for its newest change, and waits until it has that itself. Then the copy has everything
-//! that was acknowledged there before the question. No clock of another machine counts, and nothing is written for it.
+//! that was acknowledged there before the request. No clock of another machine counts, and nothing is written for it.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -31,13 +31,13 @@ pub(super) struct Monitor {
 
 #[derive(Debug, Clone, Default)]
 pub struct Health {
-    /// When the last question began that has an outcome.
+    /// When the last request began that has an outcome.
     asked: Option<Instant>,
-    /// When the last question began that confirmed the copy.
+    /// When the last request began that confirmed the copy.
     confirmed: Option<Instant>,
-    /// Whether any question that the source has accepted has an outcome.
+    /// Whether any request that the source has accepted has an outcome.
     has_compared: bool,
-    /// What the source has responded to the last question.
+    /// What the source has responded to the last request.
     pub(super) response: Response,
     pub last_success: Option<WallTime>,
     pub last_error: Option<(WallTime, String)>,
@@ -165,7 +165,7 @@ impl Replica {
                 health.asked = Some(asked);
                 health.has_compared |= matches!(health.response, Response::Accepted(_));
             });
-            // Requests with wrong tokens share the questions, so they cannot flood the link.
+            // Requests with wrong tokens share the requests, so they cannot flood the link.
             world.sleep(limits::REPLICA_POLL).await;
             world.timeout((asked + limits::REPLICA_CHECK).since(world.clock.now()), wanted.notified()).await;
         }

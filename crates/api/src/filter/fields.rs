@@ -16,16 +16,16 @@ use crate::api::login::Claims;
 macro_rules! fields {
     ($type:ty: $($name:ident $field:ident)* $(; $empty:ident)?) => {
         impl Filterable for $type {
-            fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+            fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
                 match path.split_first() {
                     $(Some((name, rest)) if name.text == stringify!($name) => {
-                        inside(|row: &Self| &row.$field, rest, question)
+                        inside(|row: &Self| &row.$field, rest, condition)
                     })*
                     $(Some((name, rest)) if name.text == stringify!($empty) => {
-                        let holds = String::test(rest, question)?(&String::new());
+                        let holds = String::test(rest, condition)?(&String::new());
                         Ok(Box::new(move |_| holds))
                     })?
-                    other => Err(question.no_field(other.map(|(name, _)| name), &[$(stringify!($name)),*])),
+                    other => Err(condition.no_field(other.map(|(name, _)| name), &[$(stringify!($name)),*])),
                 }
             }
         }
@@ -79,12 +79,12 @@ fields!(CatalogService:
 fields!(Member: Name name Addr addr Port port Tags tags Status status);
 
 impl Filterable for Claims {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         match path.split_first() {
-            Some((name, rest)) if name.text == "value" => claims(|all| &all.value, rest, question),
-            Some((name, rest)) if name.text == "list" => claims(|all| &all.list, rest, question),
-            Some((name, rest)) if name.text == "serviceaccount" => claims(|all| &all.serviceaccount, rest, question),
-            other => Err(question.no_field(other.map(|(name, _)| name), &["value", "list", "serviceaccount"])),
+            Some((name, rest)) if name.text == "value" => claims(|all| &all.value, rest, condition),
+            Some((name, rest)) if name.text == "list" => claims(|all| &all.list, rest, condition),
+            Some((name, rest)) if name.text == "serviceaccount" => claims(|all| &all.serviceaccount, rest, condition),
+            other => Err(condition.no_field(other.map(|(name, _)| name), &["value", "list", "serviceaccount"])),
         }
     }
 }
@@ -93,10 +93,10 @@ impl Filterable for Claims {
 fn claims<T: Filterable + Default>(
     kind: fn(&Claims) -> &std::collections::BTreeMap<String, T>,
     path: &[FilterToken],
-    question: &FieldMatch,
+    condition: &FieldMatch,
 ) -> Result<RowPredicate<Claims>, FilterSyntaxError> {
-    let Some((key, rest)) = path.split_first() else { return inside(kind, path, question) };
-    let (key, test) = (key.text.clone(), T::test(rest, question)?);
+    let Some((key, rest)) = path.split_first() else { return inside(kind, path, condition) };
+    let (key, test) = (key.text.clone(), T::test(rest, condition)?);
     let missing = test(&T::default());
     Ok(Box::new(move |all| kind(all).get(&key).map_or(missing, &test)))
 }

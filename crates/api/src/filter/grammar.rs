@@ -23,7 +23,7 @@ pub enum FilterExpression {
     Match(FieldMatch),
 }
 
-/// A question about a field.
+/// A condition on a field.
 #[derive(Debug, Clone)]
 pub struct FieldMatch {
     /// The path to the field, such as `Service.Port`.
@@ -105,7 +105,7 @@ fn one(input: &mut FilterInput<'_>) -> ParseResult<FilterExpression> {
         cut_err((')', multispace0)).context("and, or, or \")\"").parse_next(input)?;
         return Ok(inner);
     }
-    question(input).map(FilterExpression::Match)
+    field_match(input).map(FilterExpression::Match)
 }
 
 fn nested(
@@ -122,7 +122,7 @@ fn nested(
 }
 
 /// `Port == 80`, or with the value first: `eu in Tags`.
-fn question(input: &mut FilterInput<'_>) -> ParseResult<FieldMatch> {
+fn field_match(input: &mut FilterInput<'_>) -> ParseResult<FieldMatch> {
     let value_alone = opt(alt((quoted, number))).parse_next(input)?;
     let names = match value_alone {
         Some(_) => Vec::new(),

@@ -1,7 +1,7 @@
 //! Turns a tree into a test for rows.
 //!
 //! A path leads through the types: a struct needs the name of a field, a map needs a key, and a list needs nothing,
-//! because any element can match. The type at the end of the path answers the question.
+//! because any element can match. The type at the end of the path evaluates the condition.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -22,7 +22,7 @@ pub type RowPredicate<T> = Box<dyn Fn(&T) -> bool + Send + Sync>;
 /// A type that a filter can test, or that a path can lead through.
 pub trait Filterable: Sized + 'static {
     /// Builds the test for the rest of a path, from this type on.
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError>;
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError>;
 }
 
 /// Builds the test for a whole tree.
@@ -41,12 +41,12 @@ pub fn test<T: Filterable>(expression: FilterExpression) -> Result<RowPredicate<
             let inner = test::<T>(*inner)?;
             Box::new(move |row| !inner(row))
         }
-        FilterExpression::Match(question) => T::test(&question.path, &question)?,
+        FilterExpression::Match(condition) => T::test(&condition.path, &condition)?,
     })
 }
 
 impl FieldMatch {
-    /// The type at the end of the path cannot answer the question.
+    /// The type at the end of the path cannot evaluate the condition.
     fn refused(&self, kind: &str) -> FilterSyntaxError {
         let path: Vec<&str> = self.path.iter().map(|name| name.text.as_str()).collect();
         FilterSyntaxError {
@@ -73,21 +73,21 @@ impl FieldMatch {
 }
 
 impl Filterable for String {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         if let [next, ..] = path {
-            return Err(question.ended(next, "a string"));
+            return Err(condition.ended(next, "a string"));
         }
-        let (negated, value) = (question.negated, question.value.text.clone());
-        Ok(match question.relation {
+        let (negated, value) = (condition.negated, condition.value.text.clone());
+        Ok(match condition.relation {
             MatchOperator::Equal => Box::new(move |text| (*text == value) != negated),
             MatchOperator::Contains => {
                 Box::new(move |text| steps::spend(text.len() / STEP_BYTES) && text.contains(&value) != negated)
             }
             MatchOperator::Matches => {
-                let pattern = crate::pattern::Pattern::go(&value).map_err(|error| unfit(&question.value, &error))?;
+                let pattern = crate::pattern::Pattern::go(&value).map_err(|error| unfit(&condition.value, &error))?;
                 Box::new(move |text| pattern.is_match(text) != negated)
             }
-            MatchOperator::Empty => return Err(question.refused("a string: compare it with \"\"")),
+            MatchOperator::Empty => return Err(condition.refused("a string: compare it with \"\"")),
         })
     }
 }
@@ -98,8 +98,8 @@ fn unfit(pattern: &FilterToken, error: &regex::Error) -> FilterSyntaxError {
 }
 
 impl Filterable for IpAddr {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
-        let test = String::test(path, question)?;
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+        let test = String::test(path, condition)?;
         Ok(Box::new(move |address| test(&address.to_string())))
     }
 }
@@ -107,25 +107,25 @@ impl Filterable for IpAddr {
 /// For types that can only be equal or different.
 fn equal<T: PartialEq + Send + Sync + 'static>(
     path: &[FilterToken],
-    question: &FieldMatch,
+    condition: &FieldMatch,
     kind: &str,
     read: fn(&str) -> Option<T>,
 ) -> Result<RowPredicate<T>, FilterSyntaxError> {
     if let [next, ..] = path {
-        return Err(question.ended(next, kind));
+        return Err(condition.ended(next, kind));
     }
-    if question.relation != MatchOperator::Equal {
-        return Err(question.refused(&format!("{kind}: compare it by == or !=")));
+    if condition.relation != MatchOperator::Equal {
+        return Err(condition.refused(&format!("{kind}: compare it by == or !=")));
     }
-    let (negated, value) = (question.negated, &question.value);
+    let (negated, value) = (condition.negated, &condition.value);
     let wrong = || FilterSyntaxError { at: value.at, said: format!("expected {kind}") };
     let value = read(&value.text).ok_or_else(wrong)?;
     Ok(Box::new(move |own| (*own == value) != negated))
 }
 
 impl Filterable for bool {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
-        equal(path, question, "true or false", parse_bool)
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+        equal(path, condition, "true or false", parse_bool)
     }
 }
 
@@ -133,8 +133,8 @@ impl Filterable for bool {
 macro_rules! numbers {
     ($($number:ty)*) => {
         $(impl Filterable for $number {
-            fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
-                let test = equal(path, question, "a whole number", |text| text.parse::<i64>().ok())?;
+            fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+                let test = equal(path, condition, "a whole number", |text| text.parse::<i64>().ok())?;
                 Ok(Box::new(move |number| test(&i64::from(*number))))
             }
         })*
@@ -144,36 +144,36 @@ macro_rules! numbers {
 numbers!(u8 u16 u32);
 
 impl<T: Filterable> Filterable for Vec<T> {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
-        let negated = question.negated;
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+        let negated = condition.negated;
         if path.is_empty() {
-            return match question.relation {
+            return match condition.relation {
                 MatchOperator::Empty => Ok(Box::new(move |list| list.is_empty() != negated)),
                 MatchOperator::Contains => {
-                    let equal = FieldMatch { relation: MatchOperator::Equal, negated: false, ..question.clone() };
+                    let equal = FieldMatch { relation: MatchOperator::Equal, negated: false, ..condition.clone() };
                     let test = T::test(&[], &equal)?;
                     Ok(Box::new(move |list| steps::spend(list.len()) && list.iter().any(&test) != negated))
                 }
-                _ => Err(question.refused("a list: ask by contains, in or is empty")),
+                _ => Err(condition.refused("a list: ask by contains, in or is empty")),
             };
         }
-        let test = T::test(path, question)?;
+        let test = T::test(path, condition)?;
         Ok(Box::new(move |list| steps::spend(list.len()) && list.iter().any(&test)))
     }
 }
 
 impl<T: Filterable> Filterable for BTreeMap<String, T> {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
-        let negated = question.negated;
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+        let negated = condition.negated;
         let Some((key, rest)) = path.split_first() else {
-            let value = question.value.text.clone();
-            return match question.relation {
+            let value = condition.value.text.clone();
+            return match condition.relation {
                 MatchOperator::Empty => Ok(Box::new(move |map| map.is_empty() != negated)),
                 MatchOperator::Contains => Ok(Box::new(move |map| map.contains_key(&value) != negated)),
-                _ => Err(question.refused("a map: name a key in it, or ask by contains, in or is empty")),
+                _ => Err(condition.refused("a map: name a key in it, or ask by contains, in or is empty")),
             };
         };
-        let (key, test) = (key.text.clone(), T::test(rest, question)?);
+        let (key, test) = (key.text.clone(), T::test(rest, condition)?);
         // A missing value differs from every value.
         Ok(Box::new(move |map| map.get(&key).map_or(negated, &test)))
     }
@@ -181,11 +181,11 @@ impl<T: Filterable> Filterable for BTreeMap<String, T> {
 
 /// For rows without a type of their own. A missing field counts as empty, false or 0, because config entries omit those.
 impl Filterable for Value {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
-        let (negated, relation, wanted) = (question.negated, question.relation, question.value.text.clone());
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+        let (negated, relation, wanted) = (condition.negated, condition.relation, condition.value.text.clone());
         let text: RowPredicate<String> = match relation {
             MatchOperator::Empty => Box::new(String::is_empty),
-            _ => String::test(&[], &FieldMatch { negated: false, ..question.clone() })?,
+            _ => String::test(&[], &FieldMatch { negated: false, ..condition.clone() })?,
         };
         let holds = move |value: &Value| match (value, relation) {
             (Value::String(own), _) => text(own),
@@ -220,8 +220,8 @@ impl Filterable for Value {
 pub fn inside<T: 'static, F: Filterable>(
     field: fn(&T) -> &F,
     path: &[FilterToken],
-    question: &FieldMatch,
+    condition: &FieldMatch,
 ) -> Result<RowPredicate<T>, FilterSyntaxError> {
-    let test = F::test(path, question)?;
+    let test = F::test(path, condition)?;
     Ok(Box::new(move |row| test(field(row))))
 }

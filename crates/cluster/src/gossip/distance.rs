@@ -1,7 +1,7 @@
 //! Measures round-trip times to other nodes, and computes the coordinate of this node from them.
 //!
 //! The datagrams are our own. They begin with a zero byte. Datagrams of foca begin with the length of a member's info,
-//! which is never zero. A question is as long as its response, so an attacker cannot use nodes to amplify traffic.
+//! which is never zero. A request is as long as its response, so an attacker cannot use nodes to amplify traffic.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -19,11 +19,11 @@ use crate::world::Instant;
 /// The first byte of these datagrams.
 pub(super) const MARK: u8 = 0;
 
-/// A question or a response.
+/// A request or a response.
 #[derive(Debug, Serialize, Deserialize)]
 struct PingMessage {
     is_response: bool,
-    /// Random for each question, so that nobody else can respond to it.
+    /// Random for each request, so that nobody else can respond to it.
     number: u64,
     /// The coordinate of the sender.
     at: Coordinate,
@@ -31,7 +31,7 @@ struct PingMessage {
     run_id: u64,
 }
 
-/// The coordinate of this node, and the open question.
+/// The coordinate of this node, and the open request.
 pub(super) struct Place {
     vivaldi: VivaldiState,
     /// The number of measurements.
@@ -40,7 +40,7 @@ pub(super) struct Place {
     pause: Duration,
     /// Whether this is a server that knows no other node. Then it has nothing to measure, and stays at the origin.
     is_alone: bool,
-    /// The number of the question that waits for a response.
+    /// The number of the request that waits for a response.
     open: Option<(u64, oneshot::Sender<(Instant, Coordinate)>)>,
 }
 
@@ -121,7 +121,7 @@ impl GossipInner {
         if is_response {
             let open = self.place().open.take_if(|(asked, _)| *asked == number);
             if let Some((_, waiting)) = open {
-                // The question may have timed out.
+                // The request may have timed out.
                 let _ = waiting.send((now, at));
             }
         } else if self.settings.coordinates {

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::questions::{decode_response, encode};
+use super::messages::{decode_response, encode};
 use super::requests::{self, Request};
 use super::{LeaderDutiesInner, LeaderRequest};
 use crate::codec::{self, CodecError, Stored, stored};
@@ -30,7 +30,7 @@ pub(crate) struct Guard {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct GuardedRequest {
     guard: Option<Guard>,
-    question: LeaderRequest,
+    request: LeaderRequest,
 }
 
 impl Stored for GuardedRequest {
@@ -38,13 +38,13 @@ impl Stored for GuardedRequest {
     const VERSION: u8 = 2;
 
     fn upgrade(_: u8, body: &[u8]) -> Result<Self, CodecError> {
-        Ok(GuardedRequest { guard: None, question: codec::decode_body(Self::NAME, body)? })
+        Ok(GuardedRequest { guard: None, request: codec::decode_body(Self::NAME, body)? })
     }
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 enum GuardedResponse {
-    /// The encoded response to the question.
+    /// The encoded response to the request.
     Executed(Bytes),
     /// The request must be authorized again, in a state with this revision.
     PermissionsChanged(u64),
@@ -60,7 +60,7 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
     if guard.is_none() {
         return requests::send(raft, request).await.map(Some);
     }
-    let response = raft.ask(encode(&GuardedRequest { guard, question: request.into() })?).await?;
+    let response = raft.ask(encode(&GuardedRequest { guard, request: request.into() })?).await?;
     match decode_response(&response)? {
         GuardedResponse::Executed(response) => decode_response(&response).map(Some),
         GuardedResponse::PermissionsChanged(revision) => raft.reach(revision).await.map(|()| None),
@@ -70,9 +70,9 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
 impl LeaderDutiesInner {
     pub(super) async fn execute_unless_revoked(
         &self,
-        GuardedRequest { guard, question }: GuardedRequest,
+        GuardedRequest { guard, request }: GuardedRequest,
     ) -> Result<Bytes> {
-        let Some(Guard { token, permissions_index }) = guard else { return self.execute(question).await };
+        let Some(Guard { token, permissions_index }) = guard else { return self.execute(request).await };
         let refusal = || {
             let state = &self.raft.view().state;
             state
@@ -82,7 +82,7 @@ impl LeaderDutiesInner {
         if let Some(refusal) = refusal() {
             return encode(&refusal);
         }
-        let response = self.execute(question).await?;
+        let response = self.execute(request).await?;
         // A new leader may have applied its predecessor's revocations only while it confirmed its leadership.
         encode(&refusal().unwrap_or(GuardedResponse::Executed(response)))
     }

@@ -1,11 +1,11 @@
 //! The duties of the leader, one file for each. The leader keeps the leases of sessions, lets time pass in the queues
 //! of locks, registers nodes in the catalog, writes their coordinates, decides which servers vote, keeps the root
-//! certificate, and handles questions of the other servers.
+//! certificate, and handles requests of the other servers.
 //!
 //! Every server runs these tasks. They wait until the server is the leader. Every decision is a proposal in the
 //! leader's own term, so a replaced leader cannot change anything.
 //!
-//! Start with [`LeaderDuties`]. `questions.rs` has the questions of other servers, and `requests.rs` sends them.
+//! Start with [`LeaderDuties`]. `messages.rs` has the requests of other servers, and `requests.rs` sends them.
 
 pub mod authority;
 mod autopilot;
@@ -15,8 +15,8 @@ pub(crate) mod guarded;
 mod hosts;
 pub mod leases;
 mod lessor;
+mod messages;
 mod places;
-mod questions;
 mod queues;
 mod registrar;
 pub(crate) mod requests;
@@ -47,7 +47,7 @@ use registrar::ServerRegistrar;
 
 pub use autopilot::{Condition, ServerHealthResponse};
 pub use lessor::RenewResponse;
-pub use questions::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewZooKeeperResponse, ask};
+pub use messages::{Ack, LeaderRequest, LeasesResponse, LiveServersResponse, RenewZooKeeperResponse, ask};
 
 /// The settings of the leader's own configuration.
 #[derive(Debug, Clone)]

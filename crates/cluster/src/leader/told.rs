@@ -9,7 +9,7 @@ use crate::limits;
 use crate::raft::RaftServerInfo;
 use crate::world::Instant;
 
-/// The responses of the servers to one question.
+/// The responses of the servers to one request.
 #[derive(Debug)]
 pub(super) struct Told<T> {
     told: BTreeMap<Uuid, T>,

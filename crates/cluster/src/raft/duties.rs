@@ -1,7 +1,7 @@
-//! What a leader does besides keeping the log. It handles questions that only a leader can handle, and proposes
+//! What a leader does besides keeping the log. It handles requests that only a leader can handle, and proposes
 //! commands that are valid only in its own term.
 //!
-//! A question is just bytes here. It is sent to the leader, and repeated after an election, like a read. So it must be
+//! A request is just bytes here. It is sent to the leader, and repeated after an election, like a read. So it must be
 //! safe to repeat.
 
 use std::sync::{Arc, Weak};
@@ -20,18 +20,18 @@ use crate::limits;
 use crate::state::{Command, LogTime, Response};
 use crate::world::FaultPoint;
 
-/// Handles questions on the leader.
+/// Handles requests on the leader.
 #[async_trait]
 pub trait LeaderRequestHandler: Send + Sync {
-    /// Handles a question from any server of the cluster.
+    /// Handles a request from any server of the cluster.
     ///
     /// # Errors
-    /// Any error for the caller. If the error says that there is no leader here, the question is repeated.
-    async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes>;
+    /// Any error for the caller. If the error says that there is no leader here, the request is repeated.
+    async fn handle_leader_request(&self, request: Bytes) -> Result<Bytes>;
 }
 
 impl Raft {
-    /// Sets who handles questions. This handle does not keep `duties` alive, because `duties` has a handle of its own.
+    /// Sets who handles requests. This handle does not keep `duties` alive, because `duties` has a handle of its own.
     pub fn serve(&self, duties: &Arc<dyn LeaderRequestHandler>) {
         let _ = self.inner.duties.set(Arc::downgrade(duties));
     }
@@ -40,16 +40,16 @@ impl Raft {
     ///
     /// # Errors
     /// [`Error::Retry`] if no leader responds in time. Otherwise the leader's error.
-    pub async fn ask(&self, question: Bytes) -> Result<Bytes> {
+    pub async fn ask(&self, request: Bytes) -> Result<Bytes> {
         let start = self.inner.world.clock.now();
         loop {
             let asked = match self.whereabouts() {
                 Some(LeaderLocation::Here) => {
-                    self.handle_leader_request(question.clone()).await.map_err(PeerCallFailure::remote)
+                    self.handle_leader_request(request.clone()).await.map_err(PeerCallFailure::remote)
                 }
                 Some(LeaderLocation::There(id, member)) => {
                     let asked =
-                        self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(question.clone())).await;
+                        self.ask_leader::<call::LeaderRequest>((id, &member), &LeaderPayload(request.clone())).await;
                     asked.map(|LeaderPayload(response)| response)
                 }
                 None => Err(no_leader().into()),
@@ -69,10 +69,10 @@ impl Raft {
         }
     }
 
-    /// Handles a question on this server, if it leads.
-    pub(super) async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes> {
+    /// Handles a request on this server, if it leads.
+    pub(super) async fn handle_leader_request(&self, request: Bytes) -> Result<Bytes> {
         let duties = self.inner.duties.get().and_then(Weak::upgrade).ok_or_else(no_leader)?;
-        duties.handle_leader_request(question).await
+        duties.handle_leader_request(request).await
     }
 
     /// A state with all writes that were acknowledged before, confirmed while this server was the leader. A renewal of

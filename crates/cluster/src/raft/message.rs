@@ -519,7 +519,7 @@ pub(super) struct TargetServer(pub Option<Uuid>);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ServersResponse(pub Vec<super::RaftServerInfo>);
 
-/// A question of the layer above to the leader, or its response.
+/// A request of the layer above to the leader, or its response.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct LeaderPayload(pub Bytes);
 

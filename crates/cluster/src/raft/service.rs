@@ -169,9 +169,9 @@ impl rpc::RpcService for RaftRpcService {
                 call::Servers::encode_response(&ServersResponse(self.raft()?.lead()?.servers_agreed()))
             }
             Some(CallType::LeaderRequest) => {
-                let LeaderPayload(question) = call::LeaderRequest::decode_request(&body)?;
+                let LeaderPayload(payload) = call::LeaderRequest::decode_request(&body)?;
                 call::LeaderRequest::encode_response(&LeaderPayload(
-                    self.raft()?.lead()?.handle_leader_request(question).await?,
+                    self.raft()?.lead()?.handle_leader_request(payload).await?,
                 ))
             }
             Some(CallType::Version) => {

@@ -497,8 +497,8 @@ fn a_question_is_answered_by_the_layer_above_for_as_long_as_it_is_there() {
     struct Echo;
     #[async_trait::async_trait]
     impl LeaderRequestHandler for Echo {
-        async fn handle_leader_request(&self, question: bytes::Bytes) -> Result<bytes::Bytes> {
-            if question.is_empty() { Err(Error::Request("empty".into())) } else { Ok(question) }
+        async fn handle_leader_request(&self, request: bytes::Bytes) -> Result<bytes::Bytes> {
+            if request.is_empty() { Err(Error::Request("empty".into())) } else { Ok(request) }
         }
     }
     run(|machine| async move {

@@ -59,7 +59,7 @@ impl Store {
             Some(LiveServersResponse(alive)) if alive.contains(id) => MemberStatus::Alive,
             Some(_) => MemberStatus::Failed,
         };
-        // Uses the membership that this server knows, to save another question to the leader.
+        // Uses the membership that this server knows, to save another request to the leader.
         let servers = raft.servers(true).await.unwrap_or_default();
         let mut members: BTreeMap<(String, Uuid), GossipMember> = BTreeMap::new();
         for server in servers {

@@ -14,7 +14,7 @@ use quorate_base::probe::expensive_check;
 
 use super::server::document::{Chunked, Chunks, Document};
 use super::server::held::{self, Reservation};
-use super::server::rendered::{Question, Rendered};
+use super::server::rendered::{RenderKey, Rendered};
 use super::server::reply::{self, Encoded, Failure, Gzip};
 use super::server::shared_body::SharedBody;
 use super::{Call, Outcome};
@@ -23,7 +23,7 @@ use crate::limits;
 
 /// Which other requests can have the same body.
 pub(super) struct Sharing<'a> {
-    pub question: Question,
+    pub render_key: RenderKey,
     /// The newest revision that can have changed the body.
     pub index: u64,
     /// See [`Unchanged`](super::server::rendered::Unchanged).
@@ -117,8 +117,8 @@ impl<'a> Responder<'a> {
     async fn response(&self) -> Outcome {
         let (edge, headers) = (&self.call.edge, self.headers.clone());
         let mut own = None;
-        if let Some(Sharing { question, index, unchanged, .. }) = &self.sharing {
-            let rendered = edge.bodies.get(question, (*index, &**unchanged), self.render(&mut own));
+        if let Some(Sharing { render_key, index, unchanged, .. }) = &self.sharing {
+            let rendered = edge.bodies.get(render_key, (*index, &**unchanged), self.render(&mut own));
             // The builder can be a client that waits behind its own work, which is no reason to fail this one.
             match edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.unwrap_or(Err(NotRendered::NoRoom)) {
                 Ok(Rendered { body: Some(body), hides }) => {

@@ -10,7 +10,7 @@ use http::HeaderMap;
 use super::lists::{self, ListQuery, Part, Table};
 use super::respond::Sharing;
 use super::server::document::Document;
-use super::server::rendered::{Audience, Question};
+use super::server::rendered::{Audience, RenderKey};
 use super::server::reply::{self, Failure};
 use super::{Call, Outcome, extract};
 use crate::acl::{Authorizer, CatalogVisibility};
@@ -205,7 +205,7 @@ impl ServerCall {
         let others = others.iter().map(|other| state.index_of(*other)).max().unwrap_or(0);
         let (own, store) = (state.index_of(scope.subject()), self.store.unchecked());
         Sharing {
-            question: Question::of(&self.head, audience, state.epoch()).near(origin.unwrap_or_default()),
+            render_key: RenderKey::of(&self.head, audience, state.epoch()).near(origin.unwrap_or_default()),
             index: state.index_of(subject).max(others),
             is_pure: true,
             unchanged: Box::new(move |from, to| {
@@ -217,7 +217,7 @@ impl ServerCall {
     /// Lets the blocking queries with the same permissions share a body that `index` determines.
     pub(super) fn sharing_at(&self, (epoch, index): (u64, u64), authorizer: &Authorizer) -> Option<Sharing<'static>> {
         self.shares(Reuse::Watchers).then(|| Sharing {
-            question: Question::of(&self.head, Audience::of(authorizer), epoch),
+            render_key: RenderKey::of(&self.head, Audience::of(authorizer), epoch),
             index,
             is_pure: true,
             unchanged: Box::new(|_, _| false),

@@ -44,9 +44,9 @@ where
 fn converted<R: 'static, T: Filterable>(
     convert: fn(&R) -> Option<T>,
     path: &[FilterToken],
-    question: &FieldMatch,
+    condition: &FieldMatch,
 ) -> Result<RowPredicate<R>, FilterSyntaxError> {
-    let test = T::test(path, question)?;
+    let test = T::test(path, condition)?;
     Ok(Box::new(move |row| convert(row).is_some_and(|body| test(&body))))
 }
 
@@ -57,12 +57,12 @@ fn of_node<const HEALTH: bool>(test: RowPredicate<NodeRow>) -> RowPredicate<Filt
 macro_rules! in_place {
     ($type:ty, $convert:expr; $($name:ident $($field:ident).+,)*) => {
         impl Filterable for $type {
-            fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+            fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
                 match path.split_first() {
                     $(Some((name, rest)) if name.text == stringify!($name) => {
-                        inside(|row: &Self| &row.$($field).+, rest, question)
+                        inside(|row: &Self| &row.$($field).+, rest, condition)
                     })*
-                    _ => converted(|row| Some($convert(row)), path, question),
+                    _ => converted(|row| Some($convert(row)), path, condition),
                 }
             }
         }
@@ -85,21 +85,21 @@ in_place!(CheckRow, to_api::check;
 );
 
 impl Filterable for Status {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         let (test, mut wanted) =
-            (String::test(path, question)?, vec![Status::Passing, Status::Warning, Status::Critical]);
+            (String::test(path, condition)?, vec![Status::Passing, Status::Warning, Status::Critical]);
         wanted.retain(|status| test(&to_api::status(*status).into()));
         Ok(Box::new(move |status| wanted.contains(status)))
     }
 }
 
 impl Filterable for HealthInstance {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         match path.split_first().map(|(name, rest)| (&*name.text, rest)) {
-            Some(("Service", rest)) => inside(|instance: &Self| &*instance.row, rest, question),
-            Some(("Node", rest)) => NodeRow::test(rest, question).map(of_node),
+            Some(("Service", rest)) => inside(|instance: &Self| &*instance.row, rest, condition),
+            Some(("Node", rest)) => NodeRow::test(rest, condition).map(of_node),
             Some(("Checks", rest @ [_, ..])) => {
-                let test = CheckRow::test(rest, question)?;
+                let test = CheckRow::test(rest, condition)?;
                 Ok(Box::new(move |FilterableInstance { catalog, row }| {
                     catalog.checks_of(&row.node_name, &row.service.id).any(|check| test(check))
                 }))
@@ -111,24 +111,26 @@ impl Filterable for HealthInstance {
                     Some(ServiceEntry { checks: to_api::all(checks, to_api::check), ..ServiceEntry::default() })
                 },
                 path,
-                question,
+                condition,
             ),
         }
     }
 }
 
 impl Filterable for CatalogInstance {
-    fn test(path: &[FilterToken], question: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
+    fn test(path: &[FilterToken], condition: &FieldMatch) -> Result<RowPredicate<Self>, FilterSyntaxError> {
         let renamed = |name: &str| [&[FilterToken { text: name.into(), ..path[0].clone() }], &path[1..]].concat();
-        let of_service = |name| inside(|instance: &Self| &*instance.row, &renamed(name), question);
+        let of_service = |name| inside(|instance: &Self| &*instance.row, &renamed(name), condition);
         match path.first().map_or("", |name| &name.text) {
             "ServiceName" => of_service("Service"),
             name @ ("ServiceKind" | "ServiceID" | "ServiceTags" | "ServiceAddress" | "ServiceMeta" | "ServicePort") => {
                 of_service(&name["Service".len()..])
             }
-            "NodeMeta" => NodeRow::test(&renamed("Meta"), question).map(of_node),
-            "Node" | "Address" | "Datacenter" | "TaggedAddresses" => NodeRow::test(path, question).map(of_node),
-            _ => converted(|FilterableInstance { catalog, row }| to_api::catalog_service(catalog, row), path, question),
+            "NodeMeta" => NodeRow::test(&renamed("Meta"), condition).map(of_node),
+            "Node" | "Address" | "Datacenter" | "TaggedAddresses" => NodeRow::test(path, condition).map(of_node),
+            _ => {
+                converted(|FilterableInstance { catalog, row }| to_api::catalog_service(catalog, row), path, condition)
+            }
         }
     }
 }

@@ -1,6 +1,6 @@
-//! Prepared queries: questions about a service that are stored under a name.
+//! Prepared queries: queries about a service that are stored under a name.
 //!
-//! The state needs only a query's name, its session, and whether it is a template. The question itself is a text here,
+//! The state needs only a query's name, its session, and whether it is a template. The query itself is a text here,
 //! and `crate::prepared_query` reads it.
 
 use std::sync::Arc;

@@ -203,7 +203,7 @@ pub async fn new_etcd_watch_misses_no_later_write(t: &Testbed) -> Checked {
     let watch = async || behind.expect("POST /v3/watch", json!({"create_request": {"key": "YQ=="}}), status(200)).await;
     t.set_links(&[follower], &[leader], Link::Slow(Duration::from_millis(10)));
 
-    // The put follows the request at once, and reaches the leader before any question of the follower could.
+    // The put follows the request at once, and reaches the leader before any request of the follower could.
     let (messages, later) = join(watch(), async {
         t.sleep(0.001).await;
         put().await

@@ -137,7 +137,7 @@ impl Ledger {
         Glimpse(heard.filter_map(|(port, entry)| Some((*port, (entry.moves, entry.kept?)))).collect())
     }
 
-    /// Looks for what cannot be in a response that has come now, to a question asked after the glimpse.
+    /// Looks for what cannot be in a response that has come now, to a request sent after the glimpse.
     pub fn judge(&self, glimpse: &Glimpse, look: Look, found: &ObservedInstances, now: Duration) -> Vec<Wrong> {
         let mut wrong = Vec::new();
         for (port, (moves, known)) in &glimpse.0 {

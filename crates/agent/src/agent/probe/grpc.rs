@@ -50,13 +50,13 @@ pub async fn look(
         .body(())
         .map_err(io::Error::other)?;
     tokio::select! {
-        response = ask(sender, request, question(service)) => judge(response?),
+        response = ask(sender, request, request_body(service)) => judge(response?),
         ended = connection => Err(ended.err().map_or_else(closed, io::Error::other)),
     }
 }
 
 /// A message with the name as field 1. An empty name is not written.
-fn question(service: &str) -> Bytes {
+fn request_body(service: &str) -> Bytes {
     let mut field = Vec::new();
     if !service.is_empty() {
         field.push(0x0a);
@@ -75,11 +75,11 @@ fn question(service: &str) -> Bytes {
     message.into()
 }
 
-/// Sends the question, and returns the message of a successful response.
-async fn ask(sender: client::SendRequest<Bytes>, request: Request<()>, question: Bytes) -> io::Result<Vec<u8>> {
+/// Sends the request, and returns the message of a successful response.
+async fn ask(sender: client::SendRequest<Bytes>, request: Request<()>, request_body: Bytes) -> io::Result<Vec<u8>> {
     let mut sender = sender.ready().await.map_err(io::Error::other)?;
     let (response, mut stream) = sender.send_request(request, false).map_err(io::Error::other)?;
-    stream.send_data(question, true).map_err(io::Error::other)?;
+    stream.send_data(request_body, true).map_err(io::Error::other)?;
     let (head, mut body) = response.await.map_err(io::Error::other)?.into_parts();
     if head.status != StatusCode::OK {
         return Err(io::Error::other(format!("it answered {}, which is not gRPC", head.status)));

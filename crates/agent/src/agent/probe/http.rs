@@ -29,7 +29,7 @@ use crate::tls;
 use crate::world::World;
 
 /// The request of a check.
-pub struct Question<'a> {
+pub struct ProbeRequest<'a> {
     pub url: &'a str,
     pub method: &'a str,
     pub headers: &'a [(String, String)],
@@ -67,14 +67,15 @@ pub(crate) struct Fetched {
 type Sink<'a> = &'a mut (dyn FnMut(&[u8]) -> bool + Send);
 
 /// Sends the request and judges the status. A body that is cut off or does not end has no influence.
-pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, output: usize) -> ProbeResult {
-    let what = format!("HTTP {} {}", question.method, without_password(question.url));
+pub async fn look(world: &World, probe_request: &ProbeRequest<'_>, timeout: Duration, output: usize) -> ProbeResult {
+    let what = format!("HTTP {} {}", probe_request.method, without_password(probe_request.url));
     let (mut status, mut body) = (None, Tail::new(output));
     let mut keep = |part: &[u8]| {
         body.push(part);
         body.total() < limits::PROBE_RESPONSE_BYTES
     };
-    let asked = world.timeout(timeout, ask(world, question, Reach::AnyHost, timeout, &mut status, &mut keep)).await;
+    let asked =
+        world.timeout(timeout, ask(world, probe_request, Reach::AnyHost, timeout, &mut status, &mut keep)).await;
     let Some(Head { status, phrase, .. }) = status else {
         let error = asked.unwrap_or_else(|| Err(late(timeout))).err().unwrap_or_else(|| late(timeout));
         return critical(format!("{what}: {}", reason(&error)));
@@ -88,7 +89,7 @@ pub async fn look(world: &World, question: &Question<'_>, timeout: Duration, out
 /// With the URL. A status other than 2xx is no error.
 pub(crate) async fn fetch_response(
     world: &World,
-    question: &Question<'_>,
+    probe_request: &ProbeRequest<'_>,
     timeout: Duration,
     most: usize,
 ) -> Result<Fetched, String> {
@@ -97,9 +98,9 @@ pub(crate) async fn fetch_response(
         body.extend(part);
         body.len() <= most
     };
-    let asked = ask(world, question, Reach::SameHost, timeout, &mut status, &mut keep);
+    let asked = ask(world, probe_request, Reach::SameHost, timeout, &mut status, &mut keep);
     let asked = super::within(world, timeout, asked).await;
-    let about = |what: &str| format!("{} {}: {what}", question.method, without_password(question.url));
+    let about = |what: &str| format!("{} {}: {what}", probe_request.method, without_password(probe_request.url));
     asked.map_err(|error| about(&reason(&error)))?;
     let Head { status, phrase, challenge } = status.ok_or_else(|| about("there is no response"))?;
     if body.len() > most {
@@ -161,17 +162,17 @@ impl Reach {
 /// Sends requests until the response is not a redirect. Stores its status before it reads the body.
 async fn ask(
     world: &World,
-    question: &Question<'_>,
+    probe_request: &ProbeRequest<'_>,
     reach: Reach,
     timeout: Duration,
     status: &mut Option<Head>,
     output: Sink<'_>,
 ) -> io::Result<()> {
-    let mut message = Message::new(question)?;
+    let mut message = Message::new(probe_request)?;
     for _ in 0..=limits::PROBE_REDIRECTS {
         let tls = match message.uri.scheme_str() {
             Some("http") => None,
-            Some("https") => Some(question.tls),
+            Some("https") => Some(probe_request.tls),
             _ => return Err(io::Error::other(format!("{} does not begin with http:// or https://", message.uri))),
         };
         let port = port(&message.uri)?;
@@ -183,7 +184,7 @@ async fn ask(
             (Some(proxy), Some(tls)) => proxy.tunnel(world, &address, tls, timeout).await?,
         };
         let request = message.request(proxy.filter(|_| tls.is_none()))?;
-        let stream = Respelled::new(stream, question.headers.iter().map(|(name, _)| name.as_str()));
+        let stream = Respelled::new(stream, probe_request.headers.iter().map(|(name, _)| name.as_str()));
         let mut client = http1::Builder::new();
         // Go's client takes all this, so servers get away with it.
         client.allow_obsolete_multiline_headers_in_responses(true).allow_spaces_after_header_name_in_responses(true);
@@ -193,7 +194,7 @@ async fn ask(
         let exchange = async {
             let response = sender.send_request(request).await.map_err(io::Error::other)?;
             let from = message.uri.clone();
-            if question.redirects && message.follow(&response)? {
+            if probe_request.redirects && message.follow(&response)? {
                 return reach.check(&from, &message.uri).map(|()| false);
             }
             let challenge = response.headers().get(WWW_AUTHENTICATE).and_then(|value| value.to_str().ok());
@@ -244,14 +245,14 @@ async fn read(response: Response<Incoming>, output: Sink<'_>) {
 }
 
 impl Message {
-    fn new(question: &Question<'_>) -> io::Result<Message> {
-        let uri: Uri = escaped(question.url).parse().map_err(|_| io::Error::other("this is not a URL"))?;
-        let method = Method::from_bytes(question.method.as_bytes()).map_err(io::Error::other)?;
-        if question.headers.len() > limits::CHECK_HEADERS {
+    fn new(probe_request: &ProbeRequest<'_>) -> io::Result<Message> {
+        let uri: Uri = escaped(probe_request.url).parse().map_err(|_| io::Error::other("this is not a URL"))?;
+        let method = Method::from_bytes(probe_request.method.as_bytes()).map_err(io::Error::other)?;
+        if probe_request.headers.len() > limits::CHECK_HEADERS {
             return Err(io::Error::other(format!("a check has at most {} headers", limits::CHECK_HEADERS)));
         }
         let mut headers = HeaderMap::new();
-        for (name, value) in question.headers {
+        for (name, value) in probe_request.headers {
             let wrong = || io::Error::other(format!("the header {name:?} cannot be sent"));
             let name = HeaderName::try_from(name).map_err(|_| wrong())?;
             // The check does not decide how the body is sent.
@@ -262,7 +263,7 @@ impl Message {
         for (name, value) in DEFAULTS {
             headers.entry(name).or_insert(HeaderValue::from_static(value));
         }
-        Ok(Message { uri, method, headers, body: Bytes::copy_from_slice(question.body.as_bytes()) })
+        Ok(Message { uri, method, headers, body: Bytes::copy_from_slice(probe_request.body.as_bytes()) })
     }
 
     /// `proxy` is the one that gets this request, if any.

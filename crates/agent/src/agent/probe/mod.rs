@@ -29,7 +29,7 @@ use crate::world::World;
 
 pub use command::{Unended, run};
 pub(crate) use http::{Fetched, fetch_response};
-pub use http::{Question, basic, port};
+pub use http::{ProbeRequest, basic, port};
 
 /// Filters of logs and rules of firewalls compare the whole text.
 const USER_AGENT: &str = "Consul Health Check";
@@ -167,8 +167,9 @@ pub async fn look(world: &World, probe: &Probe, own: &Certificates) -> ProbeResu
     let (timeout, output) = (probe.timeout, probe.output);
     match &probe.target {
         Target::Http { url, method, headers, body, redirects, tls } => {
-            let question = http::Question { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
-            http::look(world, &question, timeout, output).await
+            let probe_request =
+                http::ProbeRequest { url, method, headers, body, redirects: *redirects, tls: &tls.client(own) };
+            http::look(world, &probe_request, timeout, output).await
         }
         Target::Tcp { address, tls } => {
             let connected =

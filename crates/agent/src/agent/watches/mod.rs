@@ -24,7 +24,7 @@ use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 use crate::world::World;
 use handler::Handler;
-use plan::{KEY, Kind, Plan, Question, Target};
+use plan::{KEY, Kind, Plan, Target, WatchRequest};
 use query::{Query, WatchResult};
 
 /// The watches of an agent. If this is dropped, each watch ends after its current handler.
@@ -39,7 +39,7 @@ pub struct Watches {
 #[derive(Debug)]
 pub struct Watch {
     definition: WatchDefinition,
-    question: Question,
+    request: WatchRequest,
     handler: Handler,
 }
 
@@ -121,11 +121,11 @@ impl Watch {
             bail!("type {:?}: there are key, keyprefix, services, nodes, service, checks and event", definition.kind);
         };
         let handler = Handler::of(definition)?;
-        let question = match Target::from(definition).plan(kind, None, KEY)? {
-            Plan::Query(question) => question,
+        let request = match Target::from(definition).plan(kind, None, KEY)? {
+            Plan::Query(request) => request,
             Plan::Events(_) => bail!("type=events is for the command quorate watch"),
         };
-        Ok(Watch { definition: definition.clone(), question, handler })
+        Ok(Watch { definition: definition.clone(), request, handler })
     }
 
     /// Passes each new result to the handler, one after the other, until the watch is removed.
@@ -137,7 +137,7 @@ impl Watch {
         };
         let consistency = if *stale { Consistency::Stale } else { Consistency::Default };
         let options = ReadOptions { consistency, datacenter: datacenter.clone(), ..ReadOptions::default() };
-        let mut query = Query::new(&http, &self.question, options);
+        let mut query = Query::new(&http, &self.request, options);
         let mut untold: Option<WatchResult> = None;
         loop {
             let next = tokio::select! {

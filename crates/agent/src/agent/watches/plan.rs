@@ -83,13 +83,13 @@ impl From<&WatchDefinition> for Target {
 #[derive(Debug, PartialEq, Eq)]
 pub enum Plan {
     /// Repeat a blocking query.
-    Query(Question),
+    Query(WatchRequest),
     /// Read the event stream.
     Events(WatchOptions),
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub struct Question {
+pub struct WatchRequest {
     /// The path to read.
     pub path: Path,
     pub kind: Kind,
@@ -134,7 +134,7 @@ impl Target {
                         "{dash}key is empty: name the key to watch, or every key with {dash}type=keyprefix {dash}prefix="
                     );
                 }
-                return Ok(Plan::Query(Question { path: Path::new(key_path(typed(&key))), kind }));
+                return Ok(Plan::Query(WatchRequest { path: Path::new(key_path(typed(&key))), kind }));
             }
             Kind::KeyPrefix => {
                 let prefix = needed("prefix", "the prefix of the keys", &self.prefix)?;
@@ -175,7 +175,7 @@ impl Target {
             Some(filter) => path.with("filter", Some(filter)),
             None => path,
         };
-        Ok(Plan::Query(Question { path, kind }))
+        Ok(Plan::Query(WatchRequest { path, kind }))
     }
 
     /// Refuses flags without effect.
@@ -208,7 +208,7 @@ mod tests {
     use super::*;
     fn asked(kind: Kind, target: Target) -> String {
         match target.plan(kind, None, FLAG) {
-            Ok(Plan::Query(question)) => question.path.into(),
+            Ok(Plan::Query(request)) => request.path.into(),
             Ok(Plan::Events(options)) => format!("{options:?}"),
             Err(error) => error.to_string(),
         }

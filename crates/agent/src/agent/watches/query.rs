@@ -8,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use serde_json::Value;
 
-use super::plan::{Kind, Question};
+use super::plan::{Kind, WatchRequest};
 use super::result;
 use crate::client::http::Http;
 use crate::client::kv::{Answer, ReadOptions};
@@ -17,7 +17,7 @@ use crate::limits;
 
 pub struct Query<'a> {
     http: &'a Http,
-    question: &'a Question,
+    request: &'a WatchRequest,
     options: ReadOptions,
     seen: Seen,
     /// The id of the last event that was returned.
@@ -45,8 +45,8 @@ pub struct Failed {
 }
 
 impl<'a> Query<'a> {
-    pub fn new(http: &'a Http, question: &'a Question, options: ReadOptions) -> Self {
-        Query { http, question, options, seen: Seen::default(), heard: None, failures: 0, refusals: 0 }
+    pub fn new(http: &'a Http, request: &'a WatchRequest, options: ReadOptions) -> Self {
+        Query { http, request, options, seen: Seen::default(), heard: None, failures: 0, refusals: 0 }
     }
 
     /// Waits for the next new result.
@@ -58,7 +58,7 @@ impl<'a> Query<'a> {
             // After a failure, another server can respond, and it can be behind. So first read what it has.
             let index = if self.failures == 0 { self.seen.index } else { 0 };
             let options = ReadOptions { index, wait: Some(limits::WATCH_WAIT), ..self.options.clone() };
-            let response = match ask(self.http, self.question, &options).await {
+            let response = match ask(self.http, self.request, &options).await {
                 Ok(response) => response,
                 Err(error) => {
                     self.failures += 1;
@@ -71,13 +71,13 @@ impl<'a> Query<'a> {
                 }
             };
             (self.failures, self.refusals) = (0, 0);
-            let mut result = result::extract(self.question.kind, response.data);
-            if self.question.kind == Kind::Event {
+            let mut result = result::extract(self.request.kind, response.data);
+            if self.request.kind == Kind::Event {
                 self.leave_unheard(&mut result);
             }
             let json = match &self.seen.last {
                 // No new event is no new result.
-                Some(last) if self.question.kind == Kind::Event && result == Value::Array(Vec::new()) => last.clone(),
+                Some(last) if self.request.kind == Kind::Event && result == Value::Array(Vec::new()) => last.clone(),
                 _ => Bytes::from(result.to_string()),
             };
             if self.seen.is_new(response.index, &json) {
@@ -98,8 +98,8 @@ impl Query<'_> {
     }
 }
 
-async fn ask(http: &Http, question: &Question, options: &ReadOptions) -> Result<Answer<Value>> {
-    let response: Answer<Value> = http.read(question.path.clone(), options).await?;
+async fn ask(http: &Http, request: &WatchRequest, options: &ReadOptions) -> Result<Answer<Value>> {
+    let response: Answer<Value> = http.read(request.path.clone(), options).await?;
     if response.index == 0 {
         // Without an index, the next query could not wait.
         return Err(Error::Retry(format!("{} gave no index", http.address())));

@@ -250,7 +250,7 @@ impl ConnectionLease {
 /// A timer, and who waits for its renewal.
 type PendingRenewal = (Uuid, oneshot::Sender<bool>);
 
-/// Sends the renewals of all connections to the leader, many in one question.
+/// Sends the renewals of all connections to the leader, many in one request.
 pub(super) struct LeaseRenewalBatcher(mpsc::Sender<PendingRenewal>);
 
 impl LeaseRenewalBatcher {
@@ -269,7 +269,7 @@ async fn forward(store: Store, mut queue: mpsc::Receiver<PendingRenewal>) {
     let clock = &store.world().clock;
     let (mut open, mut batch, mut last) = (FuturesUnordered::new(), Vec::new(), clock.now());
     loop {
-        // A question that is lost must not hold up the next ones for long.
+        // A request that is lost must not hold up the next ones for long.
         let next = (!open.is_empty()).then_some(last + limits::ZOOKEEPER_RENEWAL_PAUSE);
         let collect = async {
             if let Some(next) = next {

@@ -24,7 +24,7 @@ use crate::sync::{Mutex, MutexExt, MutexGuard};
 
 /// Everything beside its rows that decides the body of a response.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Question {
+pub struct RenderKey {
     /// The path and the parameters.
     target: String,
     audience: Audience,
@@ -52,19 +52,19 @@ impl Audience {
     }
 }
 
-impl Question {
-    pub fn of(head: &Parts, audience: Audience, epoch: u64) -> Question {
+impl RenderKey {
+    pub fn of(head: &Parts, audience: Audience, epoch: u64) -> RenderKey {
         let (target, gzip) = (target(&head.uri, NOT_SELECTING), reply::accepts_gzip(&head.headers));
-        Question { target, audience, gzip, epoch, origin: String::new() }
+        RenderKey { target, audience, gzip, epoch, origin: String::new() }
     }
 
-    pub fn near(self, origin: String) -> Question {
-        Question { origin, ..self }
+    pub fn near(self, origin: String) -> RenderKey {
+        RenderKey { origin, ..self }
     }
 
     fn bytes(&self) -> usize {
         let rules = if let Audience::Catalog(visibility) = &self.audience { visibility.bytes() } else { 0 };
-        size_of::<(Question, Entry, SharedBody)>() + self.target.len() + self.origin.len() + rules
+        size_of::<(RenderKey, Entry, SharedBody)>() + self.target.len() + self.origin.len() + rules
     }
 }
 
@@ -76,7 +76,7 @@ pub struct Rendered {
     pub hides: bool,
 }
 
-pub struct Bodies(Mutex<Lru<Question, Arc<Entry>>>);
+pub struct Bodies(Mutex<Lru<RenderKey, Arc<Entry>>>);
 
 struct Entry {
     /// The first and the last index that is known to have this body.
@@ -86,7 +86,7 @@ struct Entry {
     body: OnceCell<Rendered>,
 }
 
-/// Says whether the rows of a question are the same from one index up to another.
+/// Says whether the rows of a key are the same from one index up to another.
 pub type Unchanged<'a> = &'a (dyn Fn(u64, u64) -> bool + Sync);
 
 impl Bodies {
@@ -99,38 +99,38 @@ impl Bodies {
         drop(evicted);
     }
 
-    /// The kept body for this question, or else a new one.
+    /// The kept body for this key, or else a new one.
     ///
     /// # Errors
     /// Those of `render`.
     pub async fn get<E>(
         &self,
-        question: &Question,
+        render_key: &RenderKey,
         (index, unchanged): (u64, Unchanged<'_>),
         render: impl Future<Output = Result<Rendered, E>>,
     ) -> Result<Rendered, E> {
-        let entry = self.entry(question, index, unchanged);
-        let weighed = || async { render.await.inspect(|rendered| self.weigh(question, &entry, rendered)) };
+        let entry = self.entry(render_key, index, unchanged);
+        let weighed = || async { render.await.inspect(|rendered| self.weigh(render_key, &entry, rendered)) };
         entry.body.get_or_try_init(weighed).await.cloned()
     }
 
     /// Counts a new body, unless its entry has been replaced.
-    fn weigh(&self, question: &Question, entry: &Arc<Entry>, rendered: &Rendered) {
+    fn weigh(&self, render_key: &RenderKey, entry: &Arc<Entry>, rendered: &Rendered) {
         let (mut entries, bytes) =
-            (self.lock(), question.bytes() + rendered.body.as_ref().map_or(0, |body| body.size()));
-        let is_kept = entries.get(question).is_some_and(|kept| Arc::ptr_eq(kept, entry));
-        let evicted = is_kept.then(|| entries.insert(question.clone(), entry.clone(), bytes));
+            (self.lock(), render_key.bytes() + rendered.body.as_ref().map_or(0, |body| body.size()));
+        let is_kept = entries.get(render_key).is_some_and(|kept| Arc::ptr_eq(kept, entry));
+        let evicted = is_kept.then(|| entries.insert(render_key.clone(), entry.clone(), bytes));
         // Freeing takes long, so it comes after the lock.
         drop((entries, evicted));
     }
 
-    fn lock(&self) -> MutexGuard<'_, Lru<Question, Arc<Entry>>> {
+    fn lock(&self) -> MutexGuard<'_, Lru<RenderKey, Arc<Entry>>> {
         self.0.locked()
     }
 
-    fn entry(&self, question: &Question, index: u64, unchanged: Unchanged<'_>) -> Arc<Entry> {
+    fn entry(&self, render_key: &RenderKey, index: u64, unchanged: Unchanged<'_>) -> Arc<Entry> {
         let new = || Arc::new(Entry { from: index, until: index.into(), body: OnceCell::new() });
-        let kept = self.lock().get(question).cloned();
+        let kept = self.lock().get(render_key).cloned();
         if let Some(entry) = kept {
             let until = entry.until.load(Relaxed);
             if index < entry.from {
@@ -143,7 +143,7 @@ impl Bodies {
             }
         }
         let entry = new();
-        let evicted = self.lock().insert(question.clone(), entry.clone(), question.bytes());
+        let evicted = self.lock().insert(render_key.clone(), entry.clone(), render_key.bytes());
         drop(evicted);
         entry
     }
@@ -157,9 +157,9 @@ mod tests {
     use super::*;
     use crate::acl::{AccessLevel, AclRules, Permissions, TokenBearer};
 
-    fn question(uri: &str, coding: &str) -> Question {
+    fn render_key(uri: &str, coding: &str) -> RenderKey {
         let (head, ()) = Request::get(uri).header("Accept-Encoding", coding).body(()).unwrap().into_parts();
-        Question::of(&head, Audience::Any(None), 0)
+        RenderKey::of(&head, Audience::Any(None), 0)
     }
 
     /// Whether a read has to make its body, which has this size.
@@ -172,18 +172,18 @@ mod tests {
         };
         // The rows change at index 6.
         let unchanged = |from, to| !(from + 1..=to).contains(&6);
-        let question =
-            Question { audience: Audience::Catalog(CatalogVisibility::new(permissions, None)), ..question(uri, "") };
-        assert!(bodies.get(&question, (index, &unchanged), render).now_or_never().unwrap().is_ok());
+        let render_key =
+            RenderKey { audience: Audience::Catalog(CatalogVisibility::new(permissions, None)), ..render_key(uri, "") };
+        assert!(bodies.get(&render_key, (index, &unchanged), render).now_or_never().unwrap().is_ok());
         rendered
     }
 
     #[test]
     fn only_what_decides_the_body_is_a_part_of_a_question() {
-        let plain = question("/web?tag=a", "");
-        assert_eq!(question("/web?index=7&tag=a&wait=1m&stale&token=t", ""), plain);
+        let plain = render_key("/web?tag=a", "");
+        assert_eq!(render_key("/web?index=7&tag=a&wait=1m&stale&token=t", ""), plain);
         for (uri, coding) in [("/web?tag=b", ""), ("/db?tag=a", ""), ("/web&tag=a", ""), ("/web?tag=a", "gzip")] {
-            assert_ne!(question(uri, coding), plain, "{uri} {coding}");
+            assert_ne!(render_key(uri, coding), plain, "{uri} {coding}");
         }
     }
 

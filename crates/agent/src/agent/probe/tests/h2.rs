@@ -16,11 +16,11 @@ async fn grpc(world: World, stream: BoxStream) {
             assert_eq!(request.headers()["content-type"], "application/grpc");
             assert_eq!(request.headers()["te"], "trailers");
             let mut body = request.into_body();
-            let mut question = Vec::new();
+            let mut request_body = Vec::new();
             while let Some(data) = body.data().await {
-                question.extend_from_slice(&data.unwrap());
+                request_body.extend_from_slice(&data.unwrap());
             }
-            let response: &[u8] = match question.as_slice() {
+            let response: &[u8] = match request_body.as_slice() {
                 [0, 0, 0, 0, 0] | [0, 0, 0, 0, 5, 0x0a, 3, b'w', b'e', b'b'] => &[8, 1],
                 // With 200 letters the length takes two bytes.
                 [0, 0, 0, 0, 203, 0x0a, 0xc8, 1, name @ ..] if name == [b'x'; 200] => &[8, 1],

@@ -1,6 +1,6 @@
-//! The questions that servers ask the leader about sessions, servers and nodes, and its responses.
+//! The requests that servers send to the leader about sessions, servers and nodes, and its responses.
 //!
-//! A question can be repeated safely, also after an election, because it does not change the replicated state.
+//! A request can be repeated safely, also after an election, because it does not change the replicated state.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::coordinate::Coordinate;
 use crate::error::{Error, Result};
 use crate::raft::{LeaderRequestHandler, Raft};
 
-/// A question to the leader. New questions are added at the end.
+/// A request to the leader. New requests are added at the end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LeaderRequest {
     /// Which servers have responded to the leader recently? [`LiveServersResponse`].
@@ -47,13 +47,13 @@ pub struct LiveServersResponse(pub BTreeSet<Uuid>);
 
 stored!(LiveServersResponse, "live servers", version 1);
 
-/// How long each session lives without another renewal, in the order of the question. `None` if it needs no renewal.
+/// How long each session lives without another renewal, in the order of the request. `None` if it needs no renewal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeasesResponse(pub Vec<Option<Duration>>);
 
 stored!(LeasesResponse, "what is left of leases", version 1);
 
-/// Whether each renewal is granted, in the order of the question.
+/// Whether each renewal is granted, in the order of the request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RenewZooKeeperResponse(pub Vec<bool>);
 
@@ -67,15 +67,15 @@ stored!(Ack, "note of the leader", version 1);
 
 #[async_trait]
 impl LeaderRequestHandler for LeaderDutiesInner {
-    async fn handle_leader_request(&self, question: Bytes) -> Result<Bytes> {
+    async fn handle_leader_request(&self, request: Bytes) -> Result<Bytes> {
         let unknown = |error| Error::Request(format!("this server does not know the question: {error}"));
-        self.execute_unless_revoked(codec::decode(&question).map_err(unknown)?).await
+        self.execute_unless_revoked(codec::decode(&request).map_err(unknown)?).await
     }
 }
 
 impl LeaderDutiesInner {
-    pub(super) async fn execute(&self, question: LeaderRequest) -> Result<Bytes> {
-        match question {
+    pub(super) async fn execute(&self, request: LeaderRequest) -> Result<Bytes> {
+        match request {
             LeaderRequest::Alive => respond::<requests::LiveServers>(&LiveServersResponse(self.raft.alive())),
             LeaderRequest::Renew(session) => {
                 respond::<requests::RenewSession>(&self.lessors.sessions.renew(&self.raft, session).await?)
@@ -106,13 +106,13 @@ fn respond<R: Request>(response: &R::Response) -> Result<Bytes> {
     encode(response)
 }
 
-/// Asks the leader, from any server. `A` must be the type that the question names. Inside this crate, use
+/// Asks the leader, from any server. `A` must be the type that the request names. Inside this crate, use
 /// `requests::send`, which knows that type.
 ///
 /// # Errors
 /// Those of [`Raft::ask`].
-pub async fn ask<A: Stored + DeserializeOwned>(raft: &Raft, question: &LeaderRequest) -> Result<A> {
-    decode_response(&raft.ask(encode(question)?).await?)
+pub async fn ask<A: Stored + DeserializeOwned>(raft: &Raft, request: &LeaderRequest) -> Result<A> {
+    decode_response(&raft.ask(encode(request)?).await?)
 }
 
 pub(super) fn decode_response<A: Stored>(response: &[u8]) -> Result<A> {

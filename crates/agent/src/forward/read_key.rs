@@ -6,21 +6,21 @@ use http::header::{CACHE_CONTROL, CONTENT_LENGTH, HOST, USER_AGENT};
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, Uri};
 
-/// The path, the parameters and the headers of a read. At any moment, reads with the same question have the same
+/// The path, the parameters and the headers of a read. At any moment, reads with the same key have the same
 /// response.
-pub type Question = Vec<u8>;
+pub type ReadKey = Vec<u8>;
 
 /// Headers that do not change the response. All others count, even if no handler reads them today. One of them is the
 /// client's token.
 const ASIDE: [HeaderName; 4] = [CACHE_CONTROL, CONTENT_LENGTH, HOST, USER_AGENT];
 
-/// The question of a read, without the given parameters.
-pub fn question(head: &Parts, without: &[&str]) -> Question {
+/// The key of a read, without the given parameters.
+pub fn read_key(head: &Parts, without: &[&str]) -> ReadKey {
     let counts = |part: &&str| !without.contains(&part.split('=').next().unwrap_or_default());
-    let mut question = head.uri.path().as_bytes().to_vec();
+    let mut key = head.uri.path().as_bytes().to_vec();
     for part in head.uri.query().unwrap_or_default().split('&').filter(counts) {
-        question.push(b'&');
-        question.extend_from_slice(part.as_bytes());
+        key.push(b'&');
+        key.extend_from_slice(part.as_bytes());
     }
     let headers = head.headers.iter().filter(|(name, _)| !ASIDE.contains(name));
     let mut headers: Vec<_> = headers.map(|(name, value)| (name.as_str(), value.as_bytes())).collect();
@@ -28,12 +28,12 @@ pub fn question(head: &Parts, without: &[&str]) -> Question {
     headers.sort_by_key(|(name, _)| *name);
     for (name, value) in headers {
         // Paths and headers never contain a line break.
-        question.push(b'\n');
-        question.extend_from_slice(name.as_bytes());
-        question.push(b':');
-        question.extend_from_slice(value);
+        key.push(b'\n');
+        key.extend_from_slice(name.as_bytes());
+        key.push(b':');
+        key.extend_from_slice(value);
     }
-    question
+    key
 }
 
 /// Adds parameters to a read. They come first, because the first value of a name counts. `None` if the URL gets too
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn whatever_decides_the_answer_makes_another_question() {
-        let plain = question(&head("/v1/kv/a?index=5&wait=1m", &[("x-consul-token", "t")]), &[]);
+        let plain = read_key(&head("/v1/kv/a?index=5&wait=1m", &[("x-consul-token", "t")]), &[]);
         for (uri, headers) in [
             ("/v1/kv/b?index=5&wait=1m", vec![("x-consul-token", "t")]),
             ("/v1/kv/a?index=6&wait=1m", vec![("x-consul-token", "t")]),
@@ -84,23 +84,23 @@ mod tests {
             ("/v1/kv/a?index=5&wait=1m", vec![("x-consul-token", "t"), ("accept-encoding", "gzip")]),
             ("/v1/kv/a?index=5&wait=1m", vec![("x-consul-token", "t"), ("x-of-tomorrow", "1")]),
         ] {
-            assert_ne!(question(&head(uri, &headers), &[]), plain, "{uri} {headers:?}");
+            assert_ne!(read_key(&head(uri, &headers), &[]), plain, "{uri} {headers:?}");
         }
         let same = [("user-agent", "other"), ("x-consul-token", "t"), ("host", "here")];
-        assert_eq!(question(&head("/v1/kv/a?index=5&wait=1m", &same), &[]), plain);
+        assert_eq!(read_key(&head("/v1/kv/a?index=5&wait=1m", &same), &[]), plain);
     }
 
     #[test]
     fn the_order_of_headers_is_nobodys_choice() {
         let (one, two) = (("accept", "a"), ("x-consul-token", "t"));
-        assert_eq!(question(&head("/", &[one, two]), &[]), question(&head("/", &[two, one]), &[]));
-        assert_ne!(question(&head("/", &[two, ("x-consul-token", "u")]), &[]), question(&head("/", &[two]), &[]));
+        assert_eq!(read_key(&head("/", &[one, two]), &[]), read_key(&head("/", &[two, one]), &[]));
+        assert_ne!(read_key(&head("/", &[two, ("x-consul-token", "u")]), &[]), read_key(&head("/", &[two]), &[]));
     }
 
     #[test]
     fn parameters_can_be_left_out_and_put_in_front() {
         let read = head("/v1/catalog/services?cached&index=7&filter=a%3Db&wait=10s", &[]);
-        assert_eq!(question(&read, &["cached", "index", "wait"]), b"/v1/catalog/services&filter=a%3Db");
+        assert_eq!(read_key(&read, &["cached", "index", "wait"]), b"/v1/catalog/services&filter=a%3Db");
         let with = with(&read, "index=9").unwrap();
         assert_eq!(with.uri, "/v1/catalog/services?index=9&cached&index=7&filter=a%3Db&wait=10s");
     }
