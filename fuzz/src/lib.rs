@@ -80,7 +80,11 @@ impl Node {
             let config =
                 Config::load(&own, &Flags { dev: true, scalars, ..Flags::default() }).await.expect("a configuration");
             let node = node::start(own, config).await.expect("a node");
-            node.store().expect("a server").glance(&ReadOptions::default(), State::revision).await.expect("it leads");
+            node.store()
+                .expect("a server")
+                .read_once(&ReadOptions::default(), State::revision)
+                .await
+                .expect("it leads");
             node
         }));
         let node = Node { runtime, world, node };

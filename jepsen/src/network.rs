@@ -25,7 +25,7 @@ const MTU: usize = 1_500;
 /// How many packets can be under way. More are lost.
 const UNDER_WAY: usize = 16_384;
 /// How often the thread looks for new devices, and for packets that are not held up any more.
-const GLANCE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// The name of the clients' device.
 const SITES: &str = "sites";
 
@@ -153,7 +153,7 @@ impl Carrier {
     /// Waits until a host sends a packet, or one is due.
     fn wait(&self, ports: &[Arc<Port>]) {
         let next = self.under_way.first_key_value().map(|((due, _), _)| due.saturating_sub(self.time.elapsed()));
-        let most = next.unwrap_or(GLANCE).min(GLANCE);
+        let most = next.unwrap_or(POLL_INTERVAL).min(POLL_INTERVAL);
         let timeout = Timespec { tv_sec: 0, tv_nsec: most.subsec_nanos().into() };
         let mut devices: Vec<PollFd<'_>> = ports.iter().map(|port| PollFd::new(&port.device, PollFlags::IN)).collect();
         // An error only means that the devices are read too early.
@@ -182,7 +182,7 @@ impl Carrier {
         let due = std::mem::replace(&mut self.under_way, later);
         for ((_, number), packet) in due {
             if self.wires.is_held(packet.from, packet.to) {
-                self.under_way.insert((now + GLANCE, number), packet);
+                self.under_way.insert((now + POLL_INTERVAL, number), packet);
             } else if let Some(port) = ports.iter().find(|port| port.hosts.contains(&packet.to)) {
                 // The packet is lost if the device's queue is full.
                 let _ = (&port.device).write(&packet.bytes);

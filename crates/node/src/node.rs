@@ -269,7 +269,7 @@ async fn launch(
     if is_copy {
         recovery::listen(&world, &dir, &server.raft).await?;
     }
-    let data = Data::Here(server.store.clone());
+    let data = Data::Local(server.store.clone());
     let wan = wan::start(&config, &identity, &server, (in_wan, keyring, gossip.clone())).await?;
     let (server, wan) = (Some(server), Some(wan));
     let joined = Joined { machine, identity, data, server, gossip, wan, ui, audit, protection, host, lock };

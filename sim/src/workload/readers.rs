@@ -31,7 +31,7 @@ use crate::rng::Rng;
 use crate::world::hold;
 
 /// How often a reader looks up from its stream.
-const GLANCE: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a reader rests, now and then, while the stream goes on.
 const REST: Duration = Duration::from_secs(3);
 /// How long a reader that has lost its connection waits for the next.
@@ -172,7 +172,7 @@ impl Reader<'_> {
         let options = WatchOptions { prefix: self.prefix.into(), since, prev: true, datacenter: None };
         let mut follower = Follower::new(http, options);
         loop {
-            let told = world.timeout(GLANCE, follower.next()).await;
+            let told = world.timeout(POLL_INTERVAL, follower.next()).await;
             let news = !settled && !self.shared.storms() && hold(self.tapes).at.is_some();
             match told {
                 None => {}

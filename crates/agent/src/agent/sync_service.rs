@@ -284,7 +284,7 @@ impl SyncService {
     }
 
     /// Shares the rows with the state if the token may read all, because one node can have most of a server's data.
-    async fn watch_here(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
+    async fn watch_locally(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
         let (seen, authorizer, caller) = self.read_catalog(self.own(token), node, false, index).await?;
         if reads_all(&seen.catalog, &authorizer, node) {
             return Ok(NodeView { seen: Seen { catalog: seen.catalog.rows_on(node), ..seen }, filtered: false });
@@ -295,9 +295,9 @@ impl SyncService {
     }
 
     /// Runs a blocking read here. While this server lags, the other servers respond to it.
-    async fn here_or_remote<T, H: Future<Output = T>, R: Future<Output = T>>(
+    async fn local_or_remote<T, H: Future<Output = T>, R: Future<Output = T>>(
         &self,
-        here: impl Fn() -> H,
+        local: impl Fn() -> H,
         remote: impl Fn(Distant) -> R,
     ) -> T {
         let raft = self.store.unchecked().raft();
@@ -310,7 +310,7 @@ impl SyncService {
                 },
                 None => tokio::select! {
                     biased;
-                    view = here() => return view,
+                    view = local() => return view,
                     () = self.context.diverted() => {}
                 },
             }
@@ -341,15 +341,15 @@ impl Servers for SyncService {
 
     async fn watch_node(&self, node: &str, index: u64, token: &Secret) -> Result<NodeView, SyncError> {
         let remote = |servers: Distant| async move { servers.watch_node(node, index, token).await };
-        self.here_or_remote(|| self.watch_here(node, index, token), remote).await
+        self.local_or_remote(|| self.watch_locally(node, index, token), remote).await
     }
 
     async fn refresh_node(&self, node: &str, copy: &Seen, stale: bool, token: &Secret) -> Result<NodeView, SyncError> {
-        // What `watch_here` has shared takes no delta.
+        // What `watch_locally` has shared takes no delta.
         if !stale {
             return self.watch_node(node, copy.index, token).await;
         }
-        let here = || async move {
+        let local = || async move {
             let response = self.read_delta(ReadNodeDeltaRequest::new(self.own(token), node, copy, stale)).await?;
             match response.apply(node, copy) {
                 Some(view) => Ok(view),
@@ -357,7 +357,7 @@ impl Servers for SyncService {
             }
         };
         let remote = |servers: Distant| async move { servers.refresh_node(node, copy, stale, token).await };
-        self.here_or_remote(here, remote).await
+        self.local_or_remote(local, remote).await
     }
 
     async fn read_node(&self, node: &str, token: &Secret) -> Result<NodeView, SyncError> {

@@ -143,7 +143,7 @@ impl BackupScheduler {
     }
 
     fn has_new_secrets(&self) -> bool {
-        let Some(present @ SecretsFingerprint::Settled(_)) = self.store.here(SecretsFingerprint::of) else {
+        let Some(present @ SecretsFingerprint::Settled(_)) = self.store.read_local(SecretsFingerprint::of) else {
             return false;
         };
         self.status().saved.as_ref().is_none_or(|saved| saved.secrets != present)
@@ -151,7 +151,7 @@ impl BackupScheduler {
 
     /// Whether the newest file lacks the present secrets of the cluster.
     fn is_outdated(&self) -> bool {
-        let (present, status) = (self.store.here(SecretsFingerprint::of), self.status());
+        let (present, status) = (self.store.read_local(SecretsFingerprint::of), self.status());
         let Some((present, (newest, _))) = present.zip(status.files.first()) else { return false };
         let has_present = |saved: &SavedSecrets| saved.secrets == present && saved.since <= newest.revision;
         present == SecretsFingerprint::Changing || !status.saved.as_ref().is_some_and(has_present)

@@ -66,7 +66,7 @@ impl Context {
         let name = percent_decode_str(name).decode_utf8_lossy();
         let (id, action) = name.split_at(name.strip_suffix("/clone").unwrap_or(&name).len());
         let is_public = match (Uuid::try_parse(id), &self.backend) {
-            (Ok(id), Backend::Server(store)) => store.unchecked().here(|state| state.acl().token(id).is_some()),
+            (Ok(id), Backend::Server(store)) => store.unchecked().read_local(|state| state.acl().token(id).is_some()),
             _ => matches!(id, "" | "self" | "anonymous"),
         };
         format!("{TOKEN_ROUTE}{}{action}{query}", if is_public { id } else { "<hidden>" })
@@ -75,7 +75,9 @@ impl Context {
     /// What stands in place of an accessor id for one of etcd's users.
     fn user_name(&self, caller: &Caller) -> Option<String> {
         let Backend::Server(store) = &self.backend else { return None };
-        store.unchecked().here(|state| Some(format!("user:{}", state.users().by_id(store.user(caller, state)?.id)?.0)))
+        store
+            .unchecked()
+            .read_local(|state| Some(format!("user:{}", state.users().by_id(store.user(caller, state)?.id)?.0)))
     }
 
     /// The accessor id of a token, as far as this node knows it.
@@ -84,7 +86,7 @@ impl Context {
             _ if self.is_recovery_token(secret) => return Some("agent-recovery".into()),
             _ if secret.is_empty() || self.enforces_tokens() == Some(false) => TokenBearer::Anonymous,
             Backend::Server(store) => {
-                store.unchecked().here(|state| self.access.permissions(state, secret).ok())?.bearer().clone()
+                store.unchecked().read_local(|state| self.access.permissions(state, secret).ok())?.bearer().clone()
             }
             Backend::Client(_) => self.token_cache.bearer(secret)?,
         };

@@ -100,7 +100,7 @@ impl Context {
         primary_tokens::install(&setup);
         let Setup { world, machine, identity, data, access, tokens, audit, token_ttl, down_policy, .. } = setup;
         let backend = match data {
-            Data::Here(store) => {
+            Data::Local(store) => {
                 let tokens = tokens.clone();
                 let is_recovery = Box::new(move |secret: &str| secret == tokens.get(AgentTokenPurpose::Recovery));
                 Backend::Server(AuthorizedStore::start(store, access.clone(), is_recovery, stopping.clone()))

@@ -122,7 +122,7 @@ async fn call(forwarder: &Forwarder, request: ResolveTokenRequest) -> Result<Res
 /// An agent or another datacenter would cache that a token is unknown, although the awaited backup may have it.
 async fn require_restored_token(store: &AuthorizedStore, secret: &str) -> Result<()> {
     let is_unknown = store.unchecked().awaits_restore()
-        && store.unchecked().here(|state| store.access().permissions(state, secret).is_err());
+        && store.unchecked().read_local(|state| store.access().permissions(state, secret).is_err());
     if is_unknown { store.unchecked().require_data().await } else { Ok(()) }
 }
 
@@ -132,12 +132,12 @@ pub async fn handle(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     store.wait_for_acl().await?;
     let permissions = |state: &State| store.access().permissions(state, &secret).ok();
     require_restored_token(store, &secret).await?;
-    let permissions = store.unchecked().glance(&ReadOptions::default(), permissions).await?;
+    let permissions = store.unchecked().read_once(&ReadOptions::default(), permissions).await?;
     RightsCall::encode_response(&PermissionsResponse(permissions.value.flatten()))
 }
 
 /// Handles [`CallType::ResolveToken`].
-pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
+pub async fn resolve_locally(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
     let ResolveTokenRequest { secret: Secret(secret), stale, datacenter, .. } = ResolveToken::decode_request(request)?;
     if !stale && !store.catch_up().await {
         return Err(Error::Retry("No cluster leader".into()));
@@ -159,7 +159,7 @@ pub async fn resolve_here(store: &AuthorizedStore, request: &[u8]) -> Result<Byt
     if access.may_be_on() && !access.is_on() && stale {
         return Err(Error::Retry("This server does not know yet whether its cluster has access control".into()));
     }
-    let response = store.unchecked().here(|state: &State| ResolveTokenResponse {
+    let response = store.unchecked().read_local(|state: &State| ResolveTokenResponse {
         permissions: match &datacenter {
             Some(datacenter) => access.permissions_in(datacenter, state, &secret),
             None => access.permissions(state, &secret).ok(),

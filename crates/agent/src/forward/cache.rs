@@ -285,13 +285,13 @@ async fn refresh(
 ) {
     // After a failure or an outage the query does not wait, to notice soon when a server responds again.
     let mut index = 0;
-    while let Some(here) = inner.upgrade() {
+    while let Some(alive) = inner.upgrade() {
         let lost = matches!(&*known.borrow(), Known::Cached(_, Some(_)));
-        if !lost && !here.is_wanted(key, forwarder.now()) {
+        if !lost && !alive.is_wanted(key, forwarder.now()) {
             break;
         }
-        let room = here.room.clone();
-        drop(here);
+        let room = alive.room.clone();
+        drop(alive);
         let wait = limits::KEPT_LOOK.as_secs();
         let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();

@@ -273,7 +273,7 @@ pub fn probe_response(store: &Store, request: &Request<Body>) -> Option<Response
     let raft = store.figures().raft;
     let leader = store.leader().filter(|_| raft.knows_leader && store.raft().lag().is_none()).unwrap_or_default();
     let mut response = Response::new(Body::from(serde_json::Value::from(leader).to_string()));
-    response.headers_mut().insert(EPOCH, store.here(|state| state.epoch()).into());
+    response.headers_mut().insert(EPOCH, store.read_local(|state| state.epoch()).into());
     response.headers_mut().insert(TIME, store.raft().time().0.into());
     if raft.last_contact.is_some_and(|age| age <= limits::ENTRIES_MAX_AGE) {
         response.headers_mut().insert(ENTRIES, store.entries().into());

@@ -200,7 +200,7 @@ type Link = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
 #[derive(Clone)]
 pub enum Data {
     /// On this node, which is a server.
-    Here(Store),
+    Local(Store),
     /// On the servers. This node is a client agent.
     Elsewhere(Forwarder),
 }

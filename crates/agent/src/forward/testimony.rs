@@ -65,7 +65,7 @@ pub async fn judged<F: Future<Output = Response<Body>>>(
     }
 
     let mut response = handler(request).await;
-    if let Some(((_, cluster), point)) = testimony.filter(|_| is_confirmed).zip(store.here(State::point)) {
+    if let Some(((_, cluster), point)) = testimony.filter(|_| is_confirmed).zip(store.read_local(State::point)) {
         response.headers_mut().insert(POINT, Testimony { cluster, point }.header());
     }
     response

@@ -80,7 +80,7 @@ impl Replica {
             let end = store.world().clock.now() + backoff.pause_after(&attempt);
             // Another quota ends the pause.
             while store.world().clock.now() < end
-                && attempt.exceeded.is_none_or(|quota| store.here(State::storage_quota) == Some(quota))
+                && attempt.exceeded.is_none_or(|quota| store.read_local(State::storage_quota) == Some(quota))
             {
                 store.world().sleep(limits::REPLICA_RETRY).await;
             }
@@ -89,7 +89,7 @@ impl Replica {
 
     /// Refuses a batch as soon as it is too large for this datacenter.
     fn check_size(&self, attempt: &mut Attempt) -> Result<()> {
-        attempt.exceeded = self.node.store.here(|state| {
+        attempt.exceeded = self.node.store.read_local(|state| {
             capacity(state, &self.dataset).filter(|most| attempt.fetched > *most).and(state.storage_quota())
         });
         let Some(quota) = attempt.exceeded else { return Ok(()) };
@@ -172,7 +172,7 @@ impl Replica {
     fn keep_secrets(&self, offer: &Offer, updates: &mut [Update]) {
         let is_only_copy = offer.description.lacks_secrets;
         if self.dataset == Dataset::Acl && (!self.source.hashed || is_only_copy) {
-            self.node.store.here(|state| updates.iter_mut().for_each(|update| state.keep_secret(update)));
+            self.node.store.read_local(|state| updates.iter_mut().for_each(|update| state.keep_secret(update)));
         }
     }
 
@@ -183,7 +183,7 @@ impl Replica {
     }
 
     async fn newest(&self) -> Result<Box<State>> {
-        let state = self.node.store.glance(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
+        let state = self.node.store.read_once(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
         state.ok_or_else(|| Error::Bug("a state is always there".into()))
     }
 

@@ -20,16 +20,16 @@ pub(super) struct Offer {
 }
 
 /// A datacenter, and the id of its cluster.
-pub(super) type Here<'a> = (&'a str, Uuid);
+pub(super) type LocalCluster<'a> = (&'a str, Uuid);
 
 /// The lineage of a dataset: that of a copy that has it, or else this datacenter alone.
-pub(super) fn of(state: &State, dataset: &Dataset, (datacenter, cluster): Here<'_>) -> Lineage {
+pub(super) fn of(state: &State, dataset: &Dataset, (datacenter, cluster): LocalCluster<'_>) -> Lineage {
     let own = || Ancestor { datacenter: datacenter.into(), id: state.first_cluster().unwrap_or(cluster) };
     state.replicas().inherited_lineage(dataset).cloned().unwrap_or_else(|| Lineage(vec![own()]))
 }
 
 /// This datacenter as the next owner of a copy. It is the same again after a rebuild from a backup that has the copy.
-pub(super) fn successor(state: &State, dataset: &Dataset, (datacenter, cluster): Here<'_>) -> Option<Ancestor> {
+pub(super) fn successor(state: &State, dataset: &Dataset, (datacenter, cluster): LocalCluster<'_>) -> Option<Ancestor> {
     let (owner, own) = (state.replicas().lineage(dataset)?.0.last()?, state.first_cluster().unwrap_or(cluster));
     let id = XxHash3_128::oneshot(&[owner.id.into_bytes(), own.into_bytes()].concat());
     Some(Ancestor { datacenter: datacenter.into(), id: Uuid::from_u128(id) })
@@ -55,10 +55,11 @@ impl Offer {
     ///
     /// # Errors
     /// The reason, with the cure.
-    pub fn check(&self, state: &State, dataset: &Dataset, source: &Source, here: Here<'_>) -> Result<()> {
+    pub fn check(&self, state: &State, dataset: &Dataset, source: &Source, local: LocalCluster<'_>) -> Result<()> {
         let (row, name) = (state.replicas().get(dataset), &source.datacenter);
         let position = row.filter(|row| row.source.datacenter == *name).and_then(|row| row.cursor.position);
-        if self.description.lineage.0.last().is_some_and(|owner| owner.datacenter == here.0) && state.has_own(dataset) {
+        if self.description.lineage.0.last().is_some_and(|owner| owner.datacenter == local.0) && state.has_own(dataset)
+        {
             return Err(Error::Operator(format!(
                 "{name} has only a copy of those here: correct this server's configuration"
             )));
@@ -68,16 +69,16 @@ impl Offer {
         let has_same_tokens = *dataset == Dataset::Acl
             && self.origin.is_some()
             && self.origin == state.acl_origin()
-            && owner(state, dataset) != Some(here.0);
+            && owner(state, dataset) != Some(local.0);
         if position.is_some_and(|own| continues(self.position.cluster, own.cluster))
-            || self.descends_from(source, &of(state, dataset, here))
+            || self.descends_from(source, &of(state, dataset, local))
             || has_same_tokens
             || !state.has_own(dataset)
         {
             return Ok(());
         }
         let reason = match (row, position) {
-            (None, _) if owner(state, dataset) == Some(here.0) => {
+            (None, _) if owner(state, dataset) == Some(local.0) => {
                 return Err(Error::Operator(format!(
                     "this datacenter has its own since it was promoted. To keep them, {}. To lose them, save a backup, \
                      and restart with replication.overwrite",

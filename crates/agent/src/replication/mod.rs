@@ -129,20 +129,20 @@ fn hold(replicas: &Replicas) -> MutexGuard<'_, BTreeMap<Dataset, Arc<Replica>>> 
 
 impl Node {
     fn row(&self, dataset: &Dataset) -> Option<ReplicaRow> {
-        self.store.here(|state| state.replicas().get(dataset).cloned())
+        self.store.read_local(|state| state.replicas().get(dataset).cloned())
     }
 
-    fn here(&self) -> lineage::Here<'_> {
+    fn local_cluster(&self) -> lineage::LocalCluster<'_> {
         (&self.store.identity().datacenter, self.store.raft().cluster().unwrap_or_default())
     }
 
     /// Makes a copy this datacenter's own, if there is one and this server leads.
     async fn promote(&self, dataset: &Dataset) {
-        let here = self.here();
-        let change = self.store.here(|state| {
-            let is_foreign = lineage::owner(state, dataset).is_some_and(|owner| owner != here.0);
+        let local = self.local_cluster();
+        let change = self.store.read_local(|state| {
+            let is_foreign = lineage::owner(state, dataset).is_some_and(|owner| owner != local.0);
             let change =
-                || lineage::successor(state, dataset, here).map_or(ReplicaChange::Stop, ReplicaChange::Promote);
+                || lineage::successor(state, dataset, local).map_or(ReplicaChange::Stop, ReplicaChange::Promote);
             (state.replicas().get(dataset).is_some() || is_foreign).then(change)
         });
         let Some(change) = change.filter(|_| self.store.figures().raft.leads) else { return };
@@ -198,10 +198,10 @@ impl Replica {
 
     /// Checks that the data of the source may replace those of this datacenter.
     fn accept(&self, offer: Offer) -> Result<Offer> {
-        let (store, here) = (&self.node.store, self.node.here());
-        store.here(|state| {
+        let (store, local) = (&self.node.store, self.node.local_cluster());
+        store.read_local(|state| {
             state.check_replica(&self.dataset, true)?;
-            if self.node.config.overwrite { Ok(()) } else { offer.check(state, &self.dataset, &self.source, here) }
+            if self.node.config.overwrite { Ok(()) } else { offer.check(state, &self.dataset, &self.source, local) }
         })?;
         Ok(offer)
     }
@@ -209,7 +209,7 @@ impl Replica {
     /// Stores whose data the copy is, once it is complete.
     async fn store_lineage(&self, offer: &Offer) -> Result<()> {
         let lineage = offer.description.lineage.clone();
-        let is_due = self.node.store.here(|state| {
+        let is_due = self.node.store.read_local(|state| {
             let known = state.replicas().lineage(&self.dataset).and_then(|own| own.0.last());
             known != lineage.0.last()
         });
@@ -230,7 +230,7 @@ impl Replica {
             _ if self
                 .node
                 .store
-                .here(|state| lineage::owner(state, &self.dataset) == Some(&self.source.datacenter)) =>
+                .read_local(|state| lineage::owner(state, &self.dataset) == Some(&self.source.datacenter)) =>
             {
                 true
             }
@@ -238,7 +238,7 @@ impl Replica {
             (_, Dataset::Acl | Dataset::Config) => return Ok(()),
             (_, Dataset::Prefix(_)) => self.node.config.overwrite,
         };
-        if self.node.store.here(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
+        if self.node.store.read_local(|state| state.check_replica(&self.dataset, overwrite).is_ok()) {
             self.node.change(&self.dataset, ReplicaChange::Start { source: self.source.clone(), overwrite }).await?;
             tracing::info!(source = self.source.datacenter, "{} are now a read-only copy", self.dataset);
         }
@@ -274,7 +274,7 @@ impl Supervisor {
                 wanted.remove(&Dataset::Acl);
             }
             // A replica that this server's configuration does not name goes on. The others may have a newer one.
-            store.here(|state| {
+            store.read_local(|state| {
                 // Without access control, the copy of the tokens ends with the replication token.
                 let has_token = !self.node.tokens.get(AgentTokenPurpose::Replication).is_empty();
                 let is_on = self.has_acl || state.acl_mode() > AclMode::Off || !state.is_current();

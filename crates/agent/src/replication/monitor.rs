@@ -186,7 +186,7 @@ impl Replica {
             row.and_then(|row| row.cursor.position).is_some_and(|own| own.includes(offer.position))
         };
         let (world, deadline) = (store.world(), store.world().clock.now() + limits::REPLICA_BEHIND);
-        while !store.here(has_it) {
+        while !store.read_local(has_it) {
             if world.clock.now() >= deadline {
                 let obstacle = self.monitor.health().obstacle.filter(|_| store.figures().raft.leads);
                 let behind =

@@ -135,7 +135,7 @@ impl Source {
     /// A state that has all acknowledged writes, if the subscriber may read it.
     async fn newest(&self, subscription: &SubscribeRequest) -> Result<Box<State>> {
         self.store.require_data().await?;
-        let state = self.store.glance(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
+        let state = self.store.read_once(&ReadOptions::default(), |state| Box::new(state.clone())).await?.value;
         let state = state.ok_or_else(|| Error::Bug("a state is always there".into()))?;
         self.authorize(subscription, &state).map(|()| state)
     }
@@ -258,7 +258,7 @@ impl Source {
         let mut checked = world.clock.now();
         loop {
             let event = events.ready();
-            if !self.store.here(|state| protected.is_current(subscription, state)) {
+            if !self.store.read_local(|state| protected.is_current(subscription, state)) {
                 return Ok(sent);
             }
             let updates = match event {
@@ -283,7 +283,7 @@ impl Source {
                 }
             };
             if events.position() > sent {
-                self.store.here(|state| self.authorize(subscription, state))?;
+                self.store.read_local(|state| self.authorize(subscription, state))?;
                 sent = events.position();
                 self.send_batch(subscription, stream, updates, self.at(sent)?, false).await?;
             }

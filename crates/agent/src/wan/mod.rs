@@ -107,11 +107,11 @@ impl Wan {
     pub async fn open(&self) -> Result<Gossip> {
         // On the first thread, because a socket belongs to the thread that opens it.
         let wan = self.clone();
-        let opened = self.0.store.world().run(Box::pin(async move { wan.open_here().await })).await;
+        let opened = self.0.store.world().run(Box::pin(async move { wan.open_locally().await })).await;
         opened.map_err(|lost| Error::Retry(lost.to_string()))?
     }
 
-    async fn open_here(&self) -> Result<Gossip> {
+    async fn open_locally(&self) -> Result<Gossip> {
         let setup = self.0.setup.lock().await;
         let off = || Error::Operator("This server does not join other datacenters (ports.serf_wan is -1)".into());
         let Setup { identity, keyring, settings, timing, service } = setup.as_ref().ok_or_else(off)?;
@@ -195,7 +195,7 @@ impl Wan {
     /// Whether a secret must stay in this datacenter. A request with a local token goes to another one without it.
     pub fn is_local_token(&self, access: &AccessControl, secret: &str) -> bool {
         access.is_on()
-            && self.0.store.here(|state| state.acl().by_secret(secret).is_some_and(|(_, row)| row.token.local))
+            && self.0.store.read_local(|state| state.acl().by_secret(secret).is_some_and(|(_, row)| row.token.local))
     }
 
     /// Waits until this server gives up joining (`retry_max_wan`), and returns the reason.

@@ -62,7 +62,7 @@ pub async fn resolve_token(
         let secret = find(state).filter(|secret| !secret.is_empty() && access.needs_primary(state, secret))?;
         Some((access.resolver_for(state, &secret)?.clone(), secret))
     };
-    match access.primary.as_ref().and_then(|_| store.here(unresolved)) {
+    match access.primary.as_ref().and_then(|_| store.read_local(unresolved)) {
         Some((resolver, secret)) => resolver.resolve(&secret).await,
         None => Ok(()),
     }
@@ -125,7 +125,8 @@ pub async fn handle(store: &AuthorizedStore, request: &[u8]) -> Result<Bytes> {
         // No larger response fits into a frame.
         Ok::<_, AccessError>(instances::encode(state.catalog(), &rows, limits::RPC_BODY)?)
     };
-    let response = store.glance(&caller, &ReadOptions { consistency, max_stale, ..ReadOptions::default() }, find).await;
+    let response =
+        store.read_once(&caller, &ReadOptions { consistency, max_stale, ..ReadOptions::default() }, find).await;
     let response = response.map_err(|error| match error {
         AccessError::Failed(error) => error,
         refused => Error::Request(refused.to_string()),

@@ -173,7 +173,7 @@ struct StateProgress {
 
 impl StateProgress {
     fn of(store: &Store) -> StateProgress {
-        let (raft, footprint) = (store.raft(), store.here(|state| state.memory()));
+        let (raft, footprint) = (store.raft(), store.read_local(|state| state.memory()));
         StateProgress { log_bytes: raft.appended_bytes(), footprint, replacements: raft.replacements() }
     }
 

@@ -144,9 +144,9 @@ mod tests {
             for (one, node) in network.nodes.iter().enumerate() {
                 let to = |other: usize| node.own().round_trip(&network.nodes[other].own());
                 let others = || (0..network.nodes.len()).filter(|other| *other != one);
-                let here = others().filter(|other| other % 3 == one % 3).map(to).fold(0.0, f64::max);
+                let same_site = others().filter(|other| other % 3 == one % 3).map(to).fold(0.0, f64::max);
                 let there = others().filter(|other| other % 3 != one % 3).map(to).fold(f64::MAX, f64::min);
-                assert!(here < there, "seed {seed}, node {one}: {here} {there}");
+                assert!(same_site < there, "seed {seed}, node {one}: {same_site} {there}");
             }
         }
     }

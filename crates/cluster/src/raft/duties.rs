@@ -44,7 +44,7 @@ impl Raft {
         let start = self.inner.world.clock.now();
         loop {
             let asked = match self.whereabouts() {
-                Some(LeaderLocation::Here) => {
+                Some(LeaderLocation::Local) => {
                     self.handle_leader_request(request.clone()).await.map_err(PeerCallFailure::remote)
                 }
                 Some(LeaderLocation::There(id, member)) => {

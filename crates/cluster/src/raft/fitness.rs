@@ -206,7 +206,7 @@ impl Raft {
 
     /// Asks some of the other voters. With a `leader`, each of them asks its own peers first.
     async fn survey(&self, asks: impl Fn(Uuid) -> bool, leader: Option<Uuid>) -> VoterFitnessSurvey {
-        let mut voters: Vec<RaftServerInfo> = self.servers_here().into_iter().filter(|server| server.voter).collect();
+        let mut voters: Vec<RaftServerInfo> = self.local_servers().into_iter().filter(|server| server.voter).collect();
         let majority = voters.len() / 2 + 1;
         voters.retain(|server| server.id != self.inner.joining.id && asks(server.id));
         let timeout = limits::HEARTBEAT_TIMEOUT * 2 * self.inner.multiplier * if leader.is_some() { 2 } else { 1 };

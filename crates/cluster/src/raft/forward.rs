@@ -30,7 +30,7 @@ use crate::{codec, limits};
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum LeaderLocation {
     /// This server leads, or is about to.
-    Here,
+    Local,
     There(Uuid, RaftNodeInfo),
 }
 
@@ -143,7 +143,7 @@ impl Raft {
         let metrics = self.inner.raft.server_metrics();
         let metrics = metrics.borrow_watched();
         if metrics.state == ServerState::Leader {
-            return Some(LeaderLocation::Here);
+            return Some(LeaderLocation::Local);
         }
         let id = metrics.current_leader.filter(|id| *id != metrics.id)?;
         let member = metrics.membership_config.membership().get_node(&id)?.clone();
@@ -152,7 +152,7 @@ impl Raft {
 
     /// Returns this server if it leads.
     pub(super) fn lead(&self) -> Result<&Self> {
-        if self.whereabouts() == Some(LeaderLocation::Here) { Ok(self) } else { Err(no_leader()) }
+        if self.whereabouts() == Some(LeaderLocation::Local) { Ok(self) } else { Err(no_leader()) }
     }
 
     /// Waits until there is another leader.
@@ -272,20 +272,20 @@ struct ForwardedWrite<'a> {
 impl ForwardedWrite<'_> {
     async fn attempt(&mut self, leader: &LeaderLocation, command: &Command) -> Result<Response, PeerCallFailure> {
         let inner = &self.raft.inner;
-        if *leader != LeaderLocation::Here && self.permit.is_none() {
+        if *leader != LeaderLocation::Local && self.permit.is_none() {
             let cost = ProposalCost::of(&self.raft.view().state, command, codec::size(command));
             self.is_large = cost.is_large();
             self.permit = Some(inner.forwarding.admit(&inner.world, self.client, cost).await?);
         }
         let id = match self.origin.request.or(self.own.as_ref().map(|open| open.id)) {
-            None if self.needs_id || *leader != LeaderLocation::Here => {
+            None if self.needs_id || *leader != LeaderLocation::Local => {
                 Some(self.own.insert(inner.numbers[usize::from(self.is_large)].open(self.raft).await?).id)
             }
             id => id,
         };
         debug_assert!(id.is_some() || self.copies == 0, "R3: a write is repeated without a request id");
         debug_assert!(
-            *leader == LeaderLocation::Here || (id.is_some() && self.permit.is_some()),
+            *leader == LeaderLocation::Local || (id.is_some() && self.permit.is_some()),
             "a write is forwarded without an id or a permit"
         );
         debug_assert_eq!(
@@ -294,15 +294,15 @@ impl ForwardedWrite<'_> {
             "R3: a copy with an unknown outcome is not accounted for"
         );
         probe!(
-            *leader == LeaderLocation::Here && self.permit.is_some(),
+            *leader == LeaderLocation::Local && self.permit.is_some(),
             "a server that has forwarded a write now leads"
         );
         let world = &self.raft.inner.world;
         world.fault_point(FaultPoint::Proposal).await?;
         let response = match leader {
-            LeaderLocation::Here => {
+            LeaderLocation::Local => {
                 let origin = Origin { request: id, ..self.origin };
-                self.raft.propose_here(self.client, origin, command).await.map_err(PeerCallFailure::remote)
+                self.raft.propose_as_leader(self.client, origin, command).await.map_err(PeerCallFailure::remote)
             }
             LeaderLocation::There(node, member) => {
                 // Its client may read this server's state next.

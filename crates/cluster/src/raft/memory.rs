@@ -35,7 +35,7 @@ impl Raft {
             // A server that does not respond may be the smallest.
             response.await.map_or(stored, |response| response.0)
         };
-        let servers = self.servers_here();
+        let servers = self.local_servers();
         let others = join_all(servers.iter().filter(|server| server.id != self.inner.joining.id).map(request)).await;
         let smallest = others.into_iter().flatten().chain(own).min();
         if let Some(bytes) = smallest.filter(|_| smallest != stored) {

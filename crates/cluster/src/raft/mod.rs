@@ -403,7 +403,7 @@ impl Raft {
     pub fn knows_leader(&self) -> bool {
         let contact = &self.inner.links.contact;
         let silence = match self.whereabouts() {
-            Some(LeaderLocation::Here) => contact.as_leader(),
+            Some(LeaderLocation::Local) => contact.as_leader(),
             Some(LeaderLocation::There(..)) => contact.as_follower(),
             None => None,
         };
@@ -415,7 +415,7 @@ impl Raft {
     pub fn other_servers(&self) -> Vec<(std::net::SocketAddr, Uuid)> {
         let joining = &self.inner.joining;
         let mut all: BTreeMap<Uuid, RaftNodeInfo> =
-            self.servers_here().into_iter().map(|server| (server.id, server.member)).collect();
+            self.local_servers().into_iter().map(|server| (server.id, server.member)).collect();
         if self.cluster().is_some() {
             all.extend(joining.responsive());
         }

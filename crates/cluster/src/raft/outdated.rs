@@ -121,7 +121,7 @@ impl Raft {
         if self.runs_current_version() {
             return Ok(());
         }
-        match self.servers_here().into_iter().find(|server| server.id == id) {
+        match self.local_servers().into_iter().find(|server| server.id == id) {
             Some(server) => self.inner.links.require_supported(id, &server.member).await,
             None => Ok(()),
         }
@@ -130,7 +130,7 @@ impl Raft {
     /// The names of the members that this server refuses as outdated.
     pub fn outdated_servers(&self) -> Vec<String> {
         let is_outdated = |id| self.inner.links.outdated.of(id) == Some(true);
-        self.servers_here()
+        self.local_servers()
             .into_iter()
             .filter(|server| is_outdated(server.id))
             .map(|server| server.member.name)

@@ -130,7 +130,7 @@ impl Raft {
 
     /// Asks the other servers now. Returns whether a majority of the voters has responded, with this server.
     pub(crate) async fn compare_servers(&self) -> bool {
-        let (inner, servers) = (&*self.inner, self.servers_here());
+        let (inner, servers) = (&*self.inner, self.local_servers());
         let ask = async |RaftServerInfo { id, member, .. }: &RaftServerInfo| {
             let asked = inner.links.ask::<call::Version>(
                 (*id, member),

@@ -59,7 +59,7 @@ impl InFlightProposal<'_> {
 
 impl Raft {
     /// [`Raft::submit`] on the leader.
-    pub(super) async fn propose_here(
+    pub(super) async fn propose_as_leader(
         &self,
         client: ProposalClient,
         origin: Origin,

@@ -164,7 +164,7 @@ pub(super) async fn run(raft: Raft, mut waiting: ReadIndexReceiver) {
 
 async fn round(raft: &Raft) -> Result<ReadIndexRound> {
     match raft.whereabouts() {
-        Some(LeaderLocation::Here) => here(raft).await.map(|index| ReadIndexRound { index, led: true }),
+        Some(LeaderLocation::Local) => confirm_as_leader(raft).await.map(|index| ReadIndexRound { index, led: true }),
         Some(LeaderLocation::There(id, member)) => {
             let asked = raft.ask_leader::<call::Read>((id, &member), &TargetServer(None)).await;
             asked
@@ -181,7 +181,7 @@ fn read_index(multiplier: u32) -> LinearizerOption {
     LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(timeout)
 }
 
-async fn here(raft: &Raft) -> Result<u64> {
+async fn confirm_as_leader(raft: &Raft) -> Result<u64> {
     let _open = raft.inner.links.rounds.open(raft.inner.world.clock.now());
     match raft.inner.raft.get_read_log_id(read_index(raft.inner.multiplier)).await {
         Ok((read, _)) => Ok(read.index()),

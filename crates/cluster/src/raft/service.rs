@@ -136,7 +136,7 @@ impl rpc::RpcService for RaftRpcService {
                 let raft = self.leader_for(&peer)?;
                 let (client, origin) =
                     (ProposalClient::of(guard, host, Some(peer.node)), Origin { request, permissions_index, guard });
-                let response = raft.propose_here(client, origin, &command).await?;
+                let response = raft.propose_as_leader(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 call::Write::encode_response(&response.encode()).map_err(done)
             }
@@ -157,12 +157,12 @@ impl rpc::RpcService for RaftRpcService {
             Some(CallType::Remove) => {
                 let TargetServer(id) = call::Remove::decode_request(&body)?;
                 let id = id.ok_or_else(|| Error::Request("remove which server?".into()))?;
-                self.raft()?.lead()?.remove_here(id).await?;
+                self.raft()?.lead()?.remove_as_leader(id).await?;
                 call::Remove::encode_response(&Empty)
             }
             Some(CallType::HandOver) => {
                 let TargetServer(to) = call::HandOver::decode_request(&body)?;
-                self.raft()?.lead()?.hand_over_here(to).await?;
+                self.raft()?.lead()?.hand_over_as_leader(to).await?;
                 call::HandOver::encode_response(&Empty)
             }
             Some(CallType::Servers) => {

@@ -522,17 +522,17 @@ fn a_server_that_was_removed_is_not_brought_back_by_a_late_word_of_its_new_addre
         raft.linearizable().await.unwrap();
         let (id, member) = (Uuid::from_u128(2), RaftNodeInfo { name: "two".into(), address: "127.0.0.1:8301".into() });
         let join = |moves| JoinRequest { id, member: member.clone(), moves };
-        let servers = || raft.servers_here().len();
-        assert!(raft.join_here(join(true)).await.unwrap_err().to_string().contains("was removed"));
+        let servers = || raft.local_servers().len();
+        assert!(raft.join_as_leader(join(true)).await.unwrap_err().to_string().contains("was removed"));
         assert_eq!(servers(), 1);
-        raft.join_here(join(false)).await.unwrap();
+        raft.join_as_leader(join(false)).await.unwrap();
         assert_eq!(servers(), 2);
         let moved =
             JoinRequest { member: RaftNodeInfo { address: "127.0.0.1:8302".into(), ..member.clone() }, ..join(true) };
-        raft.join_here(moved.clone()).await.unwrap();
+        raft.join_as_leader(moved.clone()).await.unwrap();
         assert_eq!(servers(), 2, "the same server at another address");
-        raft.remove_here(id).await.unwrap();
-        assert!(raft.join_here(moved).await.is_err());
+        raft.remove_as_leader(id).await.unwrap();
+        assert!(raft.join_as_leader(moved).await.is_err());
         assert_eq!(servers(), 1);
     });
 }

@@ -129,7 +129,7 @@ impl Raft {
 
     /// Raises the cluster version as far as all servers support.
     async fn upgrade(&self, term: u64) -> Result<()> {
-        let servers = || self.servers_here().into_iter().map(|server| (server.id, server.member)).collect::<Vec<_>>();
+        let servers = || self.local_servers().into_iter().map(|server| (server.id, server.member)).collect::<Vec<_>>();
         let asked = servers();
         let version = self.common_version(asked.clone()).await?;
         let _turn = self.inner.membership.lock().await;

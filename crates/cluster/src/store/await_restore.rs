@@ -20,7 +20,7 @@ use crate::{busy, limits};
 impl Store {
     /// Whether the state of this server is older than the restore that its cluster waits for.
     pub fn awaits_restore(&self) -> bool {
-        self.expects_restore() && self.here(State::epoch) == 0
+        self.expects_restore() && self.read_local(State::epoch) == 0
     }
 
     fn expects_restore(&self) -> bool {
@@ -40,7 +40,7 @@ impl Store {
     }
 
     fn has_started(&self) -> bool {
-        self.cluster_id().is_some() && self.here(State::is_current)
+        self.cluster_id().is_some() && self.read_local(State::is_current)
     }
 
     /// Checks that the cluster has its data. A protocol calls this before it serves a client.
@@ -134,7 +134,7 @@ impl Store {
         }
         let command = Command::Cluster(ClusterChange::ChooseLockDelay(delay));
         // Before that version, a restore sets no delay of all locks.
-        if self.awaits_restore() && self.here(State::cluster_version) >= command.first_version() {
+        if self.awaits_restore() && self.read_local(State::cluster_version) >= command.first_version() {
             self.submit(None, command).await?.reply?;
         }
         Ok(())
@@ -144,7 +144,7 @@ impl Store {
     pub async fn report_restore_wait(self) {
         let problems = self.world().problems();
         let datacenter = &self.identity().datacenter;
-        while self.cluster_id().is_none() || self.awaits_restore() || self.here(is_unused) {
+        while self.cluster_id().is_none() || self.awaits_restore() || self.read_local(is_unused) {
             if self.awaits_restore()
                 && let Err(Error::Busy(_)) = self.require_data().await
             {

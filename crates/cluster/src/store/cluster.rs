@@ -37,7 +37,7 @@ impl Store {
             );
             settings.into_iter().for_each(|(setting, value)| note(&setting, &server, value));
         }
-        if let mode @ (AclMode::Allow | AclMode::Deny) = self.here(State::acl_mode) {
+        if let mode @ (AclMode::Allow | AclMode::Deny) = self.read_local(State::acl_mode) {
             note("acl.enabled", CLUSTER, true.to_string());
             note("acl.default_policy", CLUSTER, mode.to_string());
         }

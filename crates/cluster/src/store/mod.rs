@@ -255,14 +255,14 @@ impl Store {
     ///
     /// # Errors
     /// As [`Store::read`].
-    pub async fn glance<T>(&self, options: &ReadOptions, look: impl Fn(&State) -> T) -> Result<ReadResponse<T>> {
+    pub async fn read_once<T>(&self, options: &ReadOptions, look: impl Fn(&State) -> T) -> Result<ReadResponse<T>> {
         let seen = self.look(options).await?;
         let state = &seen.view.state;
         Ok(self.read_response(ReadResult { value: Some(look(state)), index: state.revision() }, &seen))
     }
 
     /// Reads the state of this server, however old it is.
-    pub fn here<T>(&self, look: impl FnOnce(&State) -> T) -> T {
+    pub fn read_local<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         look(&self.inner.raft.view().state)
     }
 

@@ -106,7 +106,7 @@ impl Store {
         let memory = Box::pin(raft.update_server_memory()).await.map_err(unchanged)?;
         // Other programs in this server's container can leave it less.
         let memory = memory.map(|planned| planned.min(raft.measured_memory_limit().unwrap_or(planned)));
-        Ok(self.here(|state| RestoreCapacity::with_memory(state, memory)))
+        Ok(self.read_local(|state| RestoreCapacity::with_memory(state, memory)))
     }
 
     /// Replaces the content of the cluster with a backup, and returns the revision of that moment. The restore
@@ -153,16 +153,16 @@ impl Store {
         probe!("a restore is sealed, and has not switched yet");
         // A cluster has deleted no token of a stranger. After a recovery or a rebuild, it has a new id.
         let is_fork = self.inner.raft.cluster().is_some_and(|own| is_fork_of(own, cluster));
-        let is_related = !foreign || is_fork || self.here(State::first_cluster) == Some(first_cluster);
+        let is_related = !foreign || is_fork || self.read_local(State::first_cluster) == Some(first_cluster);
         // A cluster that was created for this restore expects the backup of another one.
         let was_in_use = !self.awaits_restore();
         // The anonymous token cannot be deleted, so a cluster without tokens has never had any.
         let has_logins = |state: &State| state.acl().all_tokens().next().is_some() || state.users().is_enabled();
-        let before = if self.here(has_logins) { Some(self.newest_credentials().await) } else { None };
+        let before = if self.read_local(has_logins) { Some(self.newest_credentials().await) } else { None };
         let has_guards = |state: &State| {
             state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
         };
-        let access_kept = kept.access && (before.is_some() || self.here(has_guards));
+        let access_kept = kept.access && (before.is_some() || self.read_local(has_guards));
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
@@ -196,10 +196,10 @@ impl Store {
     /// Logs the delay of all locks that the restore of another cluster's backup has begun at this revision. `None` if
     /// this server lags and reaches no leader, or if another restore has followed.
     pub(super) async fn log_lock_delay(&self, revision: u64) -> Option<RestoreLockDelay> {
-        if self.here(State::epoch) < revision {
+        if self.read_local(State::epoch) < revision {
             let _ = Box::pin(self.inner.raft.linearizable()).await;
         }
-        let delay = self.here(|state| (state.epoch() == revision).then(|| state.last_restore_delay()))?;
+        let delay = self.read_local(|state| (state.epoch() == revision).then(|| state.last_restore_delay()))?;
         let report = match delay {
             Some(delay) => RestoreLockDelay::new(delay.duration, !delay.is_chosen),
             None => RestoreLockDelay::new(Duration::ZERO, false),

@@ -284,12 +284,12 @@ impl WatchIndex {
 
 fn remove(waits: &mut BTreeMap<Key, WaitersById>, key: &Key, id: u64) {
     debug_assert!(
-        waits.get(key).is_some_and(|here| here.contains_key(&id)),
+        waits.get(key).is_some_and(|of_key| of_key.contains_key(&id)),
         "a wait has left the index before its end"
     );
-    if let Some(here) = waits.get_mut(key) {
-        here.remove(&id);
-        if here.is_empty() {
+    if let Some(of_key) = waits.get_mut(key) {
+        of_key.remove(&id);
+        if of_key.is_empty() {
             waits.remove(key);
         }
     }
@@ -303,7 +303,7 @@ impl WatchScope {
     }
 
     fn holds(&self, change: &Touched) -> bool {
-        let here = match self {
+        let is_in_scope = match self {
             WatchScope::Key(_, inner) | WatchScope::Prefix(_, inner)
                 if change.subject == Subject::KvTree && inner.as_bytes().starts_with(change.key.as_bytes()) =>
             {
@@ -317,7 +317,7 @@ impl WatchScope {
             }
             WatchScope::Prefix(_, prefix) => change.key.as_bytes().starts_with(prefix.as_bytes()),
         };
-        here && change.subject.watched() == self.subject()
+        is_in_scope && change.subject.watched() == self.subject()
     }
 }
 

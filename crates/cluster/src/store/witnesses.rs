@@ -22,7 +22,7 @@ pub(super) struct RecentlyRefusedHosts(Mutex<BTreeMap<String, (Point, Instant)>>
 impl Store {
     /// Whether this server's own state already shows that a host with this point may be served.
     pub fn confirms(&self, point: Point) -> bool {
-        self.here(|state| state.judge_point(point)) == Verdict::Serve
+        self.read_local(|state| state.judge_point(point)) == Verdict::Serve
     }
 
     /// A state that the leader has confirmed, also in a cluster that serves no clients yet.
@@ -48,7 +48,7 @@ impl Store {
     pub async fn hear_witness(&self, host: &str, point: Point) -> Result<Verdict> {
         let (seen, time) = (point.revision, self.inner.raft.time().0);
         let mut verdict = self.judge_point(point).await?;
-        if verdict == Verdict::LiftFences && self.here(|state| state.lifted_revision(seen, time).is_some()) {
+        if verdict == Verdict::LiftFences && self.read_local(|state| state.lifted_revision(seen, time).is_some()) {
             probe!("fences rise above those that a host has seen in another history");
             self.submit(None, Command::Cluster(ClusterChange::LiftFences { seen, time })).await?.reply?;
             tracing::warn!(host, "indexes and fencing tokens have jumped, because a host has seen higher ones");
@@ -67,7 +67,7 @@ impl Store {
 
     /// The hosts that this server refuses for their points.
     pub fn dissenters(&self) -> Vec<String> {
-        let (state, now) = (self.here(State::clone), self.world().clock.now());
+        let (state, now) = (self.read_local(State::clone), self.world().clock.now());
         let mut dissent = self.inner.dissent.0.locked();
         dissent.retain(|_, (point, refused)| {
             now.since(*refused) < limits::DISSENT_TTL && state.judge_point(*point) != Verdict::Serve

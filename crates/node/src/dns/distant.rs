@@ -173,7 +173,7 @@ impl Resolver<'_> {
                 .filter(|_| EnrollmentView::of(state).is_federated())
                 .cloned()
         };
-        let token = if token.0 == HOST_TOKEN { self.store.here(own).unwrap_or_default() } else { token };
+        let token = if token.0 == HOST_TOKEN { self.store.read_local(own).unwrap_or_default() } else { token };
         let (message, agent, token, query) = (&message, (&*node, &*datacenter), &token.0, query.as_ref());
         let request = Request { message, question, settings, agent, client, token, seed, now, aliases, query };
         let Reply { alone, better } = self.resolve(request, &request.caller()).await?;

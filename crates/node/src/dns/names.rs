@@ -42,10 +42,10 @@ pub fn has_children(name: &Name, zone: &Name, datacenter: &str) -> bool {
     let labels = name.iter().take(name.label_count().saturating_sub(zone.label_count()));
     let labels = Vec::from_iter(labels.map(|label| String::from_utf8_lossy(label.as_slice()).to_ascii_lowercase()));
     let is_kind = |label: &str| KINDS.contains(&label);
-    let is_here = |rest: &[&str]| matches!(rest, [] | ["dc"]) || rest == [datacenter] || rest == [datacenter, "dc"];
+    let is_local = |rest: &[&str]| matches!(rest, [] | ["dc"]) || rest == [datacenter] || rest == [datacenter, "dc"];
     match &*Vec::from_iter(labels.iter().map(String::as_str)) {
         [kind, rest @ ..] if is_kind(kind) => rest.len() <= 2,
-        rest => is_here(rest),
+        rest => is_local(rest),
     }
 }
 

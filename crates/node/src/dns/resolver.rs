@@ -58,14 +58,14 @@ impl<'a> Resolver<'a> {
 
     pub(super) async fn resolve(&self, request: Request<'_>, caller: &Caller) -> Result<Reply> {
         let Request { question, settings, agent: (node, origin), client, seed, now, aliases, query, .. } = request;
-        let is_from_here = origin == settings.datacenter;
-        if let Some(wan) = self.wan.filter(|wan| is_from_here && query.is_none() && wan.has_others())
+        let is_from_this_datacenter = origin == settings.datacenter;
+        if let Some(wan) = self.wan.filter(|wan| is_from_this_datacenter && query.is_none() && wan.has_others())
             && let Some(link) = names::datacenter(question, settings).and_then(|name| wan.known_link(&name))
         {
             return Box::pin(self.ask(wan, &link, request)).await;
         }
         self.store.require_data().await?;
-        let (node, translate) = if is_from_here { (node, false) } else { ("", settings.translate) };
+        let (node, translate) = if is_from_this_datacenter { (node, false) } else { ("", settings.translate) };
         let access = self.access;
         let token = |state: &State| match query {
             Some(query) => Some(query.token.clone()),
@@ -88,7 +88,7 @@ impl<'a> Resolver<'a> {
             };
             answer(question, &context)
         };
-        match self.store.glance_as(access, caller, &freshness(settings), look).await? {
+        match self.store.read_once_as(access, caller, &freshness(settings), look).await? {
             Reply { alone, better: Better::Failover(query) } => {
                 let remote = Box::pin(self.fail_over(*query, request)).await;
                 Ok(remote.unwrap_or(Reply { alone, better: Better::Nothing }))
@@ -113,7 +113,7 @@ impl<'a> Resolver<'a> {
     async fn ask(&self, wan: &Wan, link: &Forwarder, request: Request<'_>) -> Result<Reply> {
         let token = match request.token {
             token
-                if self.store.here(|state| {
+                if self.store.read_local(|state| {
                     EnrollmentView::of(state).is_federated() && EnrollmentView::of(state).is_host_token(token)
                 }) =>
             {

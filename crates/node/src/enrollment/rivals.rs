@@ -61,7 +61,7 @@ pub(super) async fn handle(
     proof: &Proof,
     claim: Option<SuccessorClaim>,
 ) -> Result<DatacenterResponse, EnrollError> {
-    let roll = store.here(|state| EnrollmentView::of(state).roll().map(|row| row.roll.clone()));
+    let roll = store.read_local(|state| EnrollmentView::of(state).roll().map(|row| row.roll.clone()));
     let Some((roll, cluster)) = roll.zip(store.cluster_id()).filter(|_| store.knows_leader()) else {
         return Err(EnrollError::Unavailable("it has no leader".into()));
     };
@@ -69,9 +69,9 @@ pub(super) async fn handle(
     let is_fork = server_in(&roll, proof).is_some() || is_rebuilt_from(&roll, proof);
     let yields = match claim.filter(|claim| is_fork && claim.cluster != cluster) {
         Some(claim) => consider(store, &claim).await?,
-        None => store.here(|state| state.rival().is_some()),
+        None => store.read_local(|state| state.rival().is_some()),
     };
-    let is_drill = store.here(|state| ForkView::of(state).is_drill());
+    let is_drill = store.read_local(|state| ForkView::of(state).is_drill());
     Ok(DatacenterResponse::Met(MeetResponse { cluster, recovered_at: roll.recovered_at, is_drill, yields }))
 }
 
@@ -126,7 +126,7 @@ impl Rivals {
 
     /// The responses of the originals' servers.
     async fn call(&self, claim: Option<SuccessorClaim>) -> Vec<(SocketAddr, MeetResponse)> {
-        let originals = self.store.here(|state| state.originals().to_vec());
+        let originals = self.store.read_local(|state| state.originals().to_vec());
         let members = self.store.raft().servers(true).await.unwrap_or_default();
         let is_own = |address: &SocketAddr| members.iter().any(|it| it.member.address == address.to_string());
         let Ok(request) = serde_json::to_vec(&DatacenterRequest::Meet(claim)) else { return Vec::new() };
@@ -182,7 +182,7 @@ impl Duty for Caller<'_> {
 
     async fn step(&mut self, term: u64) -> Result<()> {
         let store = &self.rivals.store;
-        let state = store.here(State::clone);
+        let state = store.read_local(State::clone);
         let declared = ForkView::of(&state).row().and_then(|row| row.declared);
         let Some((declared, cluster)) = declared.zip(store.cluster_id()).filter(|_| !state.originals().is_empty())
         else {
@@ -232,7 +232,7 @@ impl Duty for Yielder<'_> {
 
     async fn step(&mut self, term: u64) -> Result<()> {
         let Yielder(store, gossip) = *self;
-        let state = store.here(State::clone);
+        let state = store.read_local(State::clone);
         let Some(rival) = state.rival() else {
             self.resign();
             return Ok(());

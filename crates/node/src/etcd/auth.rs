@@ -32,7 +32,7 @@ const PERMISSION_TYPES: [(bool, bool); 3] = [(true, false), (false, true), (true
 /// Whether a client must log in.
 pub(super) async fn status(call: &Call, _: Empty) -> Result<AuthStatusResponse, Status> {
     let enabled = is_enabled(call).await;
-    let auth_revision = call.service.store().here(|state| state.index_of(Subject::Acl));
+    let auth_revision = call.service.store().read_local(|state| state.index_of(Subject::Acl));
     Ok(AuthStatusResponse { header: call.service.current_header(), enabled, auth_revision })
 }
 
@@ -41,7 +41,7 @@ async fn is_enabled(call: &Call) -> bool {
     if !authorized.access().is_on() {
         authorized.catch_up().await;
     }
-    call.service.store().here(|state| authorized.enforces(&call.caller, state))
+    call.service.store().read_local(|state| authorized.enforces(&call.caller, state))
 }
 
 /// The password is that of a user, or with any name the secret of a token. The client gets a token that exists already,
@@ -56,7 +56,7 @@ pub(super) async fn authenticate(call: &Call, request: AuthenticateRequest) -> R
         return Err(status::LAGGING);
     }
     let find = |state: &State| (state.users().user(&name).cloned(), state.acl().by_secret(&password).is_some());
-    let (user, is_stored) = service.store().glance(&ReadOptions::default(), find).await?.value.unwrap_or_default();
+    let (user, is_stored) = service.store().read_once(&ReadOptions::default(), find).await?.value.unwrap_or_default();
     // Another datacenter is not asked about the password of a user.
     let token = if (user.is_none() || is_stored) && is_token(call, &password).await? {
         password

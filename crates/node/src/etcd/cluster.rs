@@ -12,11 +12,11 @@ use crate::store::{RaftServerInfo, ReadOptions};
 pub(super) async fn members(call: &Call, request: MemberListRequest) -> Result<MemberListResponse, Status> {
     let store = call.service.store();
     if request.linearizable {
-        store.glance(&ReadOptions::default(), |_| ()).await?;
+        store.read_once(&ReadOptions::default(), |_| ()).await?;
     }
     let url = |id| match id == store.identity().id {
         true => call.service.url.clone(),
-        false => store.here(|state| state.etcd().endpoint(id).map(String::from)),
+        false => store.read_local(|state| state.etcd().endpoint(id).map(String::from)),
     };
     let member = |RaftServerInfo { id, member, voter, .. }| Member {
         id: short_id(id),

@@ -46,13 +46,13 @@ fn checks(uri: &Uri) -> Option<Vec<&'static str>> {
 /// Why a client cannot read here, or would not find this server.
 async fn read_failure(service: &Service) -> Option<&'static str> {
     let store = service.store();
-    if !store.knows_leader() || store.glance(&ReadOptions::default(), |_| ()).await.is_err() {
+    if !store.knows_leader() || store.read_once(&ReadOptions::default(), |_| ()).await.is_err() {
         return Some("RAFT NO LEADER");
     }
     if store.awaits_restore() {
         return Some("the cluster waits for its data");
     }
-    store.here(|state| service.has_moved(state)).then_some("the member list lacks this server's URL")
+    store.read_local(|state| service.has_moved(state)).then_some("the member list lacks this server's URL")
 }
 
 fn is_voter(service: &Service) -> bool {

@@ -48,7 +48,7 @@ pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Stat
     let store = call.service.store();
     let (servers, (raft_term, applied)) = (store.servers(true).await?, store.applied());
     let leader = servers.iter().find(|server| server.leader && store.knows_leader()).map(|server| short_id(server.id));
-    let size = store.here(db_size).cast_signed();
+    let size = store.read_local(db_size).cast_signed();
     Ok(StatusResponse {
         header: call.service.current_header(),
         version: VERSION.into(),
@@ -56,7 +56,7 @@ pub(super) async fn status(call: &Call, _: Empty) -> Result<StatusResponse, Stat
         downgrade_info: Some(Empty {}),
         db_size: size,
         db_size_in_use: size,
-        db_size_quota: store.here(State::storage_quota).unwrap_or(0).cast_signed(),
+        db_size_quota: store.read_local(State::storage_quota).unwrap_or(0).cast_signed(),
         leader: leader.unwrap_or(0),
         raft_index: applied,
         raft_term,
@@ -77,7 +77,8 @@ pub(super) async fn alarms(call: &Call, request: AlarmRequest) -> Result<AlarmRe
         return Err(Status::new(Code::Unimplemented, reason));
     }
     let store = call.service.store();
-    let is_full = store.here(|state: &State| state.storage_quota().is_some_and(|quota| state.stored_bytes() >= quota));
+    let is_full =
+        store.read_local(|state: &State| state.storage_quota().is_some_and(|quota| state.stored_bytes() >= quota));
     let alarm = (is_full && request.action == LIST)
         .then(|| AlarmMember { member_id: short_id(store.identity().id), alarm: ALARM_NO_SPACE });
     Ok(AlarmResponse { header: call.service.current_header(), alarms: alarm.into_iter().collect() })

@@ -74,7 +74,7 @@ impl Counters {
 }
 
 pub(super) fn collect(service: &Service) -> Vec<Metric> {
-    let (keys, counters) = (service.store().here(|state| state.etcd().clone()), &service.counters);
+    let (keys, counters) = (service.store().read_local(|state| state.etcd().clone()), &service.counters);
     let calls = ROUTES.iter().zip(&counters.calls.0).flat_map(|(route, calls)| {
         let labels = |result: &str| Labels::from([("call", route.name.into()), ("result", result.into())]);
         let failed = calls.failed.locked().values().sum();
@@ -110,8 +110,8 @@ pub(super) fn page(service: Opaque<Service>) -> String {
 
 fn with_names_of_etcd(service: &Service) -> Vec<Metric> {
     let (store, counters) = (service.store(), &service.counters);
-    let (raft, size) = (store.figures().raft, store.here(State::stored_bytes));
-    let (revision, compacted) = store.here(|state| (state.etcd().revision(), state.etcd().compacted()));
+    let (raft, size) = (store.figures().raft, store.read_local(State::stored_bytes));
+    let (revision, compacted) = store.read_local(|state| (state.etcd().revision(), state.etcd().compacted()));
     let diagnostics = store.raft().diagnostics();
     let plain = [
         (
@@ -140,7 +140,7 @@ fn with_names_of_etcd(service: &Service) -> Vec<Metric> {
         ("etcd_debugging_mvcc_current_revision", "The revision of the key space.", Gauge(revision)),
         ("etcd_debugging_mvcc_compact_revision", "The oldest readable etcd revision.", Gauge(compacted)),
     ];
-    let quota = store.here(State::storage_quota);
+    let quota = store.read_local(State::storage_quota);
     let quota = quota.map(|quota| ("etcd_server_quota_backend_bytes", "The storage quota.", Gauge(quota)));
     let versions = [
         ("etcd_server_version", "server_version", VERSION),

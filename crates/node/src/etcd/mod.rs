@@ -263,7 +263,7 @@ impl Call {
         const OPERATION: &str = "a call of etcd's API";
         let Service { world, keys, .. } = &*self.service;
         if let Some(denied) = &status.denied {
-            let user = self.service.store().here(|state| {
+            let user = self.service.store().read_local(|state| {
                 let id = keys.authorized().user(&self.caller, state)?.id;
                 Some(state.users().by_id(id)?.0.to_string())
             });
@@ -343,7 +343,7 @@ impl Service {
 
     /// The header of a response that is about no key.
     fn current_header(&self) -> Option<ResponseHeader> {
-        self.header(self.store().here(|state| state.etcd().revision()))
+        self.header(self.store().read_local(|state| state.etcd().revision()))
     }
 }
 

@@ -62,7 +62,7 @@ async fn publish(service: &Service, settings: Option<&Settings>) {
     loop {
         service.world.sleep(if settings.is_some() { limits::ETCD_UPKEEP } else { limits::ETCD_WITHDRAW }).await;
         let mut outcome = Ok(());
-        for change in store.here(missing).into_iter().flatten().filter(|_| store.knows_leader()) {
+        for change in store.read_local(missing).into_iter().flatten().filter(|_| store.knows_leader()) {
             outcome = outcome.and(Box::pin(store.submit(None, Command::Etcd(change.into()))).await.map(drop));
         }
         retry.observe(outcome).await;

@@ -176,7 +176,7 @@ impl Watches {
         debug_assert!(self.queue.is_empty(), "events are prepared before the last ones are sent");
         self.call.account.room(BudgetResource::Decoded).await;
         self.call.refresh_token().await?;
-        let filled = self.call.service.clone().store().here(|state| fill(self, state));
+        let filled = self.call.service.clone().store().read_local(|state| fill(self, state));
         self.queued = self.call.account.charge(BudgetResource::Decoded, self.queued_bytes(0));
         let rows = self.queued_events(0).flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let has_values = rows.map(|row| row.value.len()).sum::<usize>() > limits::UNCOUNTED_BYTES;

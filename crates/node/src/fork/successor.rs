@@ -33,7 +33,7 @@ pub(crate) struct Caller {
 
 /// Runs on every server until it is dropped.
 pub(crate) async fn run(store: Store, gossip: Gossip, wan: Wan, inviter: Option<Inviter>) {
-    while !store.here(|state| ForkView::of(state).is_declared()) {
+    while !store.read_local(|state| ForkView::of(state).is_declared()) {
         store.world().sleep(limits::SUCCESSOR_POLL).await;
     }
     set_declared(&gossip);
@@ -46,7 +46,7 @@ impl Duty for Caller {
     const PERIOD: Duration = limits::SUCCESSOR_POLL;
 
     async fn step(&mut self, _: u64) -> Result<()> {
-        let state = self.store.here(State::clone);
+        let state = self.store.read_local(State::clone);
         let Some(row @ ForkRow { declared: Some(declared), .. }) = ForkView::of(&state).row() else { return Ok(()) };
         let now = self.store.raft().world_with_cluster_time().clock.wall().0;
         if Duration::from_millis(now.saturating_sub(*declared)) > limits::SUCCESSOR_SEARCH || state.rival().is_some() {

@@ -162,7 +162,7 @@ impl Call {
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<(), Failure> {
         match &self.edge.backend {
-            Backend::Server(store) if store.authorizer_here(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
+            Backend::Server(store) if store.local_authorizer(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
             _ => self.demand(may).await.map(drop),
         }
     }

@@ -86,7 +86,7 @@ impl Call {
             return false;
         }
         let authorizer = match &self.edge.backend {
-            Backend::Server(store) => store.authorizer_here(&self.caller).ok(),
+            Backend::Server(store) => store.local_authorizer(&self.caller).ok(),
             Backend::Client(_) => self.demand(&|_| Ok(())).await.ok(),
         };
         let key = super::router::prefix(self.route.path).and_then(|route| self.head.uri.path().strip_prefix(route));

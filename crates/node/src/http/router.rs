@@ -263,19 +263,19 @@ impl Endpoint {
             Err(refused) => return refuse(&self.edge, place, refused),
         };
         if !datacenter::may_leave(&self.edge, &incoming) {
-            return serve_here(&self.edge, place, incoming, body);
+            return serve_locally(&self.edge, place, incoming, body);
         }
         // A response of this datacenter counts itself.
         let (edge, count) = (self.edge.clone(), counter(&self.edge, place, true));
         async move {
-            let mut is_here = false;
-            let here = Box::new(|incoming, body| {
-                is_here = true;
-                serve_here(&edge, place, incoming, body)
+            let mut is_local = false;
+            let serve_local = Box::new(|incoming, body| {
+                is_local = true;
+                serve_locally(&edge, place, incoming, body)
             });
-            let response = datacenter::serve(&edge, incoming, body, here).await;
+            let response = datacenter::serve(&edge, incoming, body, serve_local).await;
             let response = response.unwrap_or_else(reply::Failure::into_response);
-            if !is_here {
+            if !is_local {
                 count(&response);
             }
             response
@@ -295,7 +295,7 @@ impl Endpoint {
 }
 
 /// Serves a request in this datacenter. `place` is that of the route in the table.
-pub(super) fn serve_here(
+pub(super) fn serve_locally(
     edge: &Opaque<Edge>,
     place: usize,
     incoming: Incoming,
@@ -311,16 +311,16 @@ pub(super) fn serve_here(
 fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Duration) -> BoxFuture<'static, Response> {
     let (route, source, until) = (incoming.route, incoming.source.clone(), edge.world.clock.now() + wait);
     let head = on_its_own(incoming.head.clone());
-    let here = start(&edge, place, incoming, Body::empty());
+    let serve_local = start(&edge, place, incoming, Body::empty());
     async move {
-        let Some(relay) = &edge.relay else { return here.await };
+        let Some(relay) = &edge.relay else { return serve_local.await };
         let head = tokio::select! {
             biased;
-            handle = here => return handle,
+            handle = serve_local => return handle,
             head = relay.take_over(&head, until) => head,
         };
         let elsewhere = match Incoming::parse(route, head, source) {
-            Ok(incoming) => serve_here(&edge, place, incoming, Body::empty()),
+            Ok(incoming) => serve_locally(&edge, place, incoming, Body::empty()),
             Err(refused) => refuse(&edge, place, refused),
         };
         elsewhere.await
@@ -330,7 +330,7 @@ fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Dur
 
 fn start(edge: &Opaque<Edge>, place: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
     match gate::admit(edge, incoming) {
-        Ok(Admitted::Here(call, handler)) => {
+        Ok(Admitted::Local(call, handler)) => {
             let count = counter(edge, place, call.waits);
             run_handler(call, handler, body).inspect(count).boxed()
         }

@@ -61,13 +61,13 @@ impl ServerCall {
         select_all(reads).await.0
     }
 
-    /// See [`AuthorizedStore::glance`].
-    pub(super) fn glance<T>(
+    /// See [`AuthorizedStore::read_once`].
+    pub(super) fn read_once<T>(
         &self,
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> Result<T, Failure>,
     ) -> impl Future<Output = Result<ReadResponse<T>, Failure>> {
-        self.store.glance(&self.caller, options, evaluate)
+        self.store.read_once(&self.caller, options, evaluate)
     }
 
     /// Serves a read of one small value, which can be refused. All its scopes have one subject.

@@ -33,10 +33,10 @@ impl Call {
         head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
         let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
         let incoming = Incoming::parse(route, head, source)?;
-        let here = Box::new(|incoming, body| router::serve_here(&self.edge, place, incoming, body));
+        let serve_local = Box::new(|incoming, body| router::serve_locally(&self.edge, place, incoming, body));
         let response = match datacenter::may_leave(&self.edge, &incoming) {
-            true => Box::pin(datacenter::serve(&self.edge, incoming, body.into(), here)).await?,
-            false => here(incoming, body.into()).await,
+            true => Box::pin(datacenter::serve(&self.edge, incoming, body.into(), serve_local)).await?,
+            false => serve_local(incoming, body.into()).await,
         };
         let (head, body) = response.into_parts();
         let unreadable =

@@ -49,7 +49,7 @@ pub(super) async fn handle(store: &Store, access: &AccessControl, guard: &Guard,
     let issued = async {
         let Request { node, token, public_key, names, addresses } = serde_json::from_slice(request)?;
         let read = |state: &State| (access.permissions(state, &token.0), state.authority().clone());
-        let found = store.glance(&ReadOptions::default(), read).await?.value;
+        let found = store.read_once(&ReadOptions::default(), read).await?.value;
         let (permissions, current) = found.ok_or_else(|| anyhow::anyhow!("there is no state"))?;
         permissions?.demand(AclResource::Node, &node, AccessLevel::Write)?;
         if let Some(name) =
@@ -81,7 +81,7 @@ pub(super) async fn admit_agents(store: Store, guard: Guard) {
 }
 
 fn admit_roots(store: &Store, guard: &Guard) -> crate::error::Result<()> {
-    let current = store.here(|state| state.authority().clone());
+    let current = store.read_local(|state| state.authority().clone());
     let retired = current.row().retired.into_iter().map(|retired| retired.row.root);
     let roots = current.signer().map(|(root, _)| root.clone()).into_iter().chain(retired);
     guard.admit_agents(store.world(), roots.map(|root| issue::parse(&root.certificate)).collect::<Result<_, _>>()?)

@@ -38,7 +38,7 @@ pub(super) fn source(
         }
         details.certificates.sort_by(|a, b| a.expiration_time.cmp(&b.expiration_time));
         details.backups = backups.as_deref().map(describe_backups);
-        details.rotation = store.as_ref().and_then(|store| store.here(running_rotation));
+        details.rotation = store.as_ref().and_then(|store| store.read_local(running_rotation));
         details
     })
 }

@@ -33,7 +33,7 @@ async fn bootstrap(store: Store, mesh: Mesh) {
         let is_writable = |state: &State| {
             state.is_current() && (mesh.bootstrap.is_empty() || state.replicas().get(&Dataset::Config).is_none())
         };
-        let leads = store.figures().raft.leads && store.here(is_writable);
+        let leads = store.figures().raft.leads && store.read_local(is_writable);
         let outcome = if leads && !is_done { write_missing(&store, &mesh).await } else { Ok(()) };
         is_done = leads && outcome.is_ok();
         retry.observe(outcome).await;
@@ -60,7 +60,7 @@ async fn write_missing(store: &Store, mesh: &Mesh) -> Result<()> {
         }
     }
     let current =
-        store.glance(&ReadOptions::default(), |state| state.authority().clone()).await?.value.unwrap_or_default();
+        store.read_once(&ReadOptions::default(), |state| state.authority().clone()).await?.value.unwrap_or_default();
     let Some(wanted) = mesh.authority.as_ref().filter(|_| current.row().indexes.1 == 0) else { return Ok(()) };
     match authority::configure(&store.raft().world_with_cluster_time(), &current, wanted) {
         Err(Error::Request(reason)) => tracing::error!(why = reason, "connect.ca_config is refused"),

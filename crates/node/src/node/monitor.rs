@@ -111,30 +111,33 @@ impl Monitor {
             world.problems().replace(ProblemKind::LimitNear, self.near_limits(usage.as_ref()));
             world.problems().replace(ProblemKind::HostOutdated, self.outdated_hosts());
             if let Some(store) = self.context.backend.store() {
-                rollouts.refresh(world, store.here(State::clone).into()).await;
+                rollouts.refresh(world, store.read_local(State::clone).into()).await;
                 world.problems().replace(ProblemKind::RolloutFailed, rollouts.causes.clone());
-                let missing = store.raft().leads_in().map(|_| store.here(|state| self.missing_hosts(state)));
+                let missing = store.raft().leads_in().map(|_| store.read_local(|state| self.missing_hosts(state)));
                 world.problems().replace(ProblemKind::HostMissing, missing.unwrap_or_default());
-                let unfinished = store.raft().leads_in().and_then(|_| self.unfinished_move(&store.here(State::clone)));
+                let unfinished =
+                    store.raft().leads_in().and_then(|_| self.unfinished_move(&store.read_local(State::clone)));
                 world.problems().replace(ProblemKind::MoveUnfinished, unfinished);
-                let lost = store.raft().leads_in().and_then(|_| store.here(lost_secrets));
+                let lost = store.raft().leads_in().and_then(|_| store.read_local(lost_secrets));
                 world.problems().replace(ProblemKind::SecretsLost, lost);
-                let gaps = store.raft().leads_in().map(|_| store.here(|state| rule_gaps.of(state)));
+                let gaps = store.raft().leads_in().map(|_| store.read_local(|state| rule_gaps.of(state)));
                 world.problems().replace(ProblemKind::RuleGap, gaps.unwrap_or_default());
-                let drill = store.raft().leads_in().and_then(|_| store.here(|state| self.drill(state)));
+                let drill = store.raft().leads_in().and_then(|_| store.read_local(|state| self.drill(state)));
                 world.problems().replace(ProblemKind::Drill, drill);
-                let changes =
-                    store.raft().leads_in().map(|_| store.here(|state| former::changes_of_datacenters(world, state)));
+                let changes = store
+                    .raft()
+                    .leads_in()
+                    .map(|_| store.read_local(|state| former::changes_of_datacenters(world, state)));
                 world.problems().replace(ProblemKind::ClusterChanged, changes.unwrap_or_default());
-                let delayed = store.log_now().map(|now| store.here(|state| delayed_locks(state, now)));
+                let delayed = store.log_now().map(|now| store.read_local(|state| delayed_locks(state, now)));
                 world.problems().replace(ProblemKind::LocksDelayed, delayed.unwrap_or_default());
                 // Each server keeps count, so that the problem outlasts an election.
-                let stalled = store.here(|state| importers.stalled(state, world.clock.now()));
+                let stalled = store.read_local(|state| importers.stalled(state, world.clock.now()));
                 let stalled = store.raft().leads_in().map(|_| stalled);
                 world.problems().replace(ProblemKind::ImportStalled, stalled.unwrap_or_default());
             }
             if let Some((port, store)) = self.etcd.as_ref().zip(self.context.backend.store()) {
-                let outcome = port.check(store.here(|state| state.users().is_enabled()));
+                let outcome = port.check(store.read_local(|state| state.users().is_enabled()));
                 world.problems().observe(ProblemKind::UnsafeSetting, "ports.etcd", &outcome);
             }
             world.problems().sweep();
@@ -238,11 +241,11 @@ impl Monitor {
             }
         };
         if let Some(store) = backend.store()
-            && let Some(quota) = store.here(State::storage_quota)
+            && let Some(quota) = store.read_local(State::storage_quota)
         {
             check(
                 "storage quota",
-                store.here(State::stored_bytes),
+                store.read_local(State::stored_bytes),
                 quota,
                 "bytes",
                 "quorate operator cluster set -quota-bytes",

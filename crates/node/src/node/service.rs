@@ -134,7 +134,7 @@ impl rpc::RpcService for Service {
             }
             CallType::Rights => remote_permissions::handle(self.edges()?.context.serving_store()?, &body).await,
             CallType::ResolveToken => {
-                remote_permissions::resolve_here(self.edges()?.context.serving_store()?, &body).await
+                remote_permissions::resolve_locally(self.edges()?.context.serving_store()?, &body).await
             }
             CallType::SyncCatalog => self.edges()?.sync.handle_sync_catalog(&body).await,
             CallType::ReadNode => self.edges()?.sync.handle_read_node(&body).await,

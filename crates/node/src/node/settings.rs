@@ -81,7 +81,7 @@ impl fmt::Debug for Cluster {
 
 impl ClusterView for Cluster {
     fn acl_mode(&self) -> AclMode {
-        self.store.here(State::acl_mode)
+        self.store.read_local(State::acl_mode)
     }
 
     fn has_caught_up(&self) -> bool {
@@ -95,7 +95,7 @@ impl ClusterView for Cluster {
     /// Without a replication token, a server would refuse everybody once its datacenter has a copy of digests.
     fn expects_copy(&self) -> bool {
         self.secondary.as_ref().is_some_and(|tokens| !tokens.get(AgentTokenPurpose::Replication).is_empty())
-            || self.store.here(|state| state.replicas().acl().is_some())
+            || self.store.read_local(|state| state.replicas().acl().is_some())
     }
 }
 
@@ -111,7 +111,7 @@ pub(super) fn follow(
     let (store, configured, has_caught_up) = (store.clone(), access.configured_mode(), Arc::<AtomicBool>::default());
     access.join(Box::new(Cluster { store: store.clone(), has_caught_up: has_caught_up.clone(), secondary }));
     async move {
-        while store.glance(&ReadOptions::default(), |_| ()).await.is_err() {
+        while store.read_once(&ReadOptions::default(), |_| ()).await.is_err() {
             store.world().sleep(limits::SETTINGS_POLL).await;
         }
         has_caught_up.store(true, Ordering::Release);
@@ -138,7 +138,7 @@ pub(super) fn follow(
 /// whether it has tried to find a successor.
 async fn hand_over(store: &Store, access: &AccessControl) -> bool {
     let needs_copy = |state: &State| state.replicas().acl().is_some() || access.is_secondary();
-    if !store.here(needs_copy) || !store.figures().raft.leads {
+    if !store.read_local(needs_copy) || !store.figures().raft.leads {
         return false;
     }
     let (configured, alive) = (store.servers_stricter_than(AclMode::Off).await, store.raft().alive());
@@ -157,12 +157,12 @@ async fn hand_over(store: &Store, access: &AccessControl) -> bool {
 
 /// The leader does this for a new cluster, unless its own file lacks access control.
 async fn raise_acl(store: &Store, configured: AclMode, initial_acl: Option<&Change>) -> Result<()> {
-    let (is_current, mode) = store.here(|state| (state.is_current(), state.acl_mode()));
+    let (is_current, mode) = store.read_local(|state| (state.is_current(), state.acl_mode()));
     if !is_current {
         return Ok(());
     }
     let is_due = |initial_acl: &&Change| {
-        store.here(|state| state.acl().token(ANONYMOUS).is_none() && initial_acl.is_missing(state))
+        store.read_local(|state| state.acl().token(ANONYMOUS).is_none() && initial_acl.is_missing(state))
             && !store.figures().raft.leads
     };
     if mode < configured {

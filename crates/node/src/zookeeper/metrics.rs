@@ -138,7 +138,7 @@ impl Counters {
 }
 
 pub(super) fn collect(service: &Service) -> Vec<Metric> {
-    let (zxid, counts) = service.store().here(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
+    let (zxid, counts) = service.store().read_local(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
     let (counters, traffic) = (&service.counters, service.counters.traffic());
     let closed = REASONS.iter().zip(&counters.closed);
     let closed = Metric {

@@ -76,14 +76,14 @@ pub(super) async fn respond(service: &Opaque<Service>, word: String, client: Zoo
 fn render(service: &Service, word: &str, client: &ZooKeeperCaller, text: &mut Text) -> String {
     let store = service.store();
     let may_inspect = service.nodes.may_inspect(client);
-    let (zxid, counts) = store.here(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
+    let (zxid, counts) = store.read_local(|state| (state.zookeeper().zxid(), state.zookeeper().counts()));
     let Traffic { connections, outstanding, received, sent, latency: (shortest, mean, longest) } =
         service.counters.traffic();
     let (mode, nodes) = (mode(service), counts.nodes);
-    let is_serving = store.knows_leader() && !store.awaits_restore() && store.here(State::is_current);
+    let is_serving = store.knows_leader() && !store.awaits_restore() && store.read_local(State::is_current);
     match word {
         "ruok" => "imok".into(),
-        "isro" => if is_serving && !store.here(State::delays_zookeeper) { "rw" } else { "null" }.into(),
+        "isro" => if is_serving && !store.read_local(State::delays_zookeeper) { "rw" } else { "null" }.into(),
         "envi" => format!(
             "Environment:\nzookeeper.version={VERSION}\nhost.name={}\nos.name={}\nos.arch={}\nquorate.version={}\n",
             store.identity().name,
@@ -101,11 +101,11 @@ fn render(service: &Service, word: &str, client: &ZooKeeperCaller, text: &mut Te
             "\n".into()
         }
         "dump" => {
-            store.here(|state| dump(service, client, state, text));
+            store.read_local(|state| dump(service, client, state, text));
             String::new()
         }
         "wchc" | "wchp" => {
-            store.here(|state| list_watches(service, client, state, word == "wchp", text));
+            store.read_local(|state| list_watches(service, client, state, word == "wchp", text));
             "\n".into()
         }
         "wchs" => format!(

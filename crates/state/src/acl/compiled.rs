@@ -174,18 +174,19 @@ impl RulesCacheState {
 
 /// Adds the sources of a token or a role.
 fn gather(acl: &Acl, owner: Owner, grants: &Grants, datacenter: &str, sources: &mut Vec<RuleSource>) {
-    let here = |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|own| own == datacenter);
+    let applies = |datacenters: &[String]| datacenters.is_empty() || datacenters.iter().any(|own| own == datacenter);
     for (id, row) in grants.policies.iter().filter_map(|id| Some((*id, acl.policy(*id)?))) {
-        sources
-            .extend(here(&row.policy.datacenters).then_some(RuleSource::Policy { id, modify_index: row.modify_index }));
-        sources.extend((id == READ_ONLY && here(&row.policy.datacenters)).then_some(RuleSource::ReadOtherProtocols));
+        sources.extend(
+            applies(&row.policy.datacenters).then_some(RuleSource::Policy { id, modify_index: row.modify_index }),
+        );
+        sources.extend((id == READ_ONLY && applies(&row.policy.datacenters)).then_some(RuleSource::ReadOtherProtocols));
     }
-    let services = grants.services.iter().filter(|service| here(&service.datacenters));
+    let services = grants.services.iter().filter(|service| applies(&service.datacenters));
     sources.extend(services.map(|service| RuleSource::Service(service.name.clone())));
     let nodes = grants.nodes.iter().filter(|node| node.datacenter == datacenter);
     sources.extend(nodes.map(|node| RuleSource::Node(node.name.clone())));
     let templates = acl.extension(owner).into_iter().flat_map(|extension| &extension.templates);
-    for TemplatedPolicy { template, name, .. } in templates.filter(|templated| here(&templated.datacenters)) {
+    for TemplatedPolicy { template, name, .. } in templates.filter(|templated| applies(&templated.datacenters)) {
         sources.push(RuleSource::Template { template: template.clone(), name: name.clone() });
     }
     for (id, row) in grants.roles.iter().filter_map(|id| Some((*id, acl.role(*id)?))) {

@@ -52,7 +52,7 @@ async fn run_with(site: &Arc<Site>, tenths: usize) -> Run {
     assert!(!snapshot.commands.contains("QuerySet"), "the second server has got the log, and no snapshot");
     third.start(&[]).await;
     let mut rows = BTreeMap::new();
-    first.store().here(|state| state.rows(&mut |row| *rows.entry(row.table).or_default() += 1));
+    first.store().read_local(|state| state.rows(&mut |row| *rows.entry(row.table).or_default() += 1));
 
     let client = Client::new(&first);
     let procedure = async |line| {

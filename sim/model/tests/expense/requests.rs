@@ -82,7 +82,7 @@ pub async fn run(machines: &Arc<Machines>) -> Findings {
     let openapi = serde_json::from_slice(&client.fetch("GET", "/v1/openapi.json", Bytes::new()).await).unwrap();
     let (findings, samples, covered, inflated) = Default::default();
     let mut rows = 0;
-    server.store().here(|state| state.rows(&mut |_| rows += 1));
+    server.store().read_local(|state| state.rows(&mut |_| rows += 1));
     let mut search = Search { client, openapi, findings, samples, covered, inflated, sent: 0, rows };
     search.judge("the first start", "", &Cost { peak: 0, uncharged: 0, ..start }, 0, 0);
 

@@ -396,7 +396,7 @@ pub(crate) async fn run(raft: Raft) {
             // The reason to stop reaches `refused`.
             let _ = data_loss_check.meet(cluster, at, false).await;
         }
-        let servers = raft.servers_here();
+        let servers = raft.local_servers();
         hold(&data_loss_check.known).retain(|id, _| servers.iter().any(|server| server.id == *id));
         let own = data_loss_check.digests.chosen(&data_loss_check.published.view());
         let others = servers.iter().filter(|server| server.id != data_loss_check.id());

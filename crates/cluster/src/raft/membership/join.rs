@@ -177,7 +177,7 @@ impl Raft {
 
     /// Whether this server knows a membership.
     fn initialized(&self) -> bool {
-        !self.servers_here().is_empty()
+        !self.local_servers().is_empty()
     }
 
     /// The addresses that get a hello: those of the configuration, and those of all known servers.
@@ -192,7 +192,7 @@ impl Raft {
         }
         // A server that has left joins again only where its configuration or its operator says so.
         if *joining.may_rejoin.borrow() || !self.inner.links.cluster.has_left() {
-            let members = self.servers_here().into_iter().map(|server| server.member);
+            let members = self.local_servers().into_iter().map(|server| server.member);
             let known = members.chain(joining.sees(world).into_values()).chain(joining.hosts());
             resolved.extend(known.filter_map(|member| crate::raft::links::address(&member).ok()));
             let gossiped = joining.discovery.members.as_ref().map(|members| members.borrow().clone());
@@ -235,7 +235,7 @@ impl Raft {
     /// Checks that a server responds at its new address. Anybody can ask to join, and a configuration can have a wrong
     /// address. If the cluster counted on a voter that it cannot reach, it could lack the majority to correct this.
     pub(in crate::raft) async fn visit(&self, JoinRequest { id, member, .. }: &JoinRequest) -> Result<()> {
-        if self.servers_here().iter().any(|server| server.id == *id && server.member == *member) {
+        if self.local_servers().iter().any(|server| server.id == *id && server.member == *member) {
             return Ok(());
         }
         let busy = |_| Error::Retry("too many servers ask to join at once".into());
@@ -260,7 +260,7 @@ impl Raft {
     /// Refuses a new or renamed server with the name of a member that responds. The catalog has one node for a name, so
     /// the two would share their checks and sessions. The name of a dead member is free for its replacement.
     pub(in crate::raft) async fn check_name_of(&self, JoinRequest { id, member, moves }: &JoinRequest) -> Result<()> {
-        let servers = self.servers_here();
+        let servers = self.local_servers();
         let known = servers.iter().find(|server| server.id == *id);
         if known.map_or(*moves, |server| server.member.name.eq_ignore_ascii_case(&member.name)) {
             return Ok(());

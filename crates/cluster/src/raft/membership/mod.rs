@@ -61,7 +61,7 @@ impl Raft {
             return Ok(servers);
         }
         // Asks all of them, and only the leader responds. A removed server would not know the leader.
-        let others = self.servers_here().into_iter().filter(|server| server.id != self.inner.joining.id);
+        let others = self.local_servers().into_iter().filter(|server| server.id != self.inner.joining.id);
         let ask = |RaftServerInfo { id, member, .. }: RaftServerInfo| {
             Box::pin(async move {
                 let asked = self.inner.links.ask::<call::Servers>((id, &member), &Empty, limits::HELLO_TIMEOUT);
@@ -82,7 +82,7 @@ impl Raft {
     /// that respond would be no majority afterwards. [`Error::Unknown`].
     pub async fn remove(&self, id: Uuid) -> Result<()> {
         if self.lead().is_ok() {
-            self.remove_here(id).await
+            self.remove_as_leader(id).await
         } else {
             self.tell_leader::<call::Remove>(&TargetServer(Some(id))).await
         }
@@ -96,7 +96,7 @@ impl Raft {
     /// refuses.
     pub async fn leave(&self) -> Result<()> {
         // The last server cannot leave its own cluster, and a server without a cluster has nothing to leave.
-        if self.servers_here().len() < 2 {
+        if self.local_servers().len() < 2 {
             return Ok(());
         }
         let mut last = None;
@@ -144,13 +144,13 @@ impl Raft {
     /// become the leader.
     pub async fn hand_over(&self, to: Option<Uuid>) -> Result<()> {
         if self.lead().is_ok() {
-            return self.hand_over_here(to).await;
+            return self.hand_over_as_leader(to).await;
         }
         let before = self.whereabouts();
         let told = self.tell_leader::<call::HandOver>(&TargetServer(to)).await;
         // The new leader may be known before the old leader responds. Then the transfer has succeeded, too.
         let taken = match self.whereabouts() {
-            Some(LeaderLocation::Here) => to.is_none_or(|to| to == self.inner.joining.id),
+            Some(LeaderLocation::Local) => to.is_none_or(|to| to == self.inner.joining.id),
             Some(LeaderLocation::There(id, _)) => to.is_none_or(|to| to == id),
             None => false,
         };
@@ -160,11 +160,11 @@ impl Raft {
     /// Transfers the leadership if this server has it, and hears a majority with another voter. If this fails, the
     /// others hold an election.
     pub async fn step_down(&self) {
-        let others = self.servers_here().iter().filter(|server| server.voter).count() > 1;
+        let others = self.local_servers().iter().filter(|server| server.voter).count() > 1;
         if others
             && self.lead().is_ok()
             && self.knows_leader()
-            && let Err(error) = self.hand_over_here(None).await
+            && let Err(error) = self.hand_over_as_leader(None).await
         {
             tracing::warn!(%error, "could not hand over the lead");
         }
@@ -173,11 +173,11 @@ impl Raft {
     /// Adds a server, or changes its address. A new server has no vote yet.
     pub(super) async fn join(&self, join: JoinRequest) -> Result<()> {
         match self.whereabouts() {
-            Some(LeaderLocation::Here) => {
+            Some(LeaderLocation::Local) => {
                 self.visit(&join).await?;
                 self.check_version_of(&join).await?;
                 self.check_name_of(&join).await?;
-                self.join_here(join).await
+                self.join_as_leader(join).await
             }
             Some(LeaderLocation::There(leader, at)) => {
                 let response = self.ask_leader::<call::Join>((leader, &at), &join).await;
@@ -199,7 +199,7 @@ impl Raft {
     }
 
     /// The servers in the newest membership, which may not be committed yet. On the leader, with how far each one is.
-    pub(super) fn servers_here(&self) -> Vec<RaftServerInfo> {
+    pub(super) fn local_servers(&self) -> Vec<RaftServerInfo> {
         let membership = self.inner.raft.server_metrics().borrow_watched().membership_config.membership().clone();
         self.servers_in(&membership)
     }
@@ -248,9 +248,9 @@ impl Raft {
         self.view().membership.membership().get_node(&id) == Some(member)
     }
 
-    pub(super) async fn join_here(&self, JoinRequest { id, member, moves }: JoinRequest) -> Result<()> {
+    pub(super) async fn join_as_leader(&self, JoinRequest { id, member, moves }: JoinRequest) -> Result<()> {
         super::links::address(&member)?;
-        let servers = self.servers_here();
+        let servers = self.local_servers();
         match servers.iter().find(|server| server.id == id) {
             Some(server) if server.member == member => return Ok(()),
             Some(_) => {
@@ -282,8 +282,8 @@ impl Raft {
         self.change(ChangeMembers::AddNodes(BTreeMap::from([(id, member)]))).await
     }
 
-    pub(super) async fn remove_here(&self, id: Uuid) -> Result<()> {
-        let servers = self.servers_here();
+    pub(super) async fn remove_as_leader(&self, id: Uuid) -> Result<()> {
+        let servers = self.local_servers();
         let server = servers.iter().find(|server| server.id == id);
         let server = server.ok_or_else(|| Error::Request(format!("id \"{id}\" {NO_SUCH_PEER}")))?;
         if server.voter && servers.iter().filter(|server| server.voter).count() == 1 {
@@ -297,9 +297,9 @@ impl Raft {
         self.change(change).await
     }
 
-    pub(super) async fn hand_over_here(&self, to: Option<Uuid>) -> Result<()> {
+    pub(super) async fn hand_over_as_leader(&self, to: Option<Uuid>) -> Result<()> {
         let (own, alive) = (self.inner.links.cluster.identity().node, self.alive());
-        let others = self.servers_here().into_iter().filter(|server| server.voter && server.id != own);
+        let others = self.local_servers().into_iter().filter(|server| server.voter && server.id != own);
         let asked = to;
         let to = match to {
             Some(to) if to == own => return Ok(()),
@@ -315,9 +315,9 @@ impl Raft {
         self.inner.raft.trigger().transfer_leader(to).await.map_err(|fatal| Error::Retry(cause(&fatal).into()))?;
         let mut metrics = self.inner.raft.server_metrics();
         let moved = async {
-            while self.whereabouts().is_none_or(|leader| leader == LeaderLocation::Here) {
+            while self.whereabouts().is_none_or(|leader| leader == LeaderLocation::Local) {
                 let _ = metrics.borrow_and_update();
-                if self.whereabouts().is_none_or(|leader| leader == LeaderLocation::Here)
+                if self.whereabouts().is_none_or(|leader| leader == LeaderLocation::Local)
                     && metrics.changed().await.is_err()
                 {
                     return;
@@ -333,7 +333,7 @@ impl Raft {
 
     /// A change of voters needs a majority of the new ones, and cannot be undone. Without it the cluster would stop.
     async fn check_majority_without(&self, removed: &BTreeSet<Uuid>) -> Result<()> {
-        let (alive, mut rest) = (self.alive(), self.servers_here());
+        let (alive, mut rest) = (self.alive(), self.local_servers());
         rest.retain(|server| server.voter && !removed.contains(&server.id));
         // One that has just died still counts as alive.
         let responds = async |server: &RaftServerInfo| alive.contains(&server.id) && self.responds_now(server).await;
@@ -359,7 +359,7 @@ impl Raft {
             let _turn = self.inner.membership.lock().await;
             loop {
                 // A leader that was just removed continues for a moment, but openraft refuses its changes.
-                if !self.servers_here().iter().any(|server| server.id == self.inner.joining.id) {
+                if !self.local_servers().iter().any(|server| server.id == self.inner.joining.id) {
                     return Err(no_leader());
                 }
                 if let ChangeMembers::RemoveVoters(removed) = &change {

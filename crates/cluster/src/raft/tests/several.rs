@@ -122,7 +122,7 @@ fn a_leader_whose_removal_was_left_halfway_is_gone_after_the_next_change() {
         let turn = one.raft.inner.membership.lock().await;
         one.raft.inner.raft.append_membership(half, EntryPayload::Blank, []).await.unwrap();
         let member = RaftNodeInfo { name: "renamed".into(), ..two.member.clone() };
-        let moving = one.raft.join_here(JoinRequest { id: two.id, member, moves: true });
+        let moving = one.raft.join_as_leader(JoinRequest { id: two.id, member, moves: true });
         let (moved, ()) = futures_util::join!(moving, async { drop(turn) });
         moved.unwrap();
         until(&world, || known(two) == [(two.id, true)]).await;
@@ -207,7 +207,7 @@ fn a_server_without_a_log_knows_the_servers_that_it_asks_to_join() {
         two.raft.inner.links.cluster.adopt(one.raft.cluster().unwrap()).await.unwrap();
         until(&world, || !two.raft.other_servers().is_empty()).await;
         assert_eq!(two.raft.other_servers(), [(one.member.address.parse().unwrap(), one.id)]);
-        assert!(two.raft.servers_here().is_empty());
+        assert!(two.raft.local_servers().is_empty());
     });
 }
 

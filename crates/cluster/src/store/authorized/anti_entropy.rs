@@ -60,7 +60,7 @@ impl AuthorizedWriter<'_> {
             registration.skip_node = newest.view.state.catalog().node(&registration.node.name).is_some();
         }
         if let Command::Register(registration) = &command {
-            self.store.unchecked().here(|state| state.check_work(registration))?;
+            self.store.unchecked().read_local(|state| state.check_work(registration))?;
         }
         match self.store.narrow(self.caller, command).await? {
             Some(command) => self.write(command).await,
@@ -93,7 +93,7 @@ impl AuthorizedStore {
     /// their alias checks follow.
     pub fn warn_if_read_is_exempt(&self, caller: &Caller, node: &str) {
         let authorize = |permissions: &Permissions| permissions.demand(AclResource::Node, node, AccessLevel::Read);
-        self.0.store.here(|state| self.warn_if_exempt(caller, state, &authorize));
+        self.0.store.read_local(|state| self.warn_if_exempt(caller, state, &authorize));
     }
 
     /// Whether this is a sync whose token does not count.
@@ -136,7 +136,7 @@ impl AuthorizedStore {
             let permissions = self.0.access.permissions(state, caller.token());
             permissions.is_ok_and(|permissions| acl::permit(state, &permissions, &command).is_ok())
         };
-        if self.0.store.here(allowed) {
+        if self.0.store.read_local(allowed) {
             return Ok(Some(command));
         }
         let narrow = |state: &State, authorizer: &Authorizer| {

@@ -47,7 +47,7 @@ impl CallerGroup {
             members: BTreeMap::new(),
             by_source: BTreeSet::new(),
             expiring: BTreeMap::new(),
-            checked: store.unchecked().here(|state| state.index_of(Subject::Acl)),
+            checked: store.unchecked().read_local(|state| state.index_of(Subject::Acl)),
             changes: watch::Sender::new(()),
         }
     }
@@ -150,7 +150,7 @@ impl AuthorizedStore {
     /// Whether it is certain that the caller has had these permissions in every state from a revision up to this server's
     /// newest, and that no backup was restored meanwhile.
     pub fn is_authorized_since(&self, caller: &Caller, authorizer: &Authorizer, revision: u64) -> bool {
-        self.0.store.here(|state| {
+        self.0.store.read_local(|state| {
             state.epoch() <= revision
                 && self.authorizer(caller, state).is_ok_and(|now| now.permissions() == authorizer.permissions())
                 && !state.is_revoked_since(revision, authorizer.accessor(), &|_| false)

@@ -118,15 +118,15 @@ impl AuthorizedStore {
     ///
     /// # Errors
     /// The token is unknown or lacks a permission that the caller needs, or this server has no tokens yet.
-    pub fn authorizer_here(&self, caller: &Caller) -> Result<Authorizer, AccessError> {
-        self.0.store.here(|state| self.authorizer(caller, state))
+    pub fn local_authorizer(&self, caller: &Caller) -> Result<Authorizer, AccessError> {
+        self.0.store.read_local(|state| self.authorizer(caller, state))
     }
 
     /// Who is charged for the caller's requests, according to this server's state.
     pub fn client(&self, caller: &Caller) -> BudgetClient {
         let host = || caller.host();
-        let is_on =
-            self.0.access.is_on() || (caller.may_be_user && self.0.store.here(|state| caller.must_authenticate(state)));
+        let is_on = self.0.access.is_on()
+            || (caller.may_be_user && self.0.store.read_local(|state| caller.must_authenticate(state)));
         if !is_on || caller.is_agent() {
             return BudgetClient::Host(host());
         }
@@ -137,7 +137,7 @@ impl AuthorizedStore {
             let (accessor, row) = state.acl().by_secret(caller.token())?;
             (accessor != ANONYMOUS && !row.has_expired(state, || self.0.access.time())).then_some(accessor)
         };
-        match self.0.store.here(accessor) {
+        match self.0.store.read_local(accessor) {
             Some(accessor) => BudgetClient::Token(accessor),
             None if self.has_recovery_token(caller) => BudgetClient::Host(host()),
             None => BudgetClient::Anonymous(host()),
@@ -193,14 +193,14 @@ impl AuthorizedStore {
         let at = |state: &State| evaluate(state, &self.authorizer(caller, state)?);
         let stale = caller.confirm == ConfirmWithLeader::IfPossible;
         if (!newest || stale)
-            && let Ok(found) = store.here(at)
+            && let Ok(found) = store.read_local(at)
         {
             return Ok(found);
         }
         // A server that has heard no leader since its start may not have applied its own log yet.
         if stale || (caller.confirm == ConfirmWithLeader::AtStart && self.leader_contact().await.is_some()) {
             Box::pin(self.catch_up()).await;
-            return store.here(at);
+            return store.read_local(at);
         }
         let newest = self.look(caller, &ReadOptions::default()).await.map_err(AccessError::from)?;
         at(&newest.view.state)
@@ -209,7 +209,7 @@ impl AuthorizedStore {
     /// Whether this server hears a leader. `None` if it has heard none since its start.
     async fn leader_contact(&self) -> Option<bool> {
         let stale = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
-        let response = self.0.store.glance(&stale, |_| ()).await.ok()?;
+        let response = self.0.store.read_once(&stale, |_| ()).await.ok()?;
         (response.last_contact != Duration::MAX).then_some(response.known_leader)
     }
 

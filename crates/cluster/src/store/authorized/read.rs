@@ -66,7 +66,7 @@ impl AuthorizedStore {
             let permissions = match self.0.access.may_be_on() {
                 // A refusal does not wait for a change.
                 true => self.decide(caller, false, &allowed).await?,
-                false => store.here(|state| self.0.access.permissions(state, caller.token())),
+                false => store.read_local(|state| self.0.access.permissions(state, caller.token())),
             };
             let changed = pin!(self.permissions_changed(caller, permissions));
             let reading = pin!(store.read(options, scope.clone(), &authorized));
@@ -94,7 +94,7 @@ impl AuthorizedStore {
         loop {
             // Before the comparison, so that no change falls between it and the wait.
             let subscriber = self.subscribe(caller);
-            if self.0.store.here(|state| self.0.access.permissions(state, caller.token())) != before {
+            if self.0.store.read_local(|state| self.0.access.permissions(state, caller.token())) != before {
                 return;
             }
             subscriber.changed().await;
@@ -104,8 +104,8 @@ impl AuthorizedStore {
     /// Reads one state, as fresh as `options` say. `evaluate` checks the permissions.
     ///
     /// # Errors
-    /// What `evaluate` returns, an unknown token, or as [`Store::glance`].
-    pub async fn glance<T, E: From<AccessError>>(
+    /// What `evaluate` returns, an unknown token, or as [`Store::read_once`].
+    pub async fn read_once<T, E: From<AccessError>>(
         &self,
         caller: &Caller,
         options: &ReadOptions,
@@ -145,25 +145,25 @@ impl AuthorizedStore {
     ) -> Result<Result<(ReadResponse<KvTable>, Authorizer), HistoryCompacted>, AccessError> {
         let now = self.0.store.remembering(options, at).await?;
         // That read has made this server's state as fresh as `options` say.
-        let authorizer = self.authorizer_here(caller)?;
+        let authorizer = self.local_authorizer(caller)?;
         Ok(now.map(|now| (now, authorizer)))
     }
 }
 
 impl Store {
-    /// [`AuthorizedStore::glance`] for a protocol that never waits and cannot refuse, such as DNS. Only the caller's
+    /// [`AuthorizedStore::read_once`] for a protocol that never waits and cannot refuse, such as DNS. Only the caller's
     /// token counts, and an unknown one sees nothing.
     ///
     /// # Errors
-    /// As [`Store::glance`].
-    pub async fn glance_as<T>(
+    /// As [`Store::read_once`].
+    pub async fn read_once_as<T>(
         &self,
         access: &AccessControl,
         caller: &Caller,
         options: &ReadOptions,
         evaluate: impl FnOnce(&State, &Authorizer) -> T,
     ) -> Result<T, Error> {
-        if let Some(resolver) = self.here(|state| access.resolver_for(state, caller.token()).cloned()) {
+        if let Some(resolver) = self.read_local(|state| access.resolver_for(state, caller.token()).cloned()) {
             resolver.resolve(caller.token()).await?;
         }
         let state = &self.look(options).await?.view.state;

@@ -50,7 +50,7 @@ impl AuthorizedStore {
     /// There is no leader, or as [`AuthorizedStore::wait_for_token`].
     pub async fn knows_token(&self, caller: &Caller) -> Result<bool, Error> {
         self.wait_for_token(caller).await?;
-        if self.authorizer_here(caller).is_ok() {
+        if self.local_authorizer(caller).is_ok() {
             return Ok(true);
         }
         let newest = self.look(caller, &ReadOptions::default()).await?;
@@ -62,7 +62,7 @@ impl AuthorizedStore {
 
     /// Whether the caller has a token that this server cannot know yet.
     pub fn lacks_acl_state(&self, caller: &Caller) -> bool {
-        self.0.store.here(|state| self.lacks_token_in(caller, state))
+        self.0.store.read_local(|state| self.lacks_token_in(caller, state))
     }
 
     fn lacks_token_in(&self, caller: &Caller, state: &State) -> bool {
@@ -77,13 +77,13 @@ impl AuthorizedStore {
     pub fn needs_primary(&self, secret: &str) -> bool {
         let access = &self.0.access;
         access.is_secondary()
-            && self.0.store.here(|state| access.needs_primary(state, secret))
+            && self.0.store.read_local(|state| access.needs_primary(state, secret))
             && (secret.is_empty() || !(self.0.is_recovery)(secret))
     }
 
     /// In a secondary datacenter: waits for the newest tokens of the primary one, if it responds soon.
     pub async fn catch_up_with_primary(&self) {
-        if let Some(primary) = self.0.store.here(|state| self.0.access.followed(state)) {
+        if let Some(primary) = self.0.store.read_local(|state| self.0.access.followed(state)) {
             primary.catch_up().await;
         }
     }
@@ -95,7 +95,7 @@ impl AuthorizedStore {
     /// As [`AuthorizedStore::wait_for_acl`].
     pub async fn wait_for_token(&self, caller: &Caller) -> Result<(), Error> {
         // Each datacenter has its own users.
-        if caller.may_be_user && self.0.store.here(|state| self.user(caller, state).is_some()) {
+        if caller.may_be_user && self.0.store.read_local(|state| self.user(caller, state).is_some()) {
             return Ok(());
         }
         let waited = if self.lacks_acl_state(caller) { self.wait_for_acl().await } else { Ok(()) };
@@ -111,14 +111,14 @@ impl AuthorizedStore {
     /// # Errors
     /// The primary datacenter does not respond.
     pub async fn resolve_in_primary(&self, secret: &str) -> Result<bool, Error> {
-        match self.0.store.here(|state| self.0.access.resolver_for(state, secret).cloned()) {
+        match self.0.store.read_local(|state| self.0.access.resolver_for(state, secret).cloned()) {
             Some(resolver) if self.needs_primary(secret) => resolver.resolve(secret).await.map(|()| true),
             _ => Ok(false),
         }
     }
 
     fn has_acl_state(&self) -> bool {
-        self.0.store.here(|state| self.has_tokens_in(state))
+        self.0.store.read_local(|state| self.has_tokens_in(state))
     }
 
     /// Whether a state can tell that a token does not exist. One entry creates the anonymous token and the

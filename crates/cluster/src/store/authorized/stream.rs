@@ -61,7 +61,7 @@ impl AuthorizedStream {
                 !it.permissions().is_unconfirmed()
                     && self.store.0.access.authorize_listing(it, self.prefix.as_bytes()).is_ok()
             };
-            let Some(authorizer) = self.store.authorizer_here(&self.caller).ok().filter(may_list) else {
+            let Some(authorizer) = self.store.local_authorizer(&self.caller).ok().filter(may_list) else {
                 self.revoked = true;
                 break;
             };

@@ -91,7 +91,7 @@ impl AuthorizedStore {
         let all = &self.0.subscriptions;
         // The state is read under the lock. So a change is either in this state, or ends the subscription later.
         let mut locked = all.locked();
-        self.0.store.here(|state| {
+        self.0.store.read_local(|state| {
             let token = match caller.token() {
                 "" => Some(ANONYMOUS),
                 secret => state.acl().by_secret(secret).map(|(accessor, _)| accessor),

@@ -214,9 +214,9 @@ fn only_an_agent_of_this_datacenter_is_exempt_and_only_for_its_own_node() {
 fn a_replaced_recovery_token_counts_no_more_for_a_running_request() {
     run(async |server| {
         let caller = client(RECOVERY);
-        assert!(server.store.authorizer_here(&caller).unwrap().node("any"));
+        assert!(server.store.local_authorizer(&caller).unwrap().node("any"));
         server.recovers.store(false, Ordering::Relaxed);
-        assert_eq!(server.store.authorizer_here(&caller).err(), Some(UnknownToken.into()));
+        assert_eq!(server.store.local_authorizer(&caller).err(), Some(UnknownToken.into()));
     });
 }
 

@@ -16,12 +16,12 @@ impl AuthorizedStore {
 
     /// [`AccessControl::may_be_on`](crate::acl::AccessControl::may_be_on) for a caller who can be a user.
     pub fn may_enforce(&self, caller: &Caller) -> bool {
-        self.0.access.may_be_on() || self.0.store.here(|state| caller.must_authenticate(state))
+        self.0.access.may_be_on() || self.0.store.read_local(|state| caller.must_authenticate(state))
     }
 
     /// Whether `auth enable` applies to a caller, whatever access control does.
     pub fn requires_login(&self, caller: &Caller) -> bool {
-        caller.may_be_user && self.0.store.here(|state| caller.must_authenticate(state))
+        caller.may_be_user && self.0.store.read_local(|state| caller.must_authenticate(state))
     }
 
     /// The user that the caller is, by a login or by a certificate.

@@ -69,7 +69,7 @@ impl AuthorizedStore {
             return Ok(ValidatedCommand { annotated: None, index: None });
         }
         if !(newest || is_folder || options.expire.is_some() || fence.is_some())
-            && let Some(index) = self.0.store.here(plain)
+            && let Some(index) = self.0.store.read_local(plain)
         {
             return Ok(ValidatedCommand { annotated: None, index: Some(index) });
         }
@@ -109,7 +109,7 @@ impl AuthorizedStore {
         let state = loop {
             let state = match newest {
                 true => store.look(&ReadOptions::default()).await?.view.state.clone(),
-                false => store.here(State::clone),
+                false => store.read_local(State::clone),
             };
             match self.check_values(caller, &state, command).await {
                 Ok(()) => break state,
@@ -131,7 +131,7 @@ impl AuthorizedStore {
 
     /// Checks the values of a command against the rules in this server's state.
     pub(super) async fn validate_only(&self, caller: &Caller, command: &Command) -> Result<(), Error> {
-        let ruled = self.0.store.here(|state| command.has_rule(state.rules()).then(|| Box::new(state.clone())));
+        let ruled = self.0.store.read_local(|state| command.has_rule(state.rules()).then(|| Box::new(state.clone())));
         let Some(state) = ruled else { return Ok(()) };
         Box::pin(self.check_values(caller, &state, command)).await
     }

@@ -176,7 +176,10 @@ impl<'a> AuthorizedWriter<'a> {
                 Err(invalid) => {
                     let is_retry = |state: &State| self.request.is_some_and(|key| state.remembers(&key.id));
                     unlogged = Some(
-                        store.unchecked().here(|state| is_retry(state).then(|| state.clone().into())).ok_or(invalid)?,
+                        store
+                            .unchecked()
+                            .read_local(|state| is_retry(state).then(|| state.clone().into()))
+                            .ok_or(invalid)?,
                     );
                     ValidatedCommand { annotated: None, index: None }
                 }
@@ -215,13 +218,13 @@ impl AuthorizedStore {
         // With this index, the state refuses a write that has missed `auth enable`.
         let by_users = |state: &State| (caller.must_authenticate(state), Some(state.index_of(Subject::Revoked)));
         let (must_authenticate, permissions_index) =
-            if caller.may_be_user { self.0.store.here(by_users) } else { (false, None) };
+            if caller.may_be_user { self.0.store.read_local(by_users) } else { (false, None) };
         if !(must_authenticate || self.0.access.may_be_on()) {
             return Ok(PermittedCommand { permissions_index, ..PermittedCommand::default() });
         }
         let is_on = must_authenticate || self.0.access.is_on();
         // The log does not check again what these commands replace or delete, so this server must not be behind.
-        let newest = newest || !is_on || self.0.store.here(|state| needs_newest(state, command));
+        let newest = newest || !is_on || self.0.store.read_local(|state| needs_newest(state, command));
         let newest = newest || self.depends_on_leased_keys(caller, command);
         let changes_catalog = changes_catalog(command);
         let permitted = |state: &State, authorizer: &Authorizer| {
@@ -247,7 +250,7 @@ impl AuthorizedStore {
         };
         if changes_catalog
             && !newest
-            && let Some(found) = self.0.store.here(unconditional)
+            && let Some(found) = self.0.store.read_local(unconditional)
         {
             return Ok(found);
         }
@@ -272,7 +275,7 @@ impl AuthorizedStore {
             self.authorizer(caller, state)
                 .is_ok_and(|it| it.permissions().allows_all(AclResource::EtcdKey, "", AccessLevel::Write))
         };
-        txn.operations().any(attaches) && !self.0.store.here(may_write_all)
+        txn.operations().any(attaches) && !self.0.store.read_local(may_write_all)
     }
 
     /// The operations of a transaction that the caller may not do. If it only reads, the permissions are as fresh as
@@ -292,7 +295,7 @@ impl AuthorizedStore {
         match self.0.access.may_be_on() {
             false => Ok(Vec::new()),
             true if parts.iter().all(Operation::only_reads) => {
-                Ok(self.glance(caller, options, refused).await?.value.unwrap_or_default())
+                Ok(self.read_once(caller, options, refused).await?.value.unwrap_or_default())
             }
             true if self.decide(caller, false, &refused).await?.is_empty() => Ok(Vec::new()),
             true => self.decide(caller, true, &refused).await,

@@ -120,7 +120,7 @@ impl EtcdStore {
             store.world().timeout(limits::ETCD_PERMISSIONS_CHECK, wakes.next()).await;
             // Other tasks run while it goes through a long history.
             let pause = || store.world().sleep(Duration::from_millis(1));
-            match store.here(|state| self.changes(caller, &mut watch, state))? {
+            match store.read_local(|state| self.changes(caller, &mut watch, state))? {
                 EtcdWatchChanges::Batch(EtcdWatchBatch::Compacted(_)) => return Ok(None),
                 EtcdWatchChanges::Batch(EtcdWatchBatch::Events { events, .. }) if !events.is_empty() => {
                     return Ok(events.into_iter().next());

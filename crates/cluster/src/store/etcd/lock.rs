@@ -99,7 +99,7 @@ impl EtcdWriter<'_> {
         // As Go prints it.
         let suffix = format!("/{}{:x}", if lease < 0 { "-" } else { "" }, lease.unsigned_abs());
         let (key, queue) = (Key::from(&[name, suffix.as_bytes()].concat()[..]), queue_of(name));
-        let epoch = self.keys.store().here(State::epoch);
+        let epoch = self.keys.store().read_local(State::epoch);
         let first_value = Some(value.clone().unwrap_or_default());
         let put = Op::Put(Put { key: key.clone(), value: first_value, lease: Some(lease), returns_old: false });
         // A new key is the last, so the length of the queue tells whether it is the first.
@@ -122,7 +122,7 @@ impl EtcdWriter<'_> {
     pub async fn wait_for_turn(&self, candidate: &LockCandidate) -> Result<Turn, WriteError<EtcdError>> {
         Ok(match self.wait_until_first(candidate).await {
             Ok(Some(revision)) => Turn::Granted(revision),
-            Ok(None) if self.keys.store().here(State::epoch) == candidate.epoch => Turn::Deleted,
+            Ok(None) if self.keys.store().read_local(State::epoch) == candidate.epoch => Turn::Deleted,
             Ok(None) | Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => Turn::Lost,
             Err(error) => return Err(error),
         })
@@ -176,7 +176,7 @@ impl EtcdWriter<'_> {
             let exists = |key, created| state.etcd().get(key).is_some_and(|row| row.create_revision == created);
             self.keys.permit(self.caller, state, may).map(|()| exists(key, *created) && exists(&ahead.0, ahead.1))
         };
-        while store.here(both_exist)? {
+        while store.read_local(both_exist)? {
             store
                 .world()
                 .timeout(limits::ETCD_PERMISSIONS_CHECK, select(pin!(own.changed()), pin!(other.changed())))

@@ -100,7 +100,7 @@ impl EtcdStore {
     /// Refuses a transaction that is invalid, or whose comparisons would delay every server.
     fn check(&self, caller: &Caller, txn: &Txn) -> Result<(), EtcdError> {
         txn.check_within(self.max_operations).map_err(EtcdError::Invalid)?;
-        self.store().here(|state| {
+        self.store().read_local(|state| {
             if !state.etcd().compares_too_much(txn) {
                 return Ok(());
             }

@@ -86,7 +86,7 @@ impl EtcdStore {
         start: Option<u64>,
     ) -> Result<(EtcdWatch, u64), EtcdError> {
         let may = |authorizer: &Authorizer| authorizer.permissions().demand_range(&range, AccessLevel::Read);
-        let revision = self.store().here(|state| state.etcd().revision());
+        let revision = self.store().read_local(|state| state.etcd().revision());
         if self.authorized.may_enforce(caller) {
             self.authorized.authorize(&caller.clone().confirming(ConfirmWithLeader::IfPossible), &may).await?;
         }

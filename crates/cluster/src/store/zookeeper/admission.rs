@@ -65,7 +65,7 @@ impl ZooKeeperStore {
         if !self.has_permission(caller) {
             let simulate =
                 |state: &State| outcome(unlogged::simulate(state, Origin::default(), command.clone()).reply?);
-            let predicted = match self.store().here(simulate)? {
+            let predicted = match self.store().read_local(simulate)? {
                 connected @ Outcome::Connected(_) => connected,
                 _ => simulate(&self.store().inner.raft.linearizable().await?.state)?,
             };
@@ -79,7 +79,10 @@ impl ZooKeeperStore {
     async fn wait_for_credit(&self, caller: &Caller, row: &Session, is_new: bool) -> Result<()> {
         let world = self.store().world();
         let deadline = world.clock.now() + row.timeout / 6;
-        while !self.store().here(|state| self.debts.try_add(caller.address(), row, is_new, state, world.clock.now())) {
+        while !self
+            .store()
+            .read_local(|state| self.debts.try_add(caller.address(), row, is_new, state, world.clock.now()))
+        {
             if world.clock.now() >= deadline {
                 let reason = "this address has too many sessions without a token: present one that may read a znode";
                 return Err(busy::reported_as(ProblemKind::ConnectionClosed, reason));
@@ -107,7 +110,7 @@ impl ZooKeeperStore {
     /// Nobody can read without a session, so `read` for any node is the permission to have one.
     fn has_permission(&self, caller: &Caller) -> bool {
         self.authorized
-            .authorizer_here(caller)
+            .local_authorizer(caller)
             .is_ok_and(|it| it.permissions().allows_some(AclResource::Znode, "", AccessLevel::Read))
     }
 

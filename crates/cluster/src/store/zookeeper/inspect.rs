@@ -48,7 +48,7 @@ impl ZooKeeperStore {
 impl ZooKeeperStore {
     /// Whether a client may see the sessions and addresses of others. It needs no leader.
     pub fn may_inspect(&self, client: &ZooKeeperCaller) -> bool {
-        let authorizer = self.authorized.authorizer_here(&client.caller);
+        let authorizer = self.authorized.local_authorizer(&client.caller);
         authorizer.is_ok_and(|authorizer| authorizer.demand(AclResource::Operator, "", AccessLevel::Read).is_ok())
     }
 

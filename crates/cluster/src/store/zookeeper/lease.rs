@@ -145,7 +145,7 @@ impl ConnectionLease {
     }
 
     async fn session_ended(&self) {
-        while self.store.store().here(|state| state.zookeeper().session(self.timer).is_some()) {
+        while self.store.store().read_local(|state| state.zookeeper().session(self.timer).is_some()) {
             self.end.changed().await;
         }
     }
@@ -197,7 +197,8 @@ impl ConnectionLease {
         if self.is_permitted().await? {
             return Ok(true);
         }
-        let has_nodes = self.store.store().here(|state| state.zookeeper().ephemerals(self.session).next().is_some());
+        let has_nodes =
+            self.store.store().read_local(|state| state.zookeeper().ephemerals(self.session).next().is_some());
         if has_nodes {
             self.store.propose(None, &Command::ZooKeeper(Change::Condemn(self.timer).into())).await?;
         }
@@ -222,7 +223,7 @@ impl ConnectionLease {
         let permits = |state: &State| {
             self.store.permissions(&caller, state)?.permits_renewal(state.zookeeper().ephemerals(self.session))
         };
-        if store.here(permits) == Ok(true) {
+        if store.read_local(permits) == Ok(true) {
             return Ok(true);
         }
         if resolved != Some(Ok(())) {

@@ -65,7 +65,7 @@ impl ZooKeeperSession {
     /// Whether this connection has opened the session, has presented no token with a permission, and owns no node.
     pub fn is_provisional(&self) -> bool {
         self.store.is_opened_on_credit(&self.client.caller, self.row.timer())
-            && self.store.store().here(|state| state.zookeeper().ephemerals(self.row.id).next().is_none())
+            && self.store.store().read_local(|state| state.zookeeper().ephemerals(self.row.id).next().is_none())
     }
 
     /// Waits until this server has all writes that were acknowledged before the call. A write does the same.
@@ -96,7 +96,7 @@ impl ZooKeeperSession {
         let mut is_newest = false;
         for _ in self.store.authorized.attempts() {
             let (permissions, index) =
-                store.here(|state| (self.store.permissions(caller, state), state.index_of(Subject::Revoked)));
+                store.read_local(|state| (self.store.permissions(caller, state), state.index_of(Subject::Revoked)));
             let permissions = match permissions {
                 Err(_) if !is_newest => Permissions::of(None),
                 permissions => permissions?,
@@ -113,7 +113,7 @@ impl ZooKeeperSession {
             }
             // A client without any permission must not fill the log.
             if is_newest && let Some(failures) = permitted.iter().map(refusal).collect::<Option<Vec<Failure>>>() {
-                let zxid = store.here(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
+                let zxid = store.read_local(|state| self.reader(state).map(|reader| reader.namespace.zxid()))?;
                 return Ok(failures.into_iter().map(|failure| Written { zxid, result: Err(failure) }).collect());
             }
             let is_superuser = credentials.is_superuser || permissions.is_superuser();

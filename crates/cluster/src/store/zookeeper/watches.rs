@@ -230,7 +230,7 @@ impl ZnodeWatchTable {
 
     /// Goes to a state that is at least as new as the call, and lets other tasks run meanwhile.
     async fn catch_up(&self) {
-        let zxid = self.store.here(|state| state.zookeeper().zxid());
+        let zxid = self.store.read_local(|state| state.zookeeper().zxid());
         let step = || {
             let mut inner = self.lock();
             self.advance(&mut inner).is_some() || inner.position >= zxid

@@ -101,7 +101,7 @@ impl OtherDatacenters {
         }
         let (dialed, offered) =
             tokio::join!(self.identities(original, &original.wan), self.identities(fork, &fork.wan));
-        let rejected = self.store.here(|state| ForkView::of(state).rejected(&fork.name).cloned());
+        let rejected = self.store.read_local(|state| ForkView::of(state).rejected(&fork.name).cloned());
         if let Err(stay) = sighting(&original.roll, &fork.roll, rejected.as_ref(), &dialed, &offered).may_follow() {
             probe!("a datacenter does not follow the fork of another one");
             tracing::debug!(datacenter = fork.name, "a fork has reported, and is not followed: {stay}");
@@ -139,7 +139,7 @@ impl OtherDatacenters {
 
     /// Tells a server of another datacenter which cluster this is. It needs no leader.
     pub(super) fn identify(&self, proof: &Proof) -> Result<DatacenterResponse, EnrollError> {
-        let (state, known) = (self.store.here(State::clone), self.datacenters());
+        let (state, known) = (self.store.read_local(State::clone), self.datacenters());
         known.admitted().find(|row| server_in(&row.datacenter.roll, proof).is_some()).ok_or_else(unknown)?;
         let recovered_at = EnrollmentView::of(&state).roll().ok_or_else(unknown)?.roll.recovered_at;
         Ok(DatacenterResponse::Identity(ClusterIdentity {
@@ -150,7 +150,7 @@ impl OtherDatacenters {
 
     /// From now on, a fork may call this datacenter too.
     pub(super) async fn note_dialed_by(&self, name: &str) -> Result<(), EnrollError> {
-        if !self.store.here(|state| ForkView::of(state).may_call_datacenter(name)) {
+        if !self.store.read_local(|state| ForkView::of(state).may_call_datacenter(name)) {
             self.store.submit(None, Command::from(ForkChange::DialedBy(name.into()))).await?.reply?;
         }
         Ok(())

@@ -92,12 +92,12 @@ impl OtherDatacenters {
     }
 
     fn datacenters(&self) -> Datacenters {
-        self.store.here(|state| EnrollmentView::of(state).datacenters())
+        self.store.read_local(|state| EnrollmentView::of(state).datacenters())
     }
 
     /// A state that the leader has confirmed, because an older one may still have a revoked server.
     async fn newest_state(&self) -> Result<State, EnrollError> {
-        let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
+        let state = self.store.read_once(&ReadOptions::default(), State::clone).await?.value;
         state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))
     }
 
@@ -108,7 +108,7 @@ impl OtherDatacenters {
     async fn wait_until_federated(&self) {
         loop {
             self.store.world().sleep(limits::FEDERATION_POLL).await;
-            if self.store.here(|state| EnrollmentView::of(state).is_federated()) {
+            if self.store.read_local(|state| EnrollmentView::of(state).is_federated()) {
                 return;
             }
         }
@@ -128,7 +128,7 @@ impl OtherDatacenters {
                 }
             };
             retry.succeed();
-            let (members, datacenters) = (pool.members(), self.store.here(callable));
+            let (members, datacenters) = (pool.members(), self.store.read_local(callable));
             let is_missing = |row: &&DatacenterRow| {
                 !members
                     .iter()

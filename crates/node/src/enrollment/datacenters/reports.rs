@@ -80,7 +80,7 @@ impl OtherDatacenters {
     async fn report_where_due(&self, term: u64, sent: &mut BTreeMap<String, SentReport>) -> Result<()> {
         // In this order, a server that was revoked before a change of the keys does not get them.
         let keys = self.keyring.export()?;
-        let (world, state) = (self.store.world(), self.store.here(State::clone));
+        let (world, state) = (self.store.world(), self.store.read_local(State::clone));
         let (own, mut due) = (self.describe(&state).await?, Vec::new());
         for row in callable(&state) {
             let (name, now) = (&row.datacenter.name, world.clock.now());

@@ -215,7 +215,7 @@ pub(super) async fn commit(store: &Store, command: Command) -> Result<()> {
     let attempts = async {
         let mut retry = Retry::new(store.world(), "creation of the cluster", limits::ENROLLMENT_RETRY);
         loop {
-            if store.here(State::is_current) {
+            if store.read_local(State::is_current) {
                 match store.submit(None, &command).await {
                     Ok(response) => return response.reply.map(drop).map_err(|reason| Error::Bug(reason.to_string())),
                     Err(error) if !error.may_pass() => return Err(error),

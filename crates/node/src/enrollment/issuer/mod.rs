@@ -77,7 +77,7 @@ impl Issuer {
 
     /// Whether the state lacks the key or the ACL token of this server.
     pub(super) fn is_incomplete(&self, id: Uuid) -> bool {
-        self.store.here(|state| {
+        self.store.read_local(|state| {
             let view = EnrollmentView::of(state);
             let row = view.host_key(id).filter(|row| row.key.is_some()).and_then(|row| view.host_row(&row.name));
             let is_complete = row.is_some_and(|row| state.acl().token(row.accessor).is_some());
@@ -94,7 +94,7 @@ impl Issuer {
     ) -> Result<EnrollResponse, EnrollError> {
         if request.cluster.is_some() && request.cluster != self.store.cluster_id() {
             // The revocations that a recovery has missed must not wait until the host follows.
-            if self.store.here(|state| missed_revocations(state, &request).is_some()) {
+            if self.store.read_local(|state| missed_revocations(state, &request).is_some()) {
                 let request = EnrollRequest { join_secret: None, ..request };
                 let _ = Box::pin(self.authenticate(source, &key, &request)).await;
             }
@@ -134,7 +134,7 @@ impl Issuer {
             attestation,
             agent_token,
             endorsements,
-            is_declared: self.store.here(|state| ForkView::of(state).is_declared()),
+            is_declared: self.store.read_local(|state| ForkView::of(state).is_declared()),
         })
     }
 
@@ -155,7 +155,7 @@ impl Issuer {
         let host = messages::new_host(&world, &request.identity, request.id, &request.host_secret);
         // A host can need a join, then its key, then a token. It can bring revocations, and the last look finds all done.
         for _ in 0..5 {
-            let state = self.store.glance(&ReadOptions::default(), State::clone).await?.value;
+            let state = self.store.read_once(&ReadOptions::default(), State::clone).await?.value;
             let state = state.ok_or_else(|| EnrollError::Unavailable("it has no state".into()))?;
             let members = self.members.borrow().clone();
             let applicant = Applicant { host: &host, proven_key: key, source, request };

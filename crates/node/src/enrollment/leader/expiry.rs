@@ -20,7 +20,7 @@ pub(super) async fn run(store: Store, ttl: Duration) {
     loop {
         world.sleep(limits::HOST_EXPIRY_POLL).await;
         // No host can return to a cluster without a leader, so a failed read restarts all absences.
-        let read = store.glance(&ReadOptions::default(), absent_hosts).await;
+        let read = store.read_once(&ReadOptions::default(), absent_hosts).await;
         let hosts = read.ok().and_then(|reply| reply.value).unwrap_or_default();
         let now = world.clock.now();
         let earlier = std::mem::take(&mut absent_since);

@@ -80,7 +80,7 @@ impl<'a> Announcer<'a> {
     }
 
     fn version(&self) -> Option<u64> {
-        self.store.here(|state| EnrollmentView::of(state).roll().map(|row| row.roll.version))
+        self.store.read_local(|state| EnrollmentView::of(state).roll().map(|row| row.roll.version))
     }
 
     async fn notify(&self, member: &GossipMember, version: u64) {

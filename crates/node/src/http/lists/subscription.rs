@@ -123,7 +123,7 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
     // After the rows, so that the remaining members had their permissions in the states of all of them (A1).
     subscription.evict(reply.value.unwrap_or_default());
     updates.retain(|class, _| subscription.classes.contains_key(class));
-    if store.here(State::epoch) != reply.epoch {
+    if store.read_local(State::epoch) != reply.epoch {
         return Err(Error::Retry("A backup was restored during this read; repeat it".into()).into());
     }
     expensive_check(|| subscription.assert_consistent());

@@ -45,7 +45,7 @@ pub const TOKEN: HeaderName = HeaderName::from_static("x-consul-token");
 #[allow(clippy::large_enum_variant, reason = "it is taken apart at once, and a box would cost each request")]
 pub(in crate::http) enum Admitted<'a> {
     /// The handler of this node serves it. The call is boxed, because each future on its way would hold it twice.
-    Here(Box<Call>, Bound),
+    Local(Box<Call>, Bound),
     /// A server serves it.
     Elsewhere(&'a Forwarder, Incoming),
 }
@@ -110,7 +110,7 @@ pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Res
     };
     let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
-    Ok(Admitted::Here(Box::new(Call::new(edge.clone(), incoming, caller)), handler))
+    Ok(Admitted::Local(Box::new(Call::new(edge.clone(), incoming, caller)), handler))
 }
 
 /// Whether this server's state is within `max_stale`. An older one may lack a token, so it must not refuse alone (R7).

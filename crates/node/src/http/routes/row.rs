@@ -30,7 +30,7 @@ pub(in crate::http) type PrimaryRule = fn(&InSecondary<'_>) -> Result<Owner, Fai
 
 /// The datacenter that serves a request which names none.
 pub(in crate::http) enum Owner {
-    Here,
+    Local,
     /// With `awaits_copy`, the client can use here at once the tokens and permissions that it has written.
     Primary {
         awaits_copy: bool,

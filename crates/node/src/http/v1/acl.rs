@@ -263,11 +263,11 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
             tokens::has_reset(world, dir).await;
             // Nobody else knows the secret, so the response must not depend on another read.
             let row = TokenRow { token, until: None, create_index: revision, modify_index: revision };
-            let created = call.store.unchecked().here(|state| token_of(state.acl(), accessor, &row, true));
+            let created = call.store.unchecked().read_local(|state| token_of(state.acl(), accessor, &row, true));
             respond(&call, &api::Token { id: secret, ..created.base })
         }
         Reply::Done(false) => {
-            let index = call.store.unchecked().here(State::bootstrapped);
+            let index = call.store.unchecked().read_local(State::bootstrapped);
             Err(Failure::new(
                 StatusCode::FORBIDDEN,
                 format!(
@@ -372,7 +372,7 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         )));
     }
     let life = if named.is_none() { life(&asked, WallTime(created))? } else { None };
-    if let Some(row) = named.and_then(|id| call.store.unchecked().here(|state| state.acl().token(id).cloned())) {
+    if let Some(row) = named.and_then(|id| call.store.unchecked().read_local(|state| state.acl().token(id).cloned())) {
         check_same_expiration(&asked.expiration_time, row.token.ends)?;
     }
     // Clients send back what they have read.
@@ -403,7 +403,9 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
         None if asked.accessor_id.is_empty() => call.new_id()?,
         None => accessor(&asked.accessor_id)?,
     };
-    if named.is_none() && call.store.unchecked().here(|state| publishes_a_secret(state.acl(), id, &token.secret.0)) {
+    if named.is_none()
+        && call.store.unchecked().read_local(|state| publishes_a_secret(state.acl(), id, &token.secret.0))
+    {
         return Err(Failure::internal(
             "An AccessorID is public, and must not be the SecretID of any token: choose another",
         ));
@@ -434,7 +436,7 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
     let mut token = Token { secret, description, created, ..row.token.clone() };
     // A token keeps its links to what was deleted, and a new one may have none.
-    call.store.unchecked().here(|state| {
+    call.store.unchecked().read_local(|state| {
         token.grants.policies.retain(|id| state.acl().policy(*id).is_some());
         token.grants.roles.retain(|id| state.acl().role(*id).is_some());
     });
@@ -454,7 +456,10 @@ pub async fn delete_token(call: ServerCall) -> Outcome {
     is_on(&call)?;
     let id = accessor(&named(&call, TOKEN, "token AccessorID")?)?;
     // So whoever deletes tokens keeps one that can create others. This server has just authorized it, so it knows it.
-    if call.store.unchecked().here(|state| state.acl().by_secret(call.caller.token()).is_some_and(|(own, _)| own == id))
+    if call
+        .store
+        .unchecked()
+        .read_local(|state| state.acl().by_secret(call.caller.token()).is_some_and(|(own, _)| own == id))
     {
         return Err(Failure::internal("A token cannot delete itself: use another token with the right acl:write"));
     }

@@ -143,7 +143,7 @@ fn root_to_api(RootRow { root, create_index }: &RootRow) -> Root {
 
 async fn newest(call: &ServerCall, options: &ReadOptions) -> Result<Authority, Failure> {
     call.require_mesh()?;
-    Ok(call.glance(options, |state, _| Ok(state.authority().clone())).await?.value.unwrap_or_default())
+    Ok(call.read_once(options, |state, _| Ok(state.authority().clone())).await?.value.unwrap_or_default())
 }
 
 /// `GET /v1/connect/ca/configuration`
@@ -198,7 +198,7 @@ async fn sign(call: ServerCall, body: Body) -> Outcome {
         authorizer.demand(AclResource::Service, &service, AccessLevel::Write)?;
         Ok((state.authority().clone(), state.index_of(Subject::Root)))
     };
-    let (current, roots_index) = call.glance(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
+    let (current, roots_index) = call.read_once(&ReadOptions::default(), allowed).await?.value.unwrap_or_default();
     check_service(&service)?;
     let public = quorate_api::text::decode_base64(public_key)
         .map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;

@@ -67,7 +67,7 @@ pub static ROUTES: &[Route] = &[
 /// `GET /v1/operator/autopilot/configuration`
 pub async fn configuration(call: ServerCall) -> Outcome {
     let look = |state: &Data, _: &Authorizer| Ok(state.autopilot().config().map(to_api).unwrap_or_default());
-    let response = call.glance(&call.query.freshness()?, look).await?;
+    let response = call.read_once(&call.query.freshness()?, look).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
 }
 
@@ -95,7 +95,8 @@ pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     // Any other setting that is left out gets its default. This one protects the quorum, so it stays.
     if !body::has_field(&body, "MinQuorum") {
         let present = |state: &Data| state.autopilot().config().map_or(0, |row| row.config.min_quorum);
-        config.min_quorum = call.store.unchecked().glance(&ReadOptions::default(), present).await?.value.unwrap_or(0);
+        config.min_quorum =
+            call.store.unchecked().read_once(&ReadOptions::default(), present).await?.value.unwrap_or(0);
     }
     kv::done(call.write(Command::AutopilotSet { config, cas }).await?)
 }

@@ -68,7 +68,7 @@ pub async fn status(call: ServerCall) -> Outcome {
         status.lock_delay_chosen = state.is_lock_delay_chosen();
         Ok(status)
     };
-    let response = call.glance(&options, status).await?;
+    let response = call.read_once(&options, status).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&response.value, call.style())))
 }
 
@@ -112,7 +112,7 @@ async fn lower_acl(call: &ServerCall, mode: AclMode) -> Outcome {
         authorizer.demand(AclResource::Acl, "", AccessLevel::Write)?;
         Ok(state.acl_mode())
     };
-    if call.glance(&ReadOptions::default(), current).await?.value < Some(mode) {
+    if call.read_once(&ReadOptions::default(), current).await?.value < Some(mode) {
         return Err(Failure::bad_request(
             "Only a configuration makes access control stricter: set acl.enabled and acl.default_policy on the servers",
         ));

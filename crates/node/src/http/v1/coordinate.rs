@@ -88,7 +88,7 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
         let coordinates = servers.map(|row| place(&row.node_name)).collect();
         Ok(vec![Datacenter { datacenter: call.edge.identity.datacenter.clone(), area_id: "wan".into(), coordinates }])
     };
-    let all = call.glance(&call.query.freshness()?, look).await?.value;
+    let all = call.read_once(&call.query.freshness()?, look).await?.value;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&all, call.style())))
 }
 
@@ -108,9 +108,9 @@ fn of_wan(pool: &Gossip, authorizer: &Authorizer) -> Vec<Datacenter> {
 /// `GET /v1/coordinate/nodes`
 pub async fn nodes(call: ServerCall) -> Outcome {
     check_on(&call)?;
-    let here = is_of_this_segment(&call);
+    let in_segment = is_of_this_segment(&call);
     let nodes = move |state: &State, authorizer: &Authorizer| {
-        let all = state.catalog().places().filter(|(node, _)| here && authorizer.node(node));
+        let all = state.catalog().places().filter(|(node, _)| in_segment && authorizer.node(node));
         let all = Vec::from_iter(all.map(|(node, at)| (node.to_owned(), at.clone())));
         let names = all.iter().map(|(node, _)| node.len()).sum();
         Document::list(all, |(node, at)| to_api(node, at)).holding(names)
@@ -122,13 +122,13 @@ pub async fn nodes(call: ServerCall) -> Outcome {
 pub async fn node(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let name = extract::rest(&call.head.uri, NODE)?;
-    let here = is_of_this_segment(&call);
+    let in_segment = is_of_this_segment(&call);
     let look = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Node, &name, AccessLevel::Read)?;
         let catalog = state.catalog();
         let at = catalog
             .node(&name)
-            .filter(|row| here && authorizer.node(&row.node.name))
+            .filter(|row| in_segment && authorizer.node(&row.node.name))
             .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
         Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Place) })
     };

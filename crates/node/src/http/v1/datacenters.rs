@@ -73,7 +73,7 @@ async fn federation(call: ServerCall) -> Outcome {
         body.links.push(link);
     }
     // A datacenter that has joined with a token can connect, also while gossip does not know it.
-    for row in call.store.unchecked().here(|state| EnrollmentView::of(state).datacenters()).admitted() {
+    for row in call.store.unchecked().read_local(|state| EnrollmentView::of(state).datacenters()).admitted() {
         if body.links.iter().all(|link| link.datacenter != row.datacenter.name) {
             let mut link = Link::default();
             (link.datacenter, link.servers) = (row.datacenter.name.clone(), row.datacenter.roll.servers.len() as u64);

@@ -31,7 +31,7 @@ pub static ROUTES: &[Route] = &[Route {
 
 async fn compare(call: ServerCall, body: Body) -> Outcome {
     // The work is for those who can read something that people edit.
-    let authorizer = call.store.authorizer_here(&call.caller)?;
+    let authorizer = call.store.local_authorizer(&call.caller)?;
     let may_read = |resource| authorizer.permissions().allows_some(resource, "", AccessLevel::Read);
     if !(may_read(AclResource::Key)
         || may_read(AclResource::Service)

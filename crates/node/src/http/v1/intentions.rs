@@ -285,7 +285,7 @@ async fn check(call: ServerCall) -> Outcome {
         let intentions = Vec::from_iter(sorted(state.config().intentions_to(&destination)).into_iter().cloned());
         Ok(decide(&intentions, &source, allows_by_default(&call.edge, state)).authorized)
     };
-    respond(&call, &json!({"Allowed": call.glance(&call.query.freshness()?, allowed).await?.value == Some(true)}))
+    respond(&call, &json!({"Allowed": call.read_once(&call.query.freshness()?, allowed).await?.value == Some(true)}))
 }
 
 /// The intention that the path or the parameters name, with its ETag.
@@ -309,7 +309,7 @@ async fn find(call: &ServerCall, options: &ReadOptions) -> Result<(Intention, Op
             Editable::Intention(intention.destination_name.clone(), Selector::Source(intention.source_name.clone()));
         Ok((to_api(intention), state.etag(&object)))
     };
-    call.glance(options, find).await?.value.ok_or_else(missing)
+    call.read_once(options, find).await?.value.ok_or_else(missing)
 }
 
 /// `GET /v1/connect/intentions/exact` and `GET /v1/connect/intentions/:id`

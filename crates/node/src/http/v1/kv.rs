@@ -281,7 +281,7 @@ async fn versioned(
     at: u64,
 ) -> Result<Option<(ReadResponse<KvTable>, Authorizer)>, Failure> {
     let seen = |state: &State, authorizer: &Authorizer| Ok((state.clone(), authorizer.clone()));
-    let mut response = call.glance(&call.query.freshness()?, seen).await?;
+    let mut response = call.read_once(&call.query.freshness()?, seen).await?;
     let Some((state, authorizer)) = response.value.take() else { return Ok(None) };
     let then = Box::pin(call.offload().run(move || state.keys_at(prefix.as_bytes(), recurse, at).ok())).await?;
     Ok(then.map(|then| (ReadResponse { value: Some(then), index: at, ..response.map(|_| None) }, authorizer)))
@@ -306,7 +306,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         _ => authorizer.permissions().demand(AclResource::Key, key.as_bytes(), AccessLevel::Write),
     };
     let value = call.read_body_if(body, &limit, &may).await?;
-    let is_delayed = cas.is_some() && call.store.unchecked().here(|state| state.is_delayed_semaphore(&key));
+    let is_delayed = cas.is_some() && call.store.unchecked().read_local(|state| state.is_delayed_semaphore(&key));
     let command = match lock {
         None => Command::KvSet { key, value, flags, cas },
         Some(Lock::Acquire(session)) => Command::KvAcquire { key, value, flags, session },

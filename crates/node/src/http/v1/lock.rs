@@ -89,9 +89,9 @@ pub async fn put(call: ServerCall) -> Outcome {
         let granted = json::to_vec(&Granted { fence, index: fence }, style);
         return Ok(reply::fenced(reply::json(&call.head.headers, headers, granted), fence));
     }
-    let look = call.store.unchecked().glance(&Default::default(), |state| to_api(state, &key)).await?;
+    let look = call.store.unchecked().read_once(&Default::default(), |state| to_api(state, &key)).await?;
     // The client can have lost its permission while it waited.
-    let may_read = call.store.authorizer_here(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
+    let may_read = call.store.local_authorizer(&call.caller).is_ok_and(|authorizer| authorizer.key(key.as_bytes()));
     let lock = match look.value.flatten() {
         Some(Lock { key, session, queue, revoked_session, .. }) if may_read => {
             NotGranted { key, session, queue, revoked_session }

@@ -126,7 +126,7 @@ fn of_data(edge: &Edge) -> Vec<Metric> {
             let store = store.unchecked();
             let mut metrics = server::collect(&store.figures());
             metrics.extend(server::activity(store.activity()).into_iter().chain(edge.traffic.writes()));
-            metrics.extend(store.here(server::storage));
+            metrics.extend(store.read_local(server::storage));
             metrics.extend(server::catch_up(store.raft()));
             metrics.extend(server::fitness(store.raft(), edge.relay.as_ref().map_or(0, |relay| relay.requests())));
             let (help, conflicts) =

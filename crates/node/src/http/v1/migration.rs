@@ -121,7 +121,7 @@ async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State
         authorize(authorizer, protocol, AccessLevel::Read)?;
         Ok(find(state))
     };
-    let response = call.glance(&ReadOptions::default(), authorized).await?;
+    let response = call.read_once(&ReadOptions::default(), authorized).await?;
     response.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
 }
 

@@ -231,7 +231,7 @@ async fn resolved<T>(
         let query = prepared_query::resolve(state, name).map_err(Failure::internal)?;
         query.map(|query| look(state, authorizer, query)).transpose()
     };
-    let response = call.glance(&call.query.freshness()?, resolve).await?;
+    let response = call.read_once(&call.query.freshness()?, resolve).await?;
     // This is no blocking query, so the index is always 1.
     let response = ReadResponse { index: 1, ..response };
     let origin = origin(&response);

@@ -52,7 +52,7 @@ pub static ROUTES: &[Route] = &[
 ];
 
 async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
-    let snapshot = call.glance(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
+    let snapshot = call.read_once(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
     let state = snapshot.value.ok_or_else(no_state)?;
     let members = call.edge.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
     let dissenters = call.store.unchecked().dissenters();

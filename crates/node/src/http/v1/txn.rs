@@ -77,7 +77,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
             fence::check(&call.caller, state)?;
             Ok((seen(state, authorizer), plan(&call, state, authorizer, &operations)))
         };
-        let read = call.glance(&options, look).await?;
+        let read = call.read_once(&options, look).await?;
         let mut headers = reply::indexed(&read);
         // Consul does not send this header here.
         headers.remove(reply::INDEX);
@@ -104,12 +104,12 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         }
         return Ok(response);
     }
-    let here = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
+    let stale = ReadOptions { consistency: ReadConsistency::Stale, ..ReadOptions::default() };
     let look = |state: &State, authorizer: &Authorizer| {
         let plan = plan(&call, state, authorizer, &operations);
         Ok((plan.is_long().then(|| seen(state, authorizer)), plan))
     };
-    let (seen, plan) = call.glance(&here, look).await?.value.ok_or_else(no_state)?;
+    let (seen, plan) = call.read_once(&stale, look).await?.value.ok_or_else(no_state)?;
     let size = measure(&call, seen, plan).await?.size;
     // The response is owed once the transaction is done, so its room comes first.
     let memory = size.min(limits::MAX_TXN_RESULTS) * limits::TXN_RESULT_COPIES;
@@ -126,7 +126,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         }
         // The transaction is done. An error because other clients read slowly would be wrong.
         Ok(Reply::Committed(mut operation_results)) => {
-            match call.store.authorizer_here(&call.caller) {
+            match call.store.local_authorizer(&call.caller) {
                 Ok(authorizer) => operation_results.retain(|result| authorizer.shows_result(result)),
                 // The token was deleted since. Its owner may see nothing, but must learn that the transaction is done.
                 Err(_) => operation_results.clear(),
@@ -139,9 +139,9 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
 
 /// A refused transaction is no [`Failure`], because its response lists the operations.
 fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
-    let Ok(authorizer) = call.store.authorizer_here(&call.caller) else { return };
+    let Ok(authorizer) = call.store.local_authorizer(&call.caller) else { return };
     let permit = |state: &State| acl::permit(state, authorizer.permissions(), &Command::Txn(operations));
-    if let Err(denied) = call.store.unchecked().here(permit) {
+    if let Err(denied) = call.store.unchecked().read_local(permit) {
         DenialReporter::new(&call.caller).missing_permission(&call.edge.world, "PUT /v1/txn", &denied);
     }
 }

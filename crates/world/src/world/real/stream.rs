@@ -41,7 +41,7 @@ impl MovableStream {
         Ok(MovableStream { stream: Some(stream), pool: POOL.get() })
     }
 
-    fn here(&mut self) -> io::Result<Pin<&mut TcpStream>> {
+    fn on_this_runtime(&mut self) -> io::Result<Pin<&mut TcpStream>> {
         if std::mem::replace(&mut self.pool, POOL.get()) != self.pool {
             self.stream = self.stream.take().map(|stream| TcpStream::from_std(stream.into_std()?)).transpose()?;
         }
@@ -51,13 +51,13 @@ impl MovableStream {
 
 impl AsyncRead for MovableStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.here()?.poll_read(cx, buffer)
+        self.on_this_runtime()?.poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for MovableStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.here()?.poll_write(cx, bytes)
+        self.on_this_runtime()?.poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -65,7 +65,7 @@ impl AsyncWrite for MovableStream {
         cx: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.here()?.poll_write_vectored(cx, parts)
+        self.on_this_runtime()?.poll_write_vectored(cx, parts)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -73,11 +73,11 @@ impl AsyncWrite for MovableStream {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.here()?.poll_flush(cx)
+        self.on_this_runtime()?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.here()?.poll_shutdown(cx)
+        self.on_this_runtime()?.poll_shutdown(cx)
     }
 }
 
@@ -101,7 +101,7 @@ impl Control for SharedStream {
 
     fn poll_sent(&self, cx: &mut Context<'_>) -> Poll<()> {
         let mut own = self.lock();
-        let Ok(stream) = own.here() else { return Poll::Ready(()) };
+        let Ok(stream) = own.on_this_runtime() else { return Poll::Ready(()) };
         let sent = || if platform::has_unsent(&stream) { Err(io::ErrorKind::WouldBlock.into()) } else { Ok(()) };
         // An attempt that would block clears the readiness, so the next round waits for the system.
         while sent().is_err() && ready!(stream.poll_write_ready(cx)).is_ok() {
@@ -112,19 +112,19 @@ impl Control for SharedStream {
 
     fn has_failed(&self) -> bool {
         // The event queue knows it. Asking the socket would take the error away from the next read.
-        self.lock().here().and_then(|stream| stream.try_io(Interest::ERROR, || Ok(()))).is_ok()
+        self.lock().on_this_runtime().and_then(|stream| stream.try_io(Interest::ERROR, || Ok(()))).is_ok()
     }
 }
 
 impl AsyncRead for SharedStream {
     fn poll_read(self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        self.lock().here()?.poll_read(cx, buffer)
+        self.lock().on_this_runtime()?.poll_read(cx, buffer)
     }
 }
 
 impl AsyncWrite for SharedStream {
     fn poll_write(self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.lock().here()?.poll_write(cx, bytes)
+        self.lock().on_this_runtime()?.poll_write(cx, bytes)
     }
 
     fn poll_write_vectored(
@@ -132,7 +132,7 @@ impl AsyncWrite for SharedStream {
         cx: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.lock().here()?.poll_write_vectored(cx, parts)
+        self.lock().on_this_runtime()?.poll_write_vectored(cx, parts)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -140,10 +140,10 @@ impl AsyncWrite for SharedStream {
     }
 
     fn poll_flush(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.lock().here()?.poll_flush(cx)
+        self.lock().on_this_runtime()?.poll_flush(cx)
     }
 
     fn poll_shutdown(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.lock().here()?.poll_shutdown(cx)
+        self.lock().on_this_runtime()?.poll_shutdown(cx)
     }
 }

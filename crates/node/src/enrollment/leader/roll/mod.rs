@@ -48,7 +48,7 @@ impl Duty for RollUpdater<'_> {
     async fn step(&mut self, term: u64) -> Result<()> {
         // In this order, the state is at least as new as the membership.
         let servers = self.store.raft().servers(true).await?;
-        let (state, members) = (self.store.here(State::clone), self.gossip.members());
+        let (state, members) = (self.store.read_local(State::clone), self.gossip.members());
         let row = EnrollmentView::of(&state).roll();
         let mut seen = self.observe_servers(&state, &servers);
         if let Some(row) = row {

@@ -55,7 +55,7 @@ impl Duty for RotationDriver<'_> {
     const PERIOD: Duration = limits::ROTATION_POLL;
 
     async fn step(&mut self, term: u64) -> Result<()> {
-        let applied = self.store.here(|state| EnrollmentView::of(state).rotation());
+        let applied = self.store.read_local(|state| EnrollmentView::of(state).rotation());
         if applied.step == RotationStep::Done {
             if is_overlap_over(&applied, self.cluster_time()) {
                 probe!("the overlap of two CAs ends");
@@ -64,7 +64,9 @@ impl Duty for RotationDriver<'_> {
             return Ok(());
         }
         // A deposed leader must not bring back the gossip keys of an earlier step, so a quorum confirms this state.
-        let Some(state) = self.store.glance(&ReadOptions::default(), State::clone).await?.value else { return Ok(()) };
+        let Some(state) = self.store.read_once(&ReadOptions::default(), State::clone).await?.value else {
+            return Ok(());
+        };
         let view = EnrollmentView::of(&state);
         let (row, Some(roll)) = (view.rotation(), view.roll()) else { return Ok(()) };
         if row.position() != applied.position() {

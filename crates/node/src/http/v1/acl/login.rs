@@ -242,7 +242,7 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure>
     let is_hashed = |state: &State| state.replicas().acl().is_some_and(|row| row.source.hashed);
     let reason = match (&*method.token_locality, &call.edge.access.primary) {
         ("global", Some(primary)) => format!("only the primary datacenter {primary} has methods with global tokens"),
-        ("" | "local", Some(_)) if call.store.unchecked().here(is_hashed) => {
+        ("" | "local", Some(_)) if call.store.unchecked().read_local(is_hashed) => {
             "local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter".into()
         }
         ("" | "local" | "global", _) => return Ok(()),
@@ -255,7 +255,7 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure>
 fn check_copy(call: &ServerCall) -> Result<(), Failure> {
     let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&Dataset::Acl);
     match &call.edge.access.primary {
-        Some(primary) if call.store.unchecked().here(awaits_copy) => Err(Failure::internal(format!(
+        Some(primary) if call.store.unchecked().read_local(awaits_copy) => Err(Failure::internal(format!(
             "Local tokens are disabled until this datacenter has a copy of the tokens of {primary}: set \
              acl.enable_token_replication and acl.tokens.replication on its servers"
         ))),

@@ -13,13 +13,13 @@ pub(super) async fn resolve<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> R
         authorizer.demand(AclResource::Acl, "", AccessLevel::Write)?;
         Ok::<_, Failure>(look(state.acl()))
     };
-    let response = call.store.glance(&call.caller, &ReadOptions::default(), authorized).await?;
+    let response = call.store.read_once(&call.caller, &ReadOptions::default(), authorized).await?;
     Ok(response.value.ok_or_else(empty_read)?)
 }
 
 /// Looks at the newest tokens, policies and roles, without a check of permissions.
 pub(super) async fn stored<T>(call: &ServerCall, look: impl Fn(&Acl) -> T) -> Result<T, Error> {
-    let response = call.store.unchecked().glance(&ReadOptions::default(), |state| look(state.acl())).await?;
+    let response = call.store.unchecked().read_once(&ReadOptions::default(), |state| look(state.acl())).await?;
     response.value.ok_or_else(empty_read)
 }
 

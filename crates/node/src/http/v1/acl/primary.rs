@@ -35,7 +35,7 @@ pub(in crate::http) fn own_token(request: &InSecondary<'_>) -> Result<Owner, Fai
     let is_resolved = |state: &State| {
         state.replicas().acl().is_none() && request.edge.access.resolver_for(state, &request.token()).is_some()
     };
-    Ok(if request.store.here(is_resolved) { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+    Ok(if request.store.read_local(is_resolved) { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
 
 pub(in crate::http) fn logout(request: &InSecondary<'_>) -> Result<Owner, Failure> {
@@ -47,17 +47,17 @@ fn decide(
     request: &InSecondary<'_>,
     is_for_primary: impl Fn(&State, bool) -> Result<bool, Failure>,
 ) -> Result<Owner, Failure> {
-    let Some(primary) = &request.edge.access.primary else { return Ok(Owner::Here) };
+    let Some(primary) = &request.edge.access.primary else { return Ok(Owner::Local) };
     let writes = request.incoming.route.method != Method::GET;
     let is_joined =
         request.edge.node.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
-    let leaves = request.store.here(|state| match state.replicas().acl() {
+    let leaves = request.store.read_local(|state| match state.replicas().acl() {
         Some(replica) => is_for_primary(state, replica.source.hashed),
         // It has its own tokens until replication begins. That would undo a change made here shortly before.
         None if state.bootstrapped() > 0 && !(writes && is_joined) => Ok(false),
         None => is_for_primary(state, true),
     })?;
-    Ok(if leaves { Owner::Primary { awaits_copy: writes } } else { Owner::Here })
+    Ok(if leaves { Owner::Primary { awaits_copy: writes } } else { Owner::Local })
 }
 
 /// What the path has after [`TOKEN`], as the handlers read it.

@@ -60,7 +60,7 @@ pub static ROUTES: &[Route] = &[
 ];
 
 async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Failure> {
-    call.glance(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
+    call.read_once(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
 }
 
 async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {

@@ -113,7 +113,7 @@ pub static ROUTES: &[Route] = &[
 fn issuing_datacenter(request: &InSecondary<'_>) -> Result<Owner, Failure> {
     let named = request.incoming.query.text(FOR_DATACENTER);
     let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.edge.identity.datacenter));
-    Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Here })
+    Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
 
 /// The datacenter that a join token is for, unless it is this one.
@@ -121,7 +121,7 @@ fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, F
     let name = call.query.text(FOR_DATACENTER).map(|name| datacenter_name(&name)).transpose();
     match name.map_err(Failure::bad_request)?.filter(|name| *name != call.edge.identity.datacenter) {
         Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
-        Some(_) if call.store.unchecked().here(|state| EnrollmentView::of(state).roll().is_none()) => {
+        Some(_) if call.store.unchecked().read_local(|state| EnrollmentView::of(state).roll().is_none()) => {
             let cure = "start all servers, and finish a move to join tokens";
             Err(Failure::bad_request(format!("A further datacenter needs the keys of all servers: {cure}")))
         }
@@ -146,7 +146,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         return Err(Failure::bad_request(format!("The address {invalid:?} is not like HOST or HOST:8300")));
     }
     let ca = |state: &State, _: &Authorizer| Ok(state.cluster_ca().map(|ca| ca.certificate.clone()));
-    let Some(ca) = call.glance(&ReadOptions::default(), ca).await?.value.flatten() else {
+    let Some(ca) = call.read_once(&ReadOptions::default(), ca).await?.value.flatten() else {
         return Err(Failure::bad_request(
             "Only a cluster that was created with quorate agent -init has join tokens. Add hosts with -retry-join, or \
              move to join tokens with quorate join-token enable",
@@ -268,7 +268,7 @@ async fn list(
     call: &ServerCall,
     rows: impl Fn(&State, &BudgetAccount) -> Result<Document, Failure> + Send + Sync + 'static,
 ) -> Outcome {
-    let response = call.glance(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
+    let response = call.read_once(&call.query.freshness()?, |state, authorizer| Ok(seen(state, authorizer))).await?;
     let account = call.account.clone();
     call.show((response, HeaderMap::new()), true, Reuse::Never, move |state, _| rows(state, &account)).await
 }
@@ -299,7 +299,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
             EnrollmentView::of(state).is_moving(),
         ))
     };
-    let (id, roll, is_moving) = call.glance(&ReadOptions::default(), look).await?.value.unwrap_or_default();
+    let (id, roll, is_moving) = call.read_once(&ReadOptions::default(), look).await?.value.unwrap_or_default();
     if is_moving {
         let cure = "A revocation locks nobody out before the move is finished: first run quorate join-token enforce";
         return Err(Failure::new(StatusCode::CONFLICT, cure));
@@ -333,7 +333,7 @@ async fn revoke_host(call: ServerCall) -> Outcome {
         has_returned || (!is_listed && state.catalog().node_by_id(id).is_none())
     };
     let finished = async {
-        while !store.glance(&ReadOptions::default(), is_out).await.is_ok_and(|result| result.value == Some(true)) {
+        while !store.read_once(&ReadOptions::default(), is_out).await.is_ok_and(|result| result.value == Some(true)) {
             store.world().sleep(limits::ROLL_POLL / 4).await;
         }
     };

@@ -83,7 +83,7 @@ pub static ROUTES: &[Route] = &[
 ];
 
 async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Failure> {
-    call.glance(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
+    call.read_once(options, |state: &State, _: &Authorizer| Ok(state.clone())).await?.value.ok_or_else(no_state)
 }
 
 async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
@@ -218,7 +218,7 @@ async fn create_admin(call: ServerCall) -> Outcome {
             .zip(authorizer.accessor())
             .is_some_and(|(row, own)| row.admins.contains(&own)))
     };
-    created.replaces_caller = call.glance(&ReadOptions::default(), is_admin).await?.value == Some(true);
+    created.replaces_caller = call.read_once(&ReadOptions::default(), is_admin).await?.value == Some(true);
     let token = acl::manager(Secret(created.secret_id.clone()), "Administrator", call.edge.access.time());
     // Without the request id: no server could repeat the first secret, so a retry creates another token.
     let command = Command::from(RotationAction::AddAdmin { accessor: created.accessor_id, token });
@@ -229,7 +229,7 @@ async fn create_admin(call: ServerCall) -> Outcome {
 
 async fn delete_former_admins(call: ServerCall) -> Outcome {
     let own = |state: &State, authorizer: &Authorizer| require_roll(state).map(|_| authorizer.accessor());
-    let own = call.glance(&ReadOptions::default(), own).await?.value.flatten();
+    let own = call.read_once(&ReadOptions::default(), own).await?.value.flatten();
     if let Some(own) = own
         && call.write(RotationAction::KeepAdmin(own).into()).await? == Reply::Done(true)
     {

@@ -26,7 +26,7 @@ type Merges = BTreeMap<Key, Result<Value, Conflict>>;
 
 async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<Seen, Failure> {
     let clone = |state: &State, authorizer: &Authorizer| Ok(Arc::new((state.clone(), authorizer.clone())));
-    call.glance(options, clone).await?.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
+    call.read_once(options, clone).await?.value.ok_or_else(|| Failure::internal("bug: a state is always there"))
 }
 
 /// The other edits need no merge: whoever cannot read a key of a draft may neither publish nor replace that draft.

@@ -41,7 +41,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         fence::check(&call.caller, state)?;
         Ok(Box::new(state.clone()))
     };
-    let state = call.glance(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
+    let state = call.read_once(&ReadOptions::default(), permitted).await?.value.unwrap_or_default();
     let key = prefix.clone();
     let (found, Copies { keys, bases }, erased) =
         call.offload().run(move || search(&state, &key, recurse, &leaked)).await??;

@@ -187,8 +187,10 @@ pub async fn content(call: ServerCall) -> Outcome {
     };
     // Without this, a server that lags would call a new revision unknown.
     let store = call.store.unchecked();
-    if selection.at.is_some_and(|at| store.here(|state| state.revision() < at)) {
-        store.glance(&ReadOptions { consistency: ReadConsistency::Default, ..ReadOptions::default() }, |_| ()).await?;
+    if selection.at.is_some_and(|at| store.read_local(|state| state.revision() < at)) {
+        store
+            .read_once(&ReadOptions { consistency: ReadConsistency::Default, ..ReadOptions::default() }, |_| ())
+            .await?;
     }
     let (response, headers) = wait(&call, (&selection.prefix, Also::RulesAndDrafts)).await?;
     // Only now, so that a waiting query does not hold it.

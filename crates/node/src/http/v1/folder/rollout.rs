@@ -74,12 +74,12 @@ pub async fn check_canaries(call: &ServerCall, prefix: &Key, name: &str) -> Resu
     }
     let has_canary = |state: &State| state.draft(prefix, name).is_some_and(|draft| !draft.canary.is_empty());
     let look = |state: &State, authorizer: &Authorizer| Ok::<_, Failure>(has_canary(state).then(|| authorizer.clone()));
-    let looked = Box::pin(call.store.glance(&call.caller, &ReadOptions::default(), look)).await?;
+    let looked = Box::pin(call.store.read_once(&call.caller, &ReadOptions::default(), look)).await?;
     let Some(authorizer) = looked.value.flatten() else { return Ok(()) };
     let (store, prefix, name) = (call.store.clone(), prefix.clone(), name.to_owned());
     // It visits the report of every host, also those that have arrived while it waited for its turn.
     let check = move || {
-        let state = store.unchecked().here(State::clone);
+        let state = store.unchecked().read_local(State::clone);
         let Some(draft) = state.draft(&prefix, &name) else { return Ok(()) };
         let canaries = state.draft_rollout(draft, &|_| false);
         let Some(failed) = canaries.into_iter().find(|host| host.state == HostState::Failed) else { return Ok(()) };

@@ -64,7 +64,7 @@ async fn check_named(call: &ServerCall, prefix: &Key, body: &[u8], has_review: b
         let old = state.rules().at(prefix).filter(|_| may_read_rule(authorizer, prefix));
         Ok(old.map(|old| [old.rule.secret, old.rule.review, has_review && !old.extension.publisher.is_empty()]))
     };
-    let are_set = call.glance(&ReadOptions::default(), protections).await?.value.flatten().unwrap_or_default();
+    let are_set = call.read_once(&ReadOptions::default(), protections).await?.value.flatten().unwrap_or_default();
     let mut fields = ["Secret", "Review", "Publisher"].into_iter().zip(are_set);
     match fields.find(|(name, is_set)| *is_set && !body::has_field(body, name)) {
         None => Ok(()),
@@ -83,7 +83,7 @@ pub async fn delete_rule(call: ServerCall) -> Outcome {
 pub async fn push(call: ServerCall, body: Body) -> Outcome {
     let change = read_change(&call, body).await?;
     if change.0.draft.is_none() {
-        call.store.unchecked().here(|state| check_whole(&call, state, change.0.edits.iter()))?;
+        call.store.unchecked().read_local(|state| check_whole(&call, state, change.0.edits.iter()))?;
     }
     submit(&call, change).await
 }
@@ -92,7 +92,7 @@ pub async fn push(call: ServerCall, body: Body) -> Outcome {
 fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<Item = &'a Edit>) -> Result<(), Failure> {
     // Anybody else gets the refusal of the write, and learns nothing about the key.
     let may_write = |edit: &Edit| {
-        let authorizer = call.store.authorizer_here(&call.caller);
+        let authorizer = call.store.local_authorizer(&call.caller);
         authorizer.is_ok_and(|it| it.permissions().allows(AclResource::Key, edit.key.as_bytes(), AccessLevel::Write))
     };
     match edits.find(|edit| !call.query.has("partial") && state.meets_locked_file(edit) && may_write(edit)) {
@@ -219,7 +219,7 @@ pub async fn publish(call: ServerCall) -> Outcome {
         }
         Ok(check_whole(&call, state, state.edits_of(draft)).map(|()| draft.revision))
     };
-    let newest = call.glance(&ReadOptions::default(), newest).await?.value.unwrap_or(Ok(0))?;
+    let newest = call.read_once(&ReadOptions::default(), newest).await?.value.unwrap_or(Ok(0))?;
     let revision = named.unwrap_or(newest);
     rollout::check_canaries(&call, &prefix, &name).await?;
     if call.query.has("merge") {

@@ -74,7 +74,7 @@ pub async fn save(call: ServerCall) -> Outcome {
     let permit = permits.acquire(store.world()).await?;
     let response = store.backup(&options).await?;
     // Permissions can have been removed during the wait.
-    call.store.authorizer_here(&call.caller)?;
+    call.store.local_authorizer(&call.caller)?;
     let mut headers = reply::indexed(&response);
     let backup = response.value.map(Box::new).ok_or_else(|| Error::Bug("a backup without a state".into()))?;
     let encoder = AsyncBackupEncoder::new(store.world(), backup, || {}).await?;
@@ -92,7 +92,7 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let store = call.store.unchecked();
     let world = store.world();
     let (keep_token, has_report) = (call.query.switch("keep-token")?, call.query.switch("report")?);
-    let accessor = call.store.authorizer_here(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
+    let accessor = call.store.local_authorizer(&call.caller).ok().and_then(|authorizer| authorizer.accessor());
     let (overwrite, undo_revocations) = (call.query.has("overwrite"), call.query.has("undo-revocations"));
     let restorer = RestoreCaller { accessor, keep_token, overwrite, undo_revocations };
     let declared = body.size_hint().lower();
