@@ -120,11 +120,11 @@ fn checkpoints_outlast_a_disk_that_is_nearly_full_again_and_again() {
         let mut refused_merges = 0;
         for round in 0..12 {
             // The rows have 4 MB. So there is room for nothing, for small checkpoints, or perhaps for a merge.
-            let room = u64::from(writer.below([40_000, 3_500_000, 3_500_000, 6_000_000][round % 4]));
+            let free_bytes = u64::from(writer.below([40_000, 3_500_000, 3_500_000, 6_000_000][round % 4]));
             for _ in 0..300 {
                 let space = rustix::fs::statvfs(disk.path()).unwrap();
                 let file = fs::File::options().write(true).create(true).truncate(false).open(&ballast).unwrap();
-                let len = (file.metadata().unwrap().len() + space.f_bavail * space.f_frsize).saturating_sub(room);
+                let len = (file.metadata().unwrap().len() + space.f_bavail * space.f_frsize).saturating_sub(free_bytes);
                 file.set_len(len).unwrap();
                 rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, len.max(1)).unwrap();
                 if let Err(error) = writer.next(&store).await {

@@ -250,7 +250,7 @@ pub const LOOK_PAUSE: Duration = Duration::from_secs(1);
 pub const TOLD_WAIT: Duration = Duration::from_secs(2);
 /// Space reserved at the end of an agent's file of registrations. About a hundred registrations can be appended before
 /// the file is rewritten.
-pub const REGISTRATIONS_ROOM: usize = 256 * KIB;
+pub const REGISTRATIONS_RESERVE: usize = 256 * KIB;
 /// Largest response that an agent accepts when it reads its own node from the catalog. Enough for ten thousand checks
 /// with their output.
 pub const MAX_NODE_RESPONSE: usize = 64 * MIB;

@@ -256,7 +256,7 @@ pub(crate) const LARGE_WRITE_BYTES: usize = 16 * KIB;
 /// User-facing: How long a write waits for room in the log before it is refused with 503.
 pub(crate) const LOG_ROOM_WAIT: Duration = Duration::from_secs(10);
 /// Replaces [`CHECKPOINT_POLL`] while writes wait for room in the log.
-pub(crate) const LOG_ROOM_POLL: Duration = Duration::from_millis(10);
+pub(crate) const LOG_CAPACITY_POLL: Duration = Duration::from_millis(10);
 
 // --- The checkpoint --------------------------------------------------------------------------------------------------
 
@@ -317,7 +317,7 @@ pub(crate) const DELETION_RESERVE: u64 = 16 * MIB as u64;
 /// a copy of both during the compaction.
 pub(crate) const LOG_DISK_FACTOR: u64 = 5;
 /// A server refuses growth if its disk has room for less log than this between two checkpoints.
-pub(crate) const MIN_LOG_ROOM: u64 = 2 * MIB as u64;
+pub(crate) const MIN_LOG_CAPACITY: u64 = 2 * MIB as u64;
 /// A checkpoint is rewritten when it takes more disk space than twice its data plus this margin.
 pub const CHECKPOINT_SLACK: u64 = 16 * MIB as u64;
 

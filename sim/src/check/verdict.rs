@@ -71,8 +71,8 @@ impl fmt::Display for Violation {
             return Ok(());
         }
         let mut lines: Vec<(bool, &Operation)> = self.proof.iter().map(|operation| (true, operation)).collect();
-        let room = MAX_LISTED.saturating_sub(lines.len());
-        lines.extend(self.context.iter().rev().take(room).map(|operation| (false, operation)));
+        let remaining = MAX_LISTED.saturating_sub(lines.len());
+        lines.extend(self.context.iter().rev().take(remaining).map(|operation| (false, operation)));
         lines.sort_by_key(|(_, operation)| operation.start);
         let rows: Vec<[String; 7]> = lines.into_iter().map(|(proof, operation)| row(proof, operation)).collect();
         let head = ["", "start", "end", "client", "key", "call", "answer"].map(String::from);
@@ -82,7 +82,7 @@ impl fmt::Display for Violation {
         for [mark, a, b, c, d, e, response] in &rows {
             write!(f, "\n{mark:1} {a:>start$}  {b:>end$}  {c:<client$}  {d:<key$}  {e:<call$}  {response}")?;
         }
-        match self.context.len().saturating_sub(room) {
+        match self.context.len().saturating_sub(remaining) {
             0 => Ok(()),
             left_out => write!(f, "\n  ({left_out} earlier operations that do not resolve it are left out)"),
         }

@@ -68,8 +68,8 @@ impl Workload for Quota {
             while trace::now() < until && client.goes_on() {
                 client.turn();
                 let is_added = add_key(&mut client).await.is_ok() && client.shared.storms();
-                let has_room = |backup: &State| backup.kv().get(FILLER.as_bytes()).is_none();
-                if is_added && !client.shared.restore_explains(began, has_room) {
+                let has_capacity = |backup: &State| backup.kv().get(FILLER.as_bytes()).is_none();
+                if is_added && !client.shared.restore_explains(began, has_capacity) {
                     client.shared.contradict(NAME, "a key is added above the quota".into());
                 }
                 client.pause(100, 600).await;

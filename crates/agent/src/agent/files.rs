@@ -168,7 +168,7 @@ impl Files {
             end += piece.len();
             // After the last line come as many zeros as there is text.
             if piece.len() < limits::REGISTRATIONS_PIECE {
-                let rest = end + end.max(limits::REGISTRATIONS_ROOM) - size;
+                let rest = end + end.max(limits::REGISTRATIONS_RESERVE) - size;
                 piece.resize(rest.min(2 * limits::REGISTRATIONS_PIECE), 0);
             }
             size += piece.len();
@@ -274,7 +274,7 @@ mod tests {
             assert!(rewritten > 2, "the test needs more changes");
             assert_eq!(loaded(&world).await.1, all.into_values().collect::<Vec<_>>());
             let size = contents(&world).await.1.len();
-            assert!(size < 3 * limits::REGISTRATIONS_ROOM, "{size}");
+            assert!(size < 3 * limits::REGISTRATIONS_RESERVE, "{size}");
         });
     }
 

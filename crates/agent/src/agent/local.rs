@@ -8,8 +8,8 @@
 mod aliases;
 mod kept;
 mod load;
+mod quota;
 mod register;
-mod room;
 mod sidecars;
 mod tokens;
 mod unsent;
@@ -31,7 +31,7 @@ use crate::state::catalog::{Check, Service, Status};
 use crate::state::index::{OrdMap, OrdSet};
 use crate::world::Instant;
 use aliases::Reach;
-use room::Room;
+use quota::RegistrationQuota;
 pub(super) use tokens::Credential;
 use unsent::Unsent;
 
@@ -181,7 +181,7 @@ pub struct Local {
     new_tags: OrdSet<String>,
     /// The changed definitions that are not stored yet, each with the number of its change.
     unkept: OrdMap<Item, u64>,
-    room: Room,
+    quota: RegistrationQuota,
     /// The number of changes to store so far.
     writes: u64,
     /// The number of changes so far.
@@ -212,7 +212,7 @@ impl Local {
             deferred: Vec::new(),
             new_tags: OrdSet::default(),
             unkept: OrdMap::default(),
-            room: Room::default(),
+            quota: RegistrationQuota::default(),
             writes: 0,
             changes: 0,
         }
@@ -561,7 +561,7 @@ impl Local {
     fn forget_check(&mut self, id: &str) {
         if let Some(own) = self.checks.remove(id) {
             self.unlist(id, &own);
-            self.room.free(&Item::Check(id.into()));
+            self.quota.free(&Item::Check(id.into()));
             self.unverified.remove(&Item::Check(id.into()));
             self.keep(Item::Check(id.into()));
         }
@@ -580,7 +580,7 @@ impl Local {
 
     fn unlist_service(&mut self, id: &str) -> Option<OwnService> {
         let own = self.services.remove(id)?;
-        self.room.free(&Item::Service(id.into()));
+        self.quota.free(&Item::Service(id.into()));
         self.changed_services.insert(id.into());
         self.by_name.remove(&(own.service.name.to_ascii_lowercase(), id.to_owned()));
         self.by_port.remove(&(own.service.port, id.to_owned()));

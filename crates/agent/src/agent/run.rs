@@ -22,21 +22,21 @@ pub(super) async fn run(agent: Opaque<Inner>) {
     let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * nodes;
     let files = agent.world.disk.open_files().saturating_sub(ports + limits::FILES_KEPT);
     let most = limits::PROBES.min(files).max(limits::COMMANDS);
-    let (room, commands) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(limits::COMMANDS)));
+    let (permits, commands) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(limits::COMMANDS)));
     let mut swept = agent.world.clock.now();
     loop {
-        // Waits until one more check can run. A TTL needs no room.
-        while room.available_permits() == 0 {
-            let _ = agent.world.timeout(limits::LATE_MIN / 4, room.acquire()).await;
+        // Waits until one more check can run. A TTL needs no permit.
+        while permits.available_permits() == 0 {
+            let _ = agent.world.timeout(limits::LATE_MIN / 4, permits.acquire()).await;
             let now = agent.world.clock.now();
             if now.since(swept) >= limits::LATE_MIN / 4 {
                 swept = now;
                 agent.change(Local::expire_reports);
             }
         }
-        let due = agent.change(|local, now| local.due(now, room.available_permits()));
+        let due = agent.change(|local, now| local.due(now, permits.available_permits()));
         for due in due {
-            let permit = room.clone().try_acquire_owned();
+            let permit = permits.clone().try_acquire_owned();
             let (runner, commands) = (agent.clone(), commands.clone());
             agent.world.spawn(async move {
                 let Due { id, run, what } = due;

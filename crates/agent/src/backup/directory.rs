@@ -25,7 +25,7 @@ use crate::archive::{self, BackupReadPurpose};
 use crate::config::recipients::Recipients;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::room::DiskNeeds;
+use crate::raft::backpressure::DiskNeeds;
 use crate::store::BackupSource;
 use crate::telemetry::log;
 use crate::world::{OpenMode, WallTime, World};
@@ -150,9 +150,9 @@ impl BackupDirectory {
         DiskAllowance::measure(&self.world, &self.dir, data_dir, *needs).await
     }
 
-    /// Whether another backup of this size would replace older ones for lack of room.
+    /// Whether another backup of this size would replace older ones for lack of space.
     pub async fn is_crowded(&self, bytes: u64) -> bool {
-        self.allowance().await.is_some_and(|allowance| !allowance.has_room_for(bytes))
+        self.allowance().await.is_some_and(|allowance| !allowance.has_space_for(bytes))
     }
 
     /// The backups with their sizes, the oldest first. It leaves out those that cannot be opened.
@@ -209,8 +209,8 @@ impl BackupDirectory {
         if let Some(allowance) = &mut allowance {
             allowance.offer(self.sizes().await?);
         }
-        // Even an empty file can need room.
-        self.make_room(&mut allowance, 0).await?;
+        // Even an empty file can need space.
+        self.make_space(&mut allowance, 0).await?;
         // The file comes first, so that the next process finds it if the work ends this one.
         let file = self.world.disk.open(path, OpenMode::Create).await.map_err(unwritten)?;
         let (mut encoder, mut size) = (AsyncBackupEncoder::new(&self.world, backup, progress).await?, 0);
@@ -221,7 +221,7 @@ impl BackupDirectory {
                 piece = encryption.encrypt(piece.into()).await?;
             }
             let len = piece.len() as u64;
-            self.make_room(&mut allowance, len).await?;
+            self.make_space(&mut allowance, len).await?;
             file.write_at(size, piece).await.map_err(unwritten)?;
             size += len;
             progress();
@@ -231,7 +231,7 @@ impl BackupDirectory {
         if let Some(encryption) = encryption {
             let (last, of_file) = encryption.finish().await?;
             let len = last.len() as u64;
-            self.make_room(&mut allowance, len).await?;
+            self.make_space(&mut allowance, len).await?;
             file.write_at(size, last).await.map_err(unwritten)?;
             (size, receipt) = (size + len, Some(of_file));
         }
@@ -244,7 +244,7 @@ impl BackupDirectory {
     }
 
     /// Removes old backups until so many more bytes fit, or fails if they would take the server's reserve.
-    async fn make_room(&self, allowance: &mut Option<DiskAllowance>, bytes: u64) -> Result<()> {
+    async fn make_space(&self, allowance: &mut Option<DiskAllowance>, bytes: u64) -> Result<()> {
         let Some(allowance) = allowance else { return Ok(()) };
         while let Some(oldest) = allowance.next_to_remove(bytes) {
             let path = self.path(oldest);

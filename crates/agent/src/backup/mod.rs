@@ -5,8 +5,8 @@
 //! server that is cut off cannot replace good backups with stale ones. A failure never stops the server. A
 //! rotation makes the next backup due at once (`secrets.rs`).
 //!
-//! Start with [`start`]. `directory.rs` has the files, and `space.rs` leaves the server's data its room. `steps.rs` also
-//! serves the API and the command line, and so do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
+//! Start with [`start`]. `directory.rs` has the files, and `space.rs` leaves the server's data its space. `steps.rs`
+//! also serves the API and the command line, and so do `writing.rs`, which encrypts, and `reading.rs`, which decrypts.
 
 mod buffer;
 pub mod details;
@@ -228,13 +228,13 @@ impl BackupScheduler {
         }
         // If the directory cannot be listed, the removal has reported that.
         if let Ok(listing) = self.survey(&directory).await {
-            self.report_room(&directory, listing.entries.len(), bytes).await;
+            self.report_space(&directory, listing.entries.len(), bytes).await;
         }
         Ok(())
     }
 
-    /// Reports it if the disk of the data has room for fewer backups of this size than the setting asks for.
-    async fn report_room(&self, directory: &BackupDirectory, count: usize, bytes: u64) {
+    /// Reports it if the disk of the data has space for fewer backups of this size than the setting asks for.
+    async fn report_space(&self, directory: &BackupDirectory, count: usize, bytes: u64) {
         let BackupSchedule { dir, retain, .. } = &self.schedule;
         if count < *retain && directory.is_crowded(bytes).await {
             let cause = format!(

@@ -1,4 +1,4 @@
-//! Keeps scheduled backups from taking the room that a server needs for its data, if both are on one disk.
+//! Keeps scheduled backups from taking the space that a server needs for its data, if both are on one disk.
 //!
 //! ```text
 //! free space:  | the reserve | the rest of what is recommended | a margin | for backups |
@@ -12,20 +12,20 @@ use std::path::{Path, PathBuf};
 use super::directory::StoredBackup;
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::raft::room::DiskNeeds;
+use crate::raft::backpressure::DiskNeeds;
 use crate::world::World;
 
 /// How often the free space of two directories must differ, until they count as being on different disks.
 const READINGS: usize = 5;
 
-/// The room for one new backup on the disk of the data.
+/// The space for one new backup on the disk of the data.
 pub(super) struct DiskAllowance {
     world: World,
     dir: PathBuf,
     reserve: u64,
     /// The free space that should stay.
     wanted: u64,
-    /// Counted and not measured, because btrfs, ZFS and XFS show the room of a removed file only later.
+    /// Counted and not measured, because btrfs, ZFS and XFS show the space of a removed file only later.
     free: u64,
     /// The backups that may go, with their sizes. The oldest comes first.
     removable: VecDeque<(StoredBackup, u64)>,
@@ -61,7 +61,7 @@ impl DiskAllowance {
 
     /// The next backup that must go before so many more bytes are written.
     pub fn next_to_remove(&mut self, bytes: u64) -> Option<StoredBackup> {
-        if self.has_room_for(bytes) {
+        if self.has_space_for(bytes) {
             return None;
         }
         let (entry, size) = self.removable.pop_front()?;
@@ -70,14 +70,15 @@ impl DiskAllowance {
     }
 
     /// Whether so many more bytes fit beside all existing backups.
-    pub fn has_room_for(&self, bytes: u64) -> bool {
+    pub fn has_space_for(&self, bytes: u64) -> bool {
         self.free >= self.wanted + bytes
     }
 
     /// Counts bytes that are about to be written.
     ///
     /// # Errors
-    /// If they would take the reserve. That is measured, because a snapshot of the disk can keep the room of a removed file.
+    /// If they would take the reserve. That is measured, because a snapshot of the disk can keep the space of a removed
+    /// file.
     pub async fn spend(&mut self, bytes: u64) -> Result<()> {
         self.free = self.free.saturating_sub(bytes);
         match available(&self.world, &self.dir).await {

@@ -17,7 +17,7 @@ use super::first_pause;
 use super::reading::{AgeIdentityFile, BackupReadError, BackupReader};
 use crate::archive::{self, BackupOrigin};
 use crate::config::recipients::{RecipientError, Recipients};
-use crate::raft::room::DiskNeeds;
+use crate::raft::backpressure::DiskNeeds;
 use crate::state::{self, Command, Key, LogTime, State};
 use crate::store::BackupSource;
 use crate::world::{Disk, File, Lock, MemoryDisk, OpenMode, WallTime, World, real};

@@ -205,8 +205,8 @@ impl TokenCache {
             let resolved = cache.world.timeout(limits::TOKEN_RESOLVE_TIMEOUT, resolving).await;
             let resolved = resolved.unwrap_or_else(|| Err(timed_out()));
             let resolved = cache.world.fault_point(FaultPoint::TokenResolution).await.and(resolved);
-            let room = NodeMemory::of(&cache.world).bytes() / limits::PERMISSIONS_MEMORY_DIVISOR;
-            cache.tables().finish(secret, started, &resolved, room as usize);
+            let max_bytes = NodeMemory::of(&cache.world).bytes() / limits::PERMISSIONS_MEMORY_DIVISOR;
+            cache.tables().finish(secret, started, &resolved, max_bytes as usize);
             done.send_replace(Some(resolved));
         });
         Ok(lookup)
@@ -218,7 +218,7 @@ impl TokenCache {
 }
 
 impl Tables {
-    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved, room: usize) {
+    fn finish(&mut self, secret: String, started: Instant, resolved: &Resolved, max_bytes: usize) {
         self.pending.remove(&secret);
         let Some(resolution) = resolved.as_ref().ok().filter(|_| started >= self.generation.1) else { return };
         if let Some((since, old)) = self.cached.insert(secret.clone(), (started, resolution.clone())) {
@@ -227,7 +227,7 @@ impl Tables {
         }
         self.bytes += footprint(resolution);
         self.eviction.insert((resolution.permissions.is_some(), started, secret));
-        while (self.cached.len() > limits::CACHED_PERMISSIONS || (self.bytes > room && self.cached.len() > 1))
+        while (self.cached.len() > limits::CACHED_PERMISSIONS || (self.bytes > max_bytes && self.cached.len() > 1))
             && let Some((_, _, secret)) = self.eviction.pop_first()
         {
             self.bytes -= self.cached.remove(&secret).map_or(0, |(_, old)| footprint(&old));

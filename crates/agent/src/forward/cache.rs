@@ -42,7 +42,7 @@ struct Inner {
     /// Only the request of a client counts as a use. The task that refreshes an entry must not save it from eviction.
     entries: Mutex<Lru<ReadKey, Entry>>,
     /// One permit for each KiB.
-    room: Arc<Semaphore>,
+    capacity: Arc<Semaphore>,
 }
 
 /// A response in the cache, or one that is being read.
@@ -90,7 +90,7 @@ struct CachedResponse {
     /// When its request was sent.
     asked: Instant,
     /// The share of [`Inner::room`]. A refusal has none, because it is not cached.
-    _room: Vec<OwnedSemaphorePermit>,
+    _permits: Vec<OwnedSemaphorePermit>,
 }
 
 /// How old a response may be, from `Cache-Control`.
@@ -131,8 +131,8 @@ impl Age {
 impl ResponseCache {
     /// An empty cache for so many KiB.
     pub fn with_capacity(kib: usize) -> ResponseCache {
-        let (entries, room) = (Mutex::new(Lru::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
-        ResponseCache { inner: Arc::new(Inner { entries, room }) }
+        let (entries, capacity) = (Mutex::new(Lru::counting(limits::CACHED_RESPONSES)), Arc::new(Semaphore::new(kib)));
+        ResponseCache { inner: Arc::new(Inner { entries, capacity }) }
     }
 
     /// Drops all responses. Queries that wait for one go to a server.
@@ -290,7 +290,7 @@ async fn refresh(
         if !lost && !alive.is_wanted(key, forwarder.now()) {
             break;
         }
-        let room = alive.room.clone();
+        let capacity = alive.capacity.clone();
         drop(alive);
         let wait = limits::KEPT_LOOK.as_secs();
         let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
@@ -308,7 +308,7 @@ async fn refresh(
                 index = 0;
                 continue;
             }
-            next = read(forwarder, &room, request) => next,
+            next = read(forwarder, &capacity, request) => next,
         };
         let pause = match (next, before) {
             (Known::Cached(response, lost), _) => {
@@ -338,13 +338,13 @@ async fn refresh(
     }
 }
 
-async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> Known {
+async fn read(forwarder: &Forwarder, capacity: &Arc<Semaphore>, request: Parts) -> Known {
     let asked = forwarder.now();
     let (head, mut frames) = match forwarder.send(request, Content::nothing()).await {
         Ok(response) => response.into_parts(),
         Err(error) => return Known::Failed(Err(error)),
     };
-    // All entries can be read at once, so a response takes its room while it arrives.
+    // All entries can be read at once, so a response takes its capacity while it arrives.
     let (is_success, mut body, mut permits, mut kib) = (head.status.is_success(), Vec::new(), Vec::new(), 0);
     while let Some(frame) = frames.frame().await {
         match frame {
@@ -358,7 +358,7 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
         }
         let more = u32::try_from(body.len() / 1024 + 1).unwrap_or(u32::MAX) - kib;
         if is_success && more > 0 {
-            let Ok(permit) = room.clone().try_acquire_many_owned(more) else { return Known::TooLarge };
+            let Ok(permit) = capacity.clone().try_acquire_many_owned(more) else { return Known::TooLarge };
             permits.push(permit);
             kib += more;
         }
@@ -372,7 +372,7 @@ async fn read(forwarder: &Forwarder, room: &Arc<Semaphore>, request: Parts) -> K
         "a cached answer is not charged"
     );
     let response =
-        Arc::new(CachedResponse { head, body: body.into_boxed_slice().into(), index, asked, _room: permits });
+        Arc::new(CachedResponse { head, body: body.into_boxed_slice().into(), index, asked, _permits: permits });
     if is_success { Known::Cached(response, None) } else { Known::Failed(Ok(response)) }
 }
 

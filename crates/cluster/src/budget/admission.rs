@@ -13,7 +13,7 @@ use super::{BudgetAccount, BudgetConnection, BudgetResource, ClientBudgets, Node
 use crate::error::Error;
 use crate::{busy, limits};
 
-/// The refusal of new work. Nothing was done, and another node may have room.
+/// The refusal of new work. Nothing was done, and another node may have capacity.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemoryNearlyFull(Error);
 
@@ -58,7 +58,7 @@ impl ClientBudgets {
         if self.restores.load(Relaxed) == 0 { MemoryPressure::Growth } else { MemoryPressure::Procedures }
     }
 
-    /// Allows no more waits than there are now, until the node has room again.
+    /// Allows no more waits than there are now, until the node has capacity again.
     pub(crate) fn limit_waits(&self) {
         self.waits.most.fetch_min(self.waits.count.load(Relaxed), Relaxed);
     }
@@ -115,7 +115,7 @@ pub fn mark_late(connection: &BudgetConnection) {
     connection.0.is_late.store(true, Relaxed);
 }
 
-/// Whether a connection has come late, and the node has had no room since the last call.
+/// Whether a connection has come late, and the node has had no capacity since the last call.
 pub fn is_still_late(connection: &BudgetConnection) -> bool {
     let is_full = is_nearly_full(&connection.0.budgets);
     connection.0.is_late.fetch_and(is_full, Relaxed) && is_full

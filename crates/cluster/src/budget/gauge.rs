@@ -46,7 +46,7 @@ impl MemoryPressure {
     }
 }
 
-/// Before the first reading, there is no pressure and room for everything.
+/// Before the first reading, there is no pressure and capacity for everything.
 pub(crate) struct MemoryGauge {
     used: AtomicU64,
     limit: AtomicU64,
@@ -92,7 +92,7 @@ impl MemoryGauge {
         MemoryPressure::of(used, limit)
     }
 
-    pub fn has_room(&self, bytes: usize) -> bool {
+    pub fn has_capacity(&self, bytes: usize) -> bool {
         signed(bytes as u64) <= self.headroom.load(Relaxed)
     }
 

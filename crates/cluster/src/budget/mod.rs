@@ -270,7 +270,7 @@ enum PermitCharge {
 }
 
 impl BudgetAccount {
-    /// Takes an amount if the share has room for it now.
+    /// Takes an amount if the share has capacity for it now.
     pub fn try_acquire(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         if self.connection.budgets.world.entropy.fault_at(FaultPoint::Budget).is_some() {
             return None;
@@ -282,7 +282,7 @@ impl BudgetAccount {
     /// The same for what does not wait, because its permits are held for long.
     ///
     /// # Errors
-    /// [`Error::Busy`] if the share has no room.
+    /// [`Error::Busy`] if the share has no capacity.
     pub fn acquire_now(&self, resource: BudgetResource, amount: usize) -> Result<BudgetPermit> {
         self.try_acquire(resource, amount).ok_or_else(|| self.refuse(resource))
     }
@@ -339,20 +339,20 @@ impl BudgetAccount {
     }
 
     /// Whether a piece of unknown size may be made. A connection that holds nothing may always make one.
-    pub fn has_room(&self, resource: BudgetResource) -> bool {
+    pub fn has_capacity(&self, resource: BudgetResource) -> bool {
         let budget = self.budget(resource);
         budget.used.load(Relaxed) < self.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR
             || budget.lock().admits(self, resource, 0)
     }
 
     /// Waits until [`BudgetAccount::has_room`].
-    pub async fn room(&self, resource: BudgetResource) {
-        if !self.has_room(resource) {
+    pub async fn wait_for_capacity(&self, resource: BudgetResource) {
+        if !self.has_capacity(resource) {
             Box::pin(self.wait(resource, 0)).await;
         }
     }
 
-    /// The largest amount that the share has room for now.
+    /// The largest amount that the share has capacity for now.
     pub fn available(&self, resource: BudgetResource) -> usize {
         self.budget(resource).lock().available(self, resource)
     }
@@ -451,7 +451,7 @@ impl BudgetAccount {
             }
             let mut ledger = self.budget(resource).lock();
             if !ledger.clients.contains_key(&self.client) {
-                if self.gauge().has_room(amount) {
+                if self.gauge().has_capacity(amount) {
                     return self.enter(&mut ledger, resource, amount);
                 }
                 self.connection.evict();
@@ -586,7 +586,7 @@ struct ConnectionHoldings {
 
 struct BudgetWaiter {
     account: BudgetAccount,
-    /// 0 for [`BudgetAccount::room`].
+    /// 0 for [`BudgetAccount::wait_for_capacity`].
     amount: usize,
     grant: oneshot::Sender<BudgetPermit>,
 }
@@ -610,7 +610,7 @@ impl BudgetLedger {
     fn admits(&self, account: &BudgetAccount, resource: BudgetResource, amount: usize) -> bool {
         // A small part of each budget is in the plan of the memory, so some large requests always go on.
         let is_planned = self.used.saturating_add(amount) <= account.capacity(resource) / limits::BUDGET_FLOOR_DIVISOR;
-        let has_memory = !resource.is_memory() || is_planned || account.gauge().has_room(amount);
+        let has_memory = !resource.is_memory() || is_planned || account.gauge().has_capacity(amount);
         if amount == 0 {
             return self.held_by_connection(account) == 0 || (has_memory && self.available(account, resource) > 0);
         }

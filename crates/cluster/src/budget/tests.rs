@@ -129,10 +129,10 @@ fn a_connection_beyond_its_share_makes_no_further_piece() {
     with_budgets(async |budgets| {
         let [account, other] = [(); 2].map(|()| budgets.connection().account(token(1)));
         let charged = Vec::from_iter((0..200).map(|_| account.charge(Responses, MIB)));
-        let mut room = Box::pin(account.room(Responses));
-        assert!((&mut room).now_or_never().is_none() && other.has_room(Responses));
+        let mut waiting = Box::pin(account.wait_for_capacity(Responses));
+        assert!((&mut waiting).now_or_never().is_none() && other.has_capacity(Responses));
         drop(charged);
-        assert!(room.now_or_never().is_some());
+        assert!(waiting.now_or_never().is_some());
     });
 }
 

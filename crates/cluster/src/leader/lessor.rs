@@ -323,12 +323,12 @@ impl<R: LeasedRow> SessionLessor<R> {
                 drained = now;
             }
             let writable = raft.is_writable();
-            let room = if writable { in_flight - proposed.len() } else { 0 };
+            let capacity = if writable { in_flight - proposed.len() } else { 0 };
             let (expired, next) = {
                 let mut leases = self.hold();
-                (leases.expire(drained, room), leases.next())
+                (leases.expire(drained, capacity), leases.next())
             };
-            let full = expired.len() == room;
+            let full = expired.len() == capacity;
             probe!(
                 !writable && next.is_some_and(|next| next <= now),
                 "an expiry waits because the log takes no writes"

@@ -48,7 +48,7 @@ impl ProposalClient {
     }
 }
 
-/// What writes take, or what a lane has room for.
+/// What writes take, or what a lane has capacity for.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct ProposalCost {
     commands: usize,
@@ -127,7 +127,7 @@ pub(super) struct AdmissionPermit {
 type AdmissionReceiver = Option<oneshot::Receiver<()>>;
 
 impl ProposalAdmission {
-    /// Has room for so many writes, with so many bytes.
+    /// Has capacity for so many writes, with so many bytes.
     pub(super) fn new(commands: usize, bytes: usize) -> ProposalAdmission {
         let lane = |commands, bytes: usize, clients: usize| {
             let capacity = ProposalCost { commands, kib: bytes / limits::KIB, work: clients * limits::CLIENT_WORK };
@@ -179,7 +179,7 @@ impl ProposalAdmission {
         let AdmissionLedger { used, shares, turns, tickets } = &mut *ledger;
         let (share, ticket) = (shares.entry(client).or_default(), *tickets);
         let mut wait = None;
-        if turns.is_empty() && share.has_room(cost) && lane.has_room(*used, cost) {
+        if turns.is_empty() && share.has_capacity(cost) && lane.has_capacity(*used, cost) {
             share.charge(used, cost);
         } else {
             let since = now();
@@ -199,7 +199,7 @@ impl ProposalAdmission {
 }
 
 impl AdmissionLane {
-    fn has_room(&self, used: ProposalCost, cost: ProposalCost) -> bool {
+    fn has_capacity(&self, used: ProposalCost, cost: ProposalCost) -> bool {
         let sum = used.zip(cost, usize::saturating_add);
         sum.zip(self.capacity, usize::min) == sum
     }
@@ -222,23 +222,23 @@ impl AdmissionLane {
         assert!(waiting.eq(turns), "the turns are not those of the waiting clients");
     }
 
-    /// Admits one write of each client in turn, while there is room.
+    /// Admits one write of each client in turn, while there is capacity.
     fn serve(&self, AdmissionLedger { used, shares, turns, .. }: &mut AdmissionLedger) {
         let (mut position, mut passed) = (0, 0);
         while let Some(&client) = turns.get(position)
             && let Some(share) = shares.get_mut(&client)
             && let Some(cost) = share.queue.values().next().map(|oldest| oldest.cost)
         {
-            if !share.has_room(cost) {
+            if !share.has_capacity(cost) {
                 position += 1;
                 continue;
             }
-            // Smaller writes must not take what this one lacks, or there might never be room for it.
-            if !self.has_room(*used, ProposalCost { kib: 0, ..cost }) || passed >= limits::BUDGET_SCAN {
+            // Smaller writes must not take what this one lacks, or there might never be capacity for it.
+            if !self.has_capacity(*used, ProposalCost { kib: 0, ..cost }) || passed >= limits::BUDGET_SCAN {
                 return;
             }
             // Bulky writes can wait long for a checkpoint. A deletion needs none of their bytes, and so may pass.
-            if cost.kib > 0 && (passed > 0 || !self.has_room(*used, cost)) {
+            if cost.kib > 0 && (passed > 0 || !self.has_capacity(*used, cost)) {
                 (position, passed) = (position + 1, passed + 1);
                 continue;
             }
@@ -253,7 +253,7 @@ impl AdmissionLane {
 }
 
 impl ClientAdmissionQueue {
-    fn has_room(&self, cost: ProposalCost) -> bool {
+    fn has_capacity(&self, cost: ProposalCost) -> bool {
         self.work + cost.work <= limits::CLIENT_WORK
     }
 

@@ -4,7 +4,7 @@
 //! skips the parts that they share. openraft deletes the log before a checkpoint only when the checkpoint is on disk.
 //!
 //! If a checkpoint fails, openraft would stop the node. But a full disk is no reason to stop. So a checkpoint is
-//! repeated until it succeeds. Meanwhile the log grows until its own limit refuses writes (`room.rs`).
+//! repeated until it succeeds. Meanwhile the log grows until its own limit refuses writes (`backpressure.rs`).
 //!
 //! When obsolete rows take up most of the checkpoint, it is rewritten from scratch. That happens at once after a
 //! restore, or after most rows are deleted. The rewrite also frees memory, because the old rows are held until the next
@@ -38,8 +38,8 @@ use crate::world::{ProblemKind, World};
 pub struct Checkpoints {
     /// The time between two checkpoints, if anything was written.
     pub interval: Duration,
-    /// The number of entries that a checkpoint leaves in the log, as far as the disk has room. With `i64::MAX` or more, it
-    /// leaves [`limits::KEEP_LOG_BYTES`].
+    /// The number of entries that a checkpoint leaves in the log, as far as the disk has space. With `i64::MAX` or
+    /// more, it leaves [`limits::KEEP_LOG_BYTES`].
     pub trailing: u64,
 }
 
@@ -140,7 +140,8 @@ impl Checkpointer {
         true
     }
 
-    /// Writes `view` whole if its changes would mostly remove rows. It tries once, because the changes can need less room.
+    /// Writes `view` whole if its changes would mostly remove rows. It tries once, because the changes can need less
+    /// space.
     async fn rewrite_if_obsolete(&self, view: &StateView) {
         if self.stored().applied >= view.applied || !is_obsolete(&self.stored().state, &view.state) {
             return;
@@ -227,7 +228,7 @@ fn is_obsolete(stored: &State, newer: &State) -> bool {
 /// restart. A server that restarts often would then never write a checkpoint.
 pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Checkpoints) {
     let inner = &*server.inner;
-    let super::RaftInner { world, raft, room, .. } = inner;
+    let super::RaftInner { world, raft, backpressure, .. } = inner;
     let mut asked = world.clock.now();
     let mut epoch = server.view().state.epoch();
     let mut trimmer = LogTrimmer::new(&server, due.trailing);
@@ -235,7 +236,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
     // The newest checkpoint, and since when the log has been long with it.
     let mut long_since = (None, asked);
     loop {
-        room.pause(world).await;
+        backpressure.pause(world).await;
         let Some(checkpointer) = checkpointer.upgrade() else { return };
         let snapshot = raft.data_metrics().borrow_watched().snapshot;
         debug_assert!(

@@ -1,14 +1,15 @@
-//! Removes replaced rows from the checkpoint while the disk still has room for that, and says how much log the rest can take.
+//! Removes replaced rows from the checkpoint while the disk still has space for that, and says how much log the rest
+//! can take.
 //!
 //! ```text
 //! free space:  | what a compaction needs | the reserve for deletions | spare |
 //! ```
-//! Growth may use only the spare room (`room.rs`), so a compaction and the checkpoint of deletions still fit after it. Each
-//! checkpoint takes from the spare room twice: for its files, and for their copy during the next compaction. On a tight disk, a
-//! compaction runs when it would double the spare room.
+//! Growth may use only the spare space (`backpressure.rs`), so a compaction and the checkpoint of deletions still fit
+//! after it. Each checkpoint takes from the spare space twice: for its files, and for their copy during the next
+//! compaction. On a tight disk, a compaction runs when it would double the spare space.
 
+use super::backpressure::DiskCapacity;
 use super::checkpointer::Checkpointer;
-use super::room::DiskRoom;
 use super::types::LogId;
 use super::{Raft, RaftInner};
 use crate::error::{Error, Result};
@@ -22,7 +23,7 @@ use crate::world::Instant;
 struct CheckpointSizes {
     files: u64,
     rows: u64,
-    /// The room that a compaction in place needs.
+    /// The space that a compaction in place needs.
     compaction: u64,
     /// `None` if the store does not know its free space.
     spare: Option<u64>,
@@ -58,13 +59,13 @@ impl CheckpointCompactor {
         let Some(mut sizes) = measure(server, checkpointer).await else { return };
         if let Some(method) = self.due(sizes, now, server.links.retention.limits.max, is_failing) {
             // Writers wait for its result.
-            server.room.set_disk(
+            server.backpressure.set_disk(
                 &server.world,
-                DiskRoom {
+                DiskCapacity {
                     fault: None,
                     missing: 0,
                     reclaimable: self.reclaimable(sizes),
-                    ..disk_room(server, sizes, checkpoint)
+                    ..disk_capacity(server, sizes, checkpoint)
                 },
             );
             let result = match method {
@@ -84,9 +85,9 @@ impl CheckpointCompactor {
                 }
             }
         }
-        server.room.set_disk(
+        server.backpressure.set_disk(
             &server.world,
-            DiskRoom { reclaimable: self.reclaimable(sizes), ..disk_room(server, sizes, checkpoint) },
+            DiskCapacity { reclaimable: self.reclaimable(sizes), ..disk_capacity(server, sizes, checkpoint) },
         );
         self.next = (server.world.clock.now() + limits::DISK_POLL, checkpoint);
     }
@@ -100,7 +101,7 @@ impl CheckpointCompactor {
         sizes.files.saturating_sub(self.live_bytes(sizes))
     }
 
-    /// If checkpoints fail, the next one may need more room than any reserve.
+    /// If checkpoints fail, the next one may need more space than any reserve.
     fn due(&self, sizes: CheckpointSizes, now: Instant, max_log: u64, is_failing: bool) -> Option<CompactionMethod> {
         let is_hopeless = |(at, then): (Instant, CheckpointSizes)| {
             (now.since(at) < limits::COMPACTION_RETRY || sizes.free < sizes.compaction)
@@ -117,7 +118,8 @@ impl CheckpointCompactor {
             return is_bloated.then_some(CompactionMethod::Rewrite);
         };
         let gain = self.reclaimable(sizes) + sizes.compaction.saturating_sub(self.compacted.compaction);
-        let is_needed = is_failing || log_room(spare) < limits::MIN_LOG_ROOM || (spare < ample && gain >= spare);
+        let is_needed =
+            is_failing || log_capacity(spare) < limits::MIN_LOG_CAPACITY || (spare < ample && gain >= spare);
         (is_bloated || (is_needed && gain >= limits::COMPACTION_GAIN)).then_some(CompactionMethod::InPlace)
     }
 }
@@ -155,24 +157,24 @@ fn deletion_bytes(state: &State) -> u64 {
     limits::DELETION_RESERVE + histories.min(state.total_bytes())
 }
 
-fn log_room(spare: u64) -> u64 {
+fn log_capacity(spare: u64) -> u64 {
     spare / limits::LOG_DISK_FACTOR
 }
 
-fn disk_room(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<LogId>) -> DiskRoom {
-    let Some(spare) = sizes.spare else { return DiskRoom::default() };
-    let (bounds, log) = (server.links.retention.limits, log_room(spare));
-    let fault = (log < limits::MIN_LOG_ROOM).then(|| {
+fn disk_capacity(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<LogId>) -> DiskCapacity {
+    let Some(spare) = sizes.spare else { return DiskCapacity::default() };
+    let (bounds, log) = (server.links.retention.limits, log_capacity(spare));
+    let fault = (log < limits::MIN_LOG_CAPACITY).then(|| {
         Error::Operator(format!(
             "the disk of the data directory is nearly full: its last {} MiB are kept for deletions and for compacting the \
              checkpoint. Free some space or delete data; writes go on by themselves",
             sizes.free / limits::MIB as u64
         ))
     });
-    let missing = (sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_ROOM).saturating_sub(spare);
+    let missing = (sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY).saturating_sub(spare);
     let for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * log.min(bounds.max);
     let retainable = Some(bounds.keep + spare - for_checkpoints);
-    DiskRoom {
+    DiskCapacity {
         checkpoint: checkpoint.map_or(0, |log_id| log_id.index),
         log: Some(log),
         retainable,
@@ -189,7 +191,7 @@ pub(super) async fn trim_histories(raft: Raft) {
     let mut before = None;
     loop {
         raft.inner.world.sleep(limits::HISTORY_TRIM_DELAY).await;
-        let missing = raft.inner.room.missing_disk_bytes();
+        let missing = raft.inner.backpressure.missing_disk_bytes();
         let term = raft.leads_in().filter(|_| missing > 0 && raft.is_last_resort() && raft.is_writable());
         if let Some(term) = std::mem::replace(&mut before, term).filter(|_| term.is_some())
             && let Err(error) = trim(&raft, term, missing).await
@@ -234,7 +236,7 @@ mod tests {
 
     const MIB: u64 = limits::MIB as u64;
 
-    /// 200 MiB of rows with so many MiB of changes on top, and of spare room.
+    /// 200 MiB of rows with so many MiB of changes on top, and of spare space.
     fn sizes(changes: u64, spare: u64) -> CheckpointSizes {
         let [files, rows, compaction, free] = [200 + changes, 200, 16 + changes, 100 + spare].map(|mib| mib * MIB);
         CheckpointSizes { files, rows, compaction, free, deficit: 0, spare: Some(spare * MIB) }

@@ -105,7 +105,7 @@ impl Raft {
         }
     }
 
-    /// Whether the log accepts writes. It does not once a full disk has no room even for deletions.
+    /// Whether the log accepts writes. It does not once a full disk has no space even for deletions.
     pub fn is_writable(&self) -> bool {
         self.inner.takes_deletions()
     }

@@ -66,9 +66,9 @@ impl fmt::Display for UnfitToLead {
 }
 
 impl RaftInner {
-    /// Refuses growth that would not reach the disk, or would leave no room for checkpoints.
+    /// Refuses growth that would not reach the disk, or would leave no space for checkpoints.
     pub(super) fn writable(&self) -> Result<()> {
-        self.has_room()?;
+        self.has_capacity()?;
         self.is_moving()
     }
 
@@ -80,13 +80,13 @@ impl RaftInner {
 
     /// Refuses the entries of a leader that would only pile up.
     pub(super) fn appendable(&self) -> Result<()> {
-        self.has_room_as_follower()?;
+        self.has_capacity_as_follower()?;
         self.is_moving()
     }
 
-    fn has_room(&self) -> Result<()> {
+    fn has_capacity(&self) -> Result<()> {
         self.wal.writable()?;
-        self.room.fault().map_or(Ok(()), Err)
+        self.backpressure.fault().map_or(Ok(()), Err)
     }
 
     fn is_moving(&self) -> Result<()> {
@@ -122,8 +122,8 @@ impl RaftInner {
     /// The slowest write that a server may have had lately, to do better than this one with its fault.
     fn successor_latency(&self, fault: &UnfitToLead) -> Duration {
         match fault {
-            // It has no room, so a slow disk is better.
-            UnfitToLead::Unwritable(_) if self.has_room().is_err() => Duration::MAX,
+            // It has no space, so a slow disk is better.
+            UnfitToLead::Unwritable(_) if self.has_capacity().is_err() => Duration::MAX,
             UnfitToLead::Memory => Duration::MAX,
             _ => self.wal.latency() / limits::SUCCESSOR_SPEEDUP,
         }
@@ -356,7 +356,7 @@ impl NetworkMonitor {
         }
         // Then forwarded writes have another reason to stall.
         let is_slow = wait.max(self.applies.wait(last, applied, now)) >= limits::FORWARD_STALL / 2;
-        if !has_majority || is_slow || raft.inner.admission.is_waiting() || raft.inner.room.is_waiting() {
+        if !has_majority || is_slow || raft.inner.admission.is_waiting() || raft.inner.backpressure.is_waiting() {
             self.postpone_survey(now);
         }
         if now < self.paused {

@@ -15,7 +15,7 @@
 //! servers, `message.rs` has the messages, `network.rs` sends them, and `service.rs` handles them. `membership`
 //! changes the cluster. `duties.rs` has the other tasks of a leader. `integrity` stops a server with bad data.
 //! `fitness.rs` keeps a server with a lasting fault from leading, and `retention.rs` keeps the log for a slow one.
-//! `room.rs` makes writers wait for checkpoints, and `compaction.rs` keeps room for those on the disk.
+//! `backpressure.rs` makes writers wait for checkpoints, and `compaction.rs` keeps space for those on the disk.
 //! `upgrade.rs` raises the cluster version, and `outdated.rs` keeps out servers that are too old. `recovery` continues
 //! without a majority. `profiles.rs` compares the settings and the clocks of the servers.
 //! `failover.rs` replaces a dead leader at once, and `lease.rs` lets a leader
@@ -25,6 +25,7 @@
 
 mod admission;
 mod backlog;
+pub mod backpressure;
 mod campaign;
 mod changes;
 mod checkpointer;
@@ -59,7 +60,6 @@ mod reads;
 pub mod recovery;
 mod relocation;
 mod retention;
-pub mod room;
 mod runtime;
 mod service;
 mod snapshot;
@@ -174,7 +174,7 @@ struct RaftInner {
     diagnostics: diagnostics::DiagnosticsRecorder,
     last_busy: obstacles::LastBusyRefusal,
     fitness: fitness::LeaderFitness,
-    room: room::Room,
+    backpressure: backpressure::LogBackpressure,
     lag: lag::LagSignal,
     offload: Arc<offload::HeavyWorkOffloader>,
     lookahead: lookahead::LogLookahead,
@@ -304,7 +304,7 @@ impl Raft {
             diagnostics: diagnostics::DiagnosticsRecorder::new(checkpointer.times.clone()),
             last_busy: obstacles::LastBusyRefusal::default(),
             fitness: Default::default(),
-            room: Default::default(),
+            backpressure: Default::default(),
             lag: Default::default(),
             offload,
             lookahead: Default::default(),

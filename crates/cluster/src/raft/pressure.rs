@@ -41,7 +41,7 @@ impl Raft {
     pub(crate) fn admit_validation(&self) -> Result<()> {
         let Some(gauge) = self.inner.gauge.get() else { return Ok(()) };
         let worst = (gauge.reading().1 / limits::VALIDATION_MEMORY_DIVISOR).min(limits::VALIDATION_MEMORY as u64);
-        if gauge.has_room(worst as usize) { Ok(()) } else { Err(self.inner.out_of_memory(gauge, "a validation")) }
+        if gauge.has_capacity(worst as usize) { Ok(()) } else { Err(self.inner.out_of_memory(gauge, "a validation")) }
     }
 }
 

@@ -68,8 +68,8 @@ impl Raft {
         let inner = &*self.inner;
         let size = codec::size(command);
         inner.admit_growth(command, size)?;
-        // First, because a deletion must not wait for the permits of writes that have no room.
-        let _room = self.reserve_log(command, size).await?;
+        // First, because a deletion must not wait for the permits of writes that have no capacity.
+        let _reservation = self.reserve_log(command, size).await?;
         let cost = ProposalCost::of(&self.view().state, command, size);
         let permit = inner.admission.admit(&inner.world, client, cost).await?;
         let clock = self.log_clock().await?;

@@ -35,7 +35,8 @@ pub(super) struct LogLimits {
 }
 
 impl LogLimits {
-    /// A small memory or a simulated world makes them smaller by one factor, but leaves room for the writes during a checkpoint.
+    /// A small memory or a simulated world makes them smaller by one factor, but leaves space for the writes during a
+    /// checkpoint.
     fn new(world: &World) -> Self {
         const WHOLE: usize = 1024;
         let share = world.entropy.portion(WHOLE).max(WHOLE / 64) as u64;
@@ -52,10 +53,10 @@ impl LogLimits {
         }
     }
 
-    /// The most bytes of log on disk. `room` is the free space and what the log takes now. A checkpoint may need as much
-    /// as the state, and the log leaves half of the rest to others.
-    fn budget(&self, state: u64, room: Option<u64>) -> u64 {
-        let affordable = room.map_or(u64::MAX, |room| room.saturating_sub(state) / 2);
+    /// The most bytes of log on disk. `space` is the free space and what the log takes now. A checkpoint may need as
+    /// much as the state, and the log leaves half of the rest to others.
+    fn budget(&self, state: u64, space: Option<u64>) -> u64 {
+        let affordable = space.map_or(u64::MAX, |space| space.saturating_sub(state) / 2);
         state.saturating_mul(limits::RETAINED_LOG_FACTOR).max(self.retained).min(affordable).max(self.follower)
     }
 }
@@ -199,7 +200,7 @@ impl<'a> LogTrimmer<'a> {
             Err(_) => self.plan.purge.max(self.plan.evict).unwrap_or(0),
         };
         // The next checkpoints come before followers.
-        let excess = self.raft.inner.room.retainable().and_then(|bytes| wal.index_keeping_on_disk(bytes));
+        let excess = self.raft.inner.backpressure.retainable().and_then(|bytes| wal.index_keeping_on_disk(bytes));
         let unneeded = unneeded.max(excess.min(self.plan.evict).unwrap_or(0));
         let upto = unneeded.max(links.retention.unreadable.load(Ordering::Relaxed)).min(checkpoint.index);
         upto <= links.retention.purged.fetch_max(upto, Ordering::Relaxed)
@@ -208,10 +209,10 @@ impl<'a> LogTrimmer<'a> {
 
     async fn plan_for(&self, checkpoint: LogId) -> LogPurgePlan {
         let super::RaftInner { wal, links, .. } = &*self.raft.inner;
-        let room = wal.available_bytes().await.map(|free| free.saturating_add(wal.disk_bytes_from(0)));
+        let space = wal.available_bytes().await.map(|free| free.saturating_add(wal.disk_bytes_from(0)));
         let view = self.raft.view();
         let state = view.state.total_bytes();
-        let budget = links.retention.limits.budget(state, room);
+        let budget = links.retention.limits.budget(state, space);
         // A later checkpoint can find nothing more to evict, while a follower has held up the purge.
         let evict = wal.index_keeping(links.retention.limits.keep).max(self.plan.evict);
         let purge = self.trailing.map_or(evict, |trailing| {
@@ -280,6 +281,6 @@ mod tests {
     fn the_budget_follows_the_state_and_the_free_space() {
         let limits = LogLimits { keep: 8, checkpoint: 32, follower: 48, retained: 1_000, max: 256, memory: 256 };
         assert_eq!([1, 2_000].map(|state| limits.budget(state, None)), [1_000, 8_000]);
-        assert_eq!([100_000, 6_000, 1_000].map(|room| limits.budget(2_000, Some(room))), [8_000, 2_000, 48]);
+        assert_eq!([100_000, 6_000, 1_000].map(|space| limits.budget(2_000, Some(space))), [8_000, 2_000, 48]);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! The disk and the checkpoint survive the server, so a new start is like a restart after `kill -9`.
 
-mod room;
+mod backpressure;
 mod several;
 mod upgrade;
 

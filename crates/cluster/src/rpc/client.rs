@@ -16,7 +16,7 @@ use super::dial::PeerDialer;
 use super::error::{DisconnectReason, RpcError, decode};
 use super::frame::{ECHO, FrameType, RpcFrame};
 use super::handshake::ConnectionPurpose;
-use super::queue::{FrameReceiver, FrameSender, Room, queue};
+use super::queue::{FrameReceiver, FrameSender, SharedCapacity, queue};
 use super::stream::{StreamReceiver, StreamSender, pair};
 use super::{RpcIdentity, hold};
 use crate::error::Error;
@@ -116,7 +116,8 @@ impl RpcClient {
     pub async fn stream(&self, kind: u8) -> Result<(StreamSender, StreamReceiver), RpcError> {
         self.dialer.gate()?;
         let stream = self.dialer.dial(&self.dialer.hello(ConnectionPurpose::Stream(kind))).await?;
-        let (sender, receiver, wire) = pair(&self.dialer.world, stream, self.dialer.peer, [Room::new(), Room::new()]);
+        let (sender, receiver, wire) =
+            pair(&self.dialer.world, stream, self.dialer.peer, [SharedCapacity::new(), SharedCapacity::new()]);
         self.dialer.world.spawn(wire.run_client());
         Ok((sender, receiver))
     }
@@ -165,7 +166,7 @@ async fn connect(dialer: Arc<PeerDialer>) -> Result<Arc<CallConnection>, RpcErro
     let (hello, credentials_version) =
         (dialer.hello(ConnectionPurpose::Calls), dialer.identity.guard.credentials_version());
     let stream = dialer.dial(&hello).await?;
-    let (push, pop) = queue(Room::new());
+    let (push, pop) = queue(SharedCapacity::new());
     let pending = Arc::new(PendingCalls { responses: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
     let calls = CallConnection {
         queue: push,
@@ -243,7 +244,7 @@ impl CallConnection {
 
 impl PendingCalls {
     async fn run(&self, world: &World, stream: BoxStream, mut queue: FrameReceiver) -> DisconnectReason {
-        let (mut reader, mut writer) = split(world, stream, Room::new());
+        let (mut reader, mut writer) = split(world, stream, SharedCapacity::new());
         let reading = async {
             loop {
                 let frame = match reader.next().await {

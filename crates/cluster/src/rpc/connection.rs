@@ -5,33 +5,33 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader, R
 
 use super::error::DisconnectReason;
 use super::frame::{ECHO, FrameBatch, FrameType, HEAD, RpcFrame, RpcFrameHeader};
-use super::queue::{FrameReceiver, QueuedFrame, Room};
+use super::queue::{FrameReceiver, QueuedFrame, SharedCapacity};
 use super::watchdog::ReusableTimeout;
 use crate::limits;
 use crate::world::{BoxStream, World};
 
-/// Splits a connection after the handshake. `room` limits the memory of received frames.
+/// Splits a connection after the handshake. `capacity` limits the memory of received frames.
 pub(super) fn split(
     world: &World,
     stream: BoxStream,
-    room: Room,
+    capacity: SharedCapacity,
 ) -> (FrameReader<ReadHalf<BoxStream>>, WriteHalf<BoxStream>) {
     let (read, write) = tokio::io::split(stream);
     let reader = BufReader::with_capacity(limits::RPC_READ_BUFFER, read);
-    (FrameReader { world: world.clone(), reader, room, silence: ReusableTimeout::new(limits::RPC_SILENCE) }, write)
+    (FrameReader { world: world.clone(), reader, capacity, silence: ReusableTimeout::new(limits::RPC_SILENCE) }, write)
 }
 
 /// Reads frames from a stream of bytes.
 pub(super) struct FrameReader<R> {
     world: World,
     reader: BufReader<R>,
-    room: Room,
+    capacity: SharedCapacity,
     silence: ReusableTimeout,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// The next frame that is not a plain ping. Waits for room before it reads the body, which must then arrive within
-    /// [`limits::RPC_FRAME`]. If the future is dropped, the reader cannot be used any more.
+    /// The next frame that is not a plain ping. Waits for capacity before it reads the body, which must then arrive
+    /// within [`limits::RPC_FRAME`]. If the future is dropped, the reader cannot be used any more.
     pub(super) async fn next(&mut self) -> Result<QueuedFrame, DisconnectReason> {
         loop {
             let mut head = [0; HEAD];
@@ -40,13 +40,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             if head.what == FrameType::Ping && head.len == 0 && head.kind != ECHO {
                 continue;
             }
-            let room = self.room.take(head.len).await;
+            let permit = self.capacity.take(head.len).await;
             let mut body = Vec::with_capacity(head.len);
             let world = self.world.clone();
             let filled = world.timeout(limits::RPC_FRAME, self.fill(&mut body, head.len)).await;
             filled.unwrap_or(Err(DisconnectReason::Slow))?;
             debug_assert_eq!(body.len(), head.len, "a frame is passed on with a part of its body");
-            return Ok(QueuedFrame { frame: head.with(Bytes::from(body))?, room });
+            return Ok(QueuedFrame { frame: head.with(Bytes::from(body))?, permit });
         }
     }
 

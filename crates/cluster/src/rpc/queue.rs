@@ -11,33 +11,33 @@ use crate::limits;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct QueueClosed;
 
-/// The room for frames of one connection in one direction: [`limits::RPC_QUEUE_BYTES`]. Connections of strangers also
-/// need room from a common bound.
+/// The capacity for frames of one connection in one direction: [`limits::RPC_QUEUE_BYTES`]. Connections of strangers
+/// also need capacity from a common bound.
 #[derive(Clone)]
-pub(super) struct Room {
+pub(super) struct SharedCapacity {
     own: Arc<Semaphore>,
     shared: Arc<dyn Fn() -> Option<Arc<Semaphore>> + Send + Sync>,
 }
 
-/// Room that is taken until this is dropped.
+/// Capacity that is taken until this is dropped.
 pub(super) struct Taken {
     _own: Option<OwnedSemaphorePermit>,
     _shared: Option<OwnedSemaphorePermit>,
 }
 
-impl Room {
-    /// Room without a common bound.
+impl SharedCapacity {
+    /// Capacity without a common bound.
     pub(super) fn new() -> Self {
-        Room::shared(|| None)
+        SharedCapacity::shared(|| None)
     }
 
-    /// Room that is also taken from the semaphore that `shared` returns at that time.
+    /// Capacity that is also taken from the semaphore that `shared` returns at that time.
     pub(super) fn shared(shared: impl Fn() -> Option<Arc<Semaphore>> + Send + Sync + 'static) -> Self {
-        Room { own: Arc::new(Semaphore::new(limits::RPC_QUEUE_BYTES)), shared: Arc::new(shared) }
+        SharedCapacity { own: Arc::new(Semaphore::new(limits::RPC_QUEUE_BYTES)), shared: Arc::new(shared) }
     }
 
-    /// Waits for room for a frame with a body of this size. The largest body always fits if the queue is empty. After
-    /// the connection's room is closed, nothing waits for it.
+    /// Waits for capacity for a frame with a body of this size. The largest body always fits if the queue is empty.
+    /// After the connection's capacity is closed, nothing waits for it.
     pub(super) async fn take(&self, body: usize) -> Taken {
         let size = (HEAD + body) as u32;
         let own = self.own.clone().acquire_many_owned(size).await.ok();
@@ -53,42 +53,42 @@ impl Room {
 #[derive(Clone)]
 pub(super) struct FrameSender {
     frames: mpsc::Sender<QueuedFrame>,
-    room: Room,
+    capacity: SharedCapacity,
 }
 
 /// The receiver of a queue. When it is dropped, waiting senders get an error.
 pub(super) struct FrameReceiver {
     frames: mpsc::Receiver<QueuedFrame>,
-    room: Room,
+    capacity: SharedCapacity,
 }
 
-/// A frame with the room that it takes.
+/// A frame with the capacity that it takes.
 pub(super) struct QueuedFrame {
     pub(super) frame: RpcFrame,
-    pub(super) room: Taken,
+    pub(super) permit: Taken,
 }
 
-/// A queue for [`limits::RPC_QUEUE_FRAMES`] frames in this room.
-pub(super) fn queue(room: Room) -> (FrameSender, FrameReceiver) {
+/// A queue for [`limits::RPC_QUEUE_FRAMES`] frames in this capacity.
+pub(super) fn queue(capacity: SharedCapacity) -> (FrameSender, FrameReceiver) {
     let (push, pop) = mpsc::channel(limits::RPC_QUEUE_FRAMES);
-    (FrameSender { frames: push, room: room.clone() }, FrameReceiver { frames: pop, room })
+    (FrameSender { frames: push, capacity: capacity.clone() }, FrameReceiver { frames: pop, capacity })
 }
 
 impl FrameSender {
-    /// Waits for room, and sends a frame. If the future is dropped before, the frame is not sent.
+    /// Waits for capacity, and sends a frame. If the future is dropped before, the frame is not sent.
     pub(super) async fn push(&self, frame: RpcFrame) -> Result<(), QueueClosed> {
-        let room = self.room.take(frame.body.len()).await;
-        self.put(QueuedFrame { frame, room }).await
+        let permit = self.capacity.take(frame.body.len()).await;
+        self.put(QueuedFrame { frame, capacity }).await
     }
 
-    /// Sends a frame that already has its room.
+    /// Sends a frame that already has its capacity.
     pub(super) async fn put(&self, queued: QueuedFrame) -> Result<(), QueueClosed> {
         self.frames.send(queued).await.map_err(|_| QueueClosed)
     }
 
     /// Sends a frame without a body, unless the queue is full.
     pub(super) fn try_push(&self, frame: RpcFrame) {
-        let _ = self.frames.try_send(QueuedFrame { frame, room: Taken { _own: None, _shared: None } });
+        let _ = self.frames.try_send(QueuedFrame { frame, capacity: Taken { _own: None, _shared: None } });
     }
 
     pub(super) fn is_gone(&self) -> bool {
@@ -110,6 +110,6 @@ impl FrameReceiver {
 
 impl Drop for FrameReceiver {
     fn drop(&mut self) {
-        self.room.own.close();
+        self.capacity.own.close();
     }
 }

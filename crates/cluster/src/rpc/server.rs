@@ -331,7 +331,7 @@ impl RpcServerContext {
         stream: BoxStream,
         choose: WorldChooser,
     ) -> DisconnectReason {
-        let [incoming, outgoing] = permit.rooms();
+        let [incoming, outgoing] = permit.capacities();
         let (mut reader, mut writer) = split(&self.world, stream, incoming);
         let (push, mut pop) = queue(outgoing);
         let running = StopOnDrop(ConnectionTasks::new());
@@ -353,7 +353,7 @@ impl RpcServerContext {
     ) -> DisconnectReason {
         let mut choose = Some(choose);
         loop {
-            let QueuedFrame { frame, room } = match reader.next().await {
+            let QueuedFrame { frame, capacity } = match reader.next().await {
                 Ok(_) if !self.welcome(permit.peer.cluster) => return DisconnectReason::Stranger,
                 Ok(queued) => queued,
                 Err(lost) => return lost,
@@ -383,8 +383,8 @@ impl RpcServerContext {
                 },
                 _ => return DisconnectReason::Protocol("a client sent what only servers send"),
             }
-            // The running call has its own room now.
-            drop(room);
+            // The running call has its own capacity now.
+            drop(permit);
         }
     }
 
@@ -413,7 +413,7 @@ impl RpcServerContext {
 
     async fn serve_stream(self: &Arc<Self>, permit: &Arc<PeerPermit>, kind: u8, stream: BoxStream) -> DisconnectReason {
         let (peer, cluster) = (permit.peer.clone(), permit.peer.cluster);
-        let (sender, receiver, wire) = pair(&self.world, stream, peer.address, permit.rooms());
+        let (sender, receiver, wire) = pair(&self.world, stream, peer.address, permit.capacities());
         let handlers = StopOnDrop(ConnectionTasks::new());
         let service = self.service.clone();
         let (done, finished) = oneshot::channel::<()>();

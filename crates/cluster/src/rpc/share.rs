@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use super::error::ConnectionRefusal;
 use super::frame::RpcFrame;
-use super::queue::Room;
+use super::queue::SharedCapacity;
 use super::{RpcPeer, RpcService, hold};
 use crate::budget::admission::{is_nearly_full, late_connections};
 use crate::budget::{ClientBudgets, NodeMemory};
@@ -154,13 +154,13 @@ impl PeerPermit {
         member
     }
 
-    /// The room for frames from the peer, and for frames to it.
-    pub(super) fn rooms(self: &Arc<Self>) -> [Room; 2] {
-        let room = |all: &Arc<Semaphore>| {
+    /// The capacity for frames from the peer, and for frames to it.
+    pub(super) fn capacities(self: &Arc<Self>) -> [SharedCapacity; 2] {
+        let capacity = |all: &Arc<Semaphore>| {
             let (permit, all) = (self.clone(), all.clone());
-            Room::shared(move || (!permit.is_member()).then(|| all.clone()))
+            SharedCapacity::shared(move || (!permit.is_member()).then(|| all.clone()))
         };
-        [room(&self.shares.incoming), room(&self.shares.outgoing)]
+        [capacity(&self.shares.incoming), capacity(&self.shares.outgoing)]
     }
 
     /// Takes a call's share of the limits, or returns `None` if nothing is left.

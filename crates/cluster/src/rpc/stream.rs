@@ -12,7 +12,7 @@ use tokio::io::AsyncRead;
 use super::connection::{FrameReader, split, write_pings, write_queue};
 use super::error::{DisconnectReason, RpcError};
 use super::frame::{FrameType, RpcFrame};
-use super::queue::{FrameReceiver, FrameSender, Room, queue};
+use super::queue::{FrameReceiver, FrameSender, SharedCapacity, queue};
 use crate::limits;
 use crate::world::{BoxStream, World};
 
@@ -41,8 +41,8 @@ impl StreamStatus {
 }
 
 impl StreamSender {
-    /// Puts the next body into the queue, when the queue has room. Success does not mean that the peer has received the
-    /// body. If the future is dropped before, nothing was sent. To limit the time, use [`World::timeout`].
+    /// Puts the next body into the queue, when the queue has capacity. Success does not mean that the peer has received
+    /// the body. If the future is dropped before, nothing was sent. To limit the time, use [`World::timeout`].
     ///
     /// # Errors
     /// [`RpcError::TooLarge`], or [`RpcError::NotSent`] if the stream is over. Earlier bodies may have arrived.
@@ -94,8 +94,8 @@ pub(super) struct StreamPump {
     stream: BoxStream,
     outgoing: FrameReceiver,
     incoming: FrameSender,
-    /// The room for incoming frames.
-    room: Room,
+    /// The capacity for incoming frames.
+    capacity: SharedCapacity,
     shared: Arc<StreamStatus>,
 }
 
@@ -104,13 +104,13 @@ pub(super) fn pair(
     world: &World,
     stream: BoxStream,
     peer: SocketAddr,
-    rooms: [Room; 2],
+    capacities: [SharedCapacity; 2],
 ) -> (StreamSender, StreamReceiver, StreamPump) {
     let shared = Arc::new(StreamStatus { peer, lost: OnceLock::new() });
-    let [room, room_out] = rooms;
-    let (push_out, outgoing) = queue(room_out);
-    let (incoming, pop_in) = queue(room.clone());
-    let wire = StreamPump { world: world.clone(), stream, outgoing, incoming, room, shared: shared.clone() };
+    let [capacity, capacity_out] = capacities;
+    let (push_out, outgoing) = queue(capacity_out);
+    let (incoming, pop_in) = queue(capacity.clone());
+    let wire = StreamPump { world: world.clone(), stream, outgoing, incoming, capacity, shared: shared.clone() };
     (
         StreamSender { queue: push_out, shared: shared.clone() },
         StreamReceiver { queue: pop_in, shared, ended: false },
@@ -122,7 +122,7 @@ impl StreamPump {
     /// Moves frames until the server has completed its direction, the connection is lost, or this side has dropped its
     /// sender.
     pub(super) async fn run_client(mut self) {
-        let (mut reader, mut writer) = split(&self.world, self.stream, self.room);
+        let (mut reader, mut writer) = split(&self.world, self.stream, self.capacity);
         let reading = read_items(&mut reader, &self.incoming, || true);
         let writing = async {
             match write_queue(&self.world, &mut writer, &mut self.outgoing).await? {
@@ -142,7 +142,7 @@ impl StreamPump {
     /// Moves frames until this side has completed its direction and the client has seen it, or the connection is lost.
     /// `welcome` says whether the client is still accepted.
     pub(super) async fn run_server(mut self, welcome: impl Fn() -> bool) {
-        let (mut reader, mut writer) = split(&self.world, self.stream, self.room);
+        let (mut reader, mut writer) = split(&self.world, self.stream, self.capacity);
         let reading = async {
             read_items(&mut reader, &self.incoming, welcome).await?;
             // The client has completed its direction. Reading on shows when it disconnects.

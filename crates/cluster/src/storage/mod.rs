@@ -21,7 +21,7 @@ pub const CURE: &str = "This server's data cannot be trusted: remove the server 
                         server and gets the data from the others; if it is the only server, restore a backup; if most \
                         servers are lost, see quorate operator raft recover";
 
-/// Whether the disk, or the user's quota on it, has no room. Unlike other errors of a disk, this one passes.
+/// Whether the disk, or the user's quota on it, has no space. Unlike other errors of a disk, this one passes.
 fn is_out_of_space(error: &std::io::Error) -> bool {
     matches!(error.kind(), std::io::ErrorKind::StorageFull | std::io::ErrorKind::QuotaExceeded)
 }

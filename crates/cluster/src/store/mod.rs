@@ -36,7 +36,7 @@ use crate::identity::Identity;
 use crate::leader::{Ack, LeaderDuties, requests};
 use crate::limits;
 use crate::opaque::Opaque;
-use crate::raft::room::DiskNeeds;
+use crate::raft::backpressure::DiskNeeds;
 use crate::raft::{self, Raft};
 use crate::state::catalog::Counts;
 use crate::state::{Command, LogTime, Origin, Response, State};

@@ -41,7 +41,7 @@ impl ValidationBudget {
     }
 
     /// Checks that there is room for memory that is freed before the next call.
-    pub fn check_room(&self, bytes: usize) -> Result<(), InvalidValue> {
+    pub fn check_capacity(&self, bytes: usize) -> Result<(), InvalidValue> {
         if self.allocated.saturating_add(bytes) <= self.max_allocated {
             return Ok(());
         }
@@ -54,7 +54,7 @@ impl ValidationBudget {
 
     /// Counts memory before it is allocated.
     pub fn allocate(&mut self, bytes: usize) -> Result<(), InvalidValue> {
-        self.check_room(bytes).map(|()| self.allocated += bytes)
+        self.check_capacity(bytes).map(|()| self.allocated += bytes)
     }
 
     pub fn free(&mut self, bytes: usize) {

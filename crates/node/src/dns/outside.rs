@@ -97,7 +97,7 @@ async fn exchange(world: &World, server: SocketAddr, message: &[u8], question: &
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => socket.send_to(message, server).await?,
                 asked => asked?,
             }
-            let mut buffer = vec![0; question.room()];
+            let mut buffer = vec![0; question.max_size()];
             loop {
                 let (len, from) = socket.recv_from(&mut buffer).await?;
                 if from == server && answers(&buffer[..len], message) {

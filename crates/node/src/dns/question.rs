@@ -82,7 +82,7 @@ impl Question {
     }
 
     /// The largest answer in bytes.
-    pub fn room(&self) -> usize {
+    pub fn max_size(&self) -> usize {
         match self.way {
             Way::Tcp => usize::from(u16::MAX),
             Way::Udp => usize::from(self.datagram.unwrap_or(0)).clamp(limits::DNS_DATAGRAM, limits::MAX_DATAGRAM),
@@ -92,12 +92,12 @@ impl Question {
     /// The largest number of records in the answer. There is a limit only for the smallest datagrams.
     pub fn limit(&self, settings: &Settings) -> Option<usize> {
         let limit = settings.dns.udp_answer_limit.min(limits::DNS_DATAGRAM_RECORDS);
-        (self.room() == limits::DNS_DATAGRAM).then_some(limit)
+        (self.max_size() == limits::DNS_DATAGRAM).then_some(limit)
     }
 
     /// The largest number of records that is useful: one more than can be sent, to know that some are missing.
     pub fn most(&self, settings: &Settings) -> usize {
         // The shortest record has twelve bytes: a pointer, type, class, TTL and length.
-        self.limit(settings).unwrap_or(self.room() / 12) + 1
+        self.limit(settings).unwrap_or(self.max_size() / 12) + 1
     }
 }

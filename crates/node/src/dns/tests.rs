@@ -320,11 +320,11 @@ fn an_answer_never_outgrows_what_the_asker_takes() {
         for size in (0..6000).step_by(37) {
             let asked = message("web.service.consul", kind, Some(size), None);
             let (reply, _) = runner.respond(&asked, Way::Udp, 1).unwrap();
-            let room = usize::from(size).max(512);
-            assert!(reply.len() <= room, "{kind} {size}: {}", reply.len());
+            let max_size = usize::from(size).max(512);
+            assert!(reply.len() <= max_size, "{kind} {size}: {}", reply.len());
             // The answer uses the room. A record with its address takes at most 60 bytes. If the sizes differ, one more
             // record can be missing.
-            assert!(size <= 512 || reply.len() + 120 > room, "{kind} {size}: {}", reply.len());
+            assert!(size <= 512 || reply.len() + 120 > max_size, "{kind} {size}: {}", reply.len());
         }
     }
 }

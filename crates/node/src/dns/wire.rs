@@ -81,11 +81,11 @@ pub fn encode(question: &Question, answer: &Answer, settings: &Settings) -> Vec<
     // not compress.
     let mut part = Part { records: found, extra: found == all, pointers: pointers && found == all };
     let mut bytes = write(question, answer, settings, part);
-    while bytes.len() > question.room() && (part.extra || part.records > 0) {
+    while bytes.len() > question.max_size() && (part.extra || part.records > 0) {
         match part.extra {
             true => part.extra = false,
             // Exact if all records have the same size, because the calculation shrinks the rest of the message as well.
-            false => part.records = (part.records * question.room() / bytes.len()).min(part.records - 1),
+            false => part.records = (part.records * question.max_size() / bytes.len()).min(part.records - 1),
         }
         bytes = write(question, answer, settings, part);
     }

@@ -1,4 +1,4 @@
-//! Reads the messages of a call, as gRPC or as JSON. A large one is read only if its client has the room and some
+//! Reads the messages of a call, as gRPC or as JSON. A large one is read only if its client has the capacity and some
 //! permission, and decoded only after its parts are counted. The same holds for one that is large when it is unpacked.
 
 use std::io::Read;

@@ -111,7 +111,8 @@ impl Format {
     }
 
     /// The response of a call with many messages. It ends with the first error, at the deadline, or if it is
-    /// [interrupted](Call::interrupted). A message is made only when the client has room for it, however long that takes.
+    /// [interrupted](Call::interrupted). A message is made only when the client has capacity for it, however long that
+    /// takes.
     pub fn stream<M: Message>(self, call: &Call, messages: BoxStream<'static, Result<M, Status>>) -> Response<Body> {
         self.send(OpenStream::new(call, self.encode_each(call, messages.map_ok(Outgoing::Whole))))
     }

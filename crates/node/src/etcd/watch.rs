@@ -171,10 +171,10 @@ impl Watches {
         }
     }
 
-    /// Fills the empty queue from the newest state, once the client has room for events.
+    /// Fills the empty queue from the newest state, once the client has capacity for events.
     async fn prepare<T>(&mut self, fill: impl FnOnce(&mut Watches, &State) -> T) -> Result<T, Status> {
         debug_assert!(self.queue.is_empty(), "events are prepared before the last ones are sent");
-        self.call.account.room(BudgetResource::Decoded).await;
+        self.call.account.wait_for_capacity(BudgetResource::Decoded).await;
         self.call.refresh_token().await?;
         let filled = self.call.service.clone().store().read_local(|state| fill(self, state));
         self.queued = self.call.account.charge(BudgetResource::Decoded, self.queued_bytes(0));

@@ -1,4 +1,5 @@
-//! Charges a request to its client, and reads its body only if the client has the room and could have the permission.
+//! Charges a request to its client, and reads its body only if the client has the capacity and could have the
+//! permission.
 //!
 //! Start with [`Call::read_body`].
 
@@ -107,7 +108,7 @@ impl Call {
     /// exists.
     ///
     /// # Errors
-    /// 500 for an invalid one, as in Consul. 503 if the client's share has no room in time.
+    /// 500 for an invalid one, as in Consul. 503 if the client's share has no capacity in time.
     pub(super) async fn filter<T: Filterable>(&self) -> Result<Filter<T>, Failure> {
         let text = self.query.text("filter").unwrap_or_default();
         let permit = self.account.acquire(budget::BudgetResource::Decoded, filter::parse_memory(&text)).await?;
@@ -126,7 +127,7 @@ impl Call {
     ///
     /// # Errors
     /// As [`body::read`]. 403 for a large body if the client has no permission that the route could use. 413 if
-    /// decoding would take too much memory. 503 if the client's share has no room in time.
+    /// decoding would take too much memory. 503 if the client's share has no capacity in time.
     pub(super) async fn read_body(&self, body: Body, limit: &Limit) -> Result<Bytes, Failure> {
         self.read_body_if(body, limit, &|authorizer| could_use(authorizer, self.route.needs)).await
     }

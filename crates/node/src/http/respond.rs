@@ -1,7 +1,8 @@
 //! Sends a body that can grow with the data. Every list goes through [`Call::respond`].
 //!
 //! The handler only selects the rows. A body of one chunk is then sent whole. A longer one is encoded as its client reads
-//! it, unless it is shared with other clients: then it is built once, as far as the cache and the builder's share have room.
+//! it, unless it is shared with other clients: then it is built once, as far as the cache and the builder's share have
+//! capacity.
 //!
 //! A shared body may have 1/64 of the memory, and the first client's account pays for it while it grows.
 
@@ -63,8 +64,8 @@ struct Long {
 
 /// Why a request has not rendered the shared body. The next one that waits for it tries on its own.
 enum NotRendered {
-    /// The others must not wait until this client's share has room.
-    NoRoom,
+    /// The others must not wait until this client's share has capacity.
+    NoCapacity,
     Failed(Failure),
 }
 
@@ -120,13 +121,13 @@ impl<'a> Responder<'a> {
         if let Some(Sharing { render_key, index, unchanged, .. }) = &self.sharing {
             let rendered = edge.bodies.get(render_key, (*index, &**unchanged), self.render(&mut own));
             // The builder can be a client that waits behind its own work, which is no reason to fail this one.
-            match edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.unwrap_or(Err(NotRendered::NoRoom)) {
+            match edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.unwrap_or(Err(NotRendered::NoCapacity)) {
                 Ok(Rendered { body: Some(body), hides }) => {
                     expensive_check(|| self.assert_fresh(&body, hides));
                     self.call.caller.filtered().set(hides);
                     return Ok(body.response(edge, headers));
                 }
-                Ok(Rendered { body: None, .. }) | Err(NotRendered::NoRoom) => {}
+                Ok(Rendered { body: None, .. }) | Err(NotRendered::NoCapacity) => {}
                 Err(NotRendered::Failed(failure)) => return Err(failure),
             }
         }
@@ -174,7 +175,7 @@ impl<'a> Responder<'a> {
         self.call.offload().run_if(self.is_long, begin).await?
     }
 
-    /// If the client's share has no room for a selection, it is dropped, and made again when there is.
+    /// If the client's share has no capacity for a selection, it is dropped, and made again when there is.
     async fn begin_with_permit(&self) -> Result<Begun, Failure> {
         let (account, mut awaited) = (&self.call.account, None);
         loop {
@@ -200,7 +201,7 @@ impl<'a> Responder<'a> {
             Begun::Whole(body) => return Ok(rendered(Some(body))),
             Begun::Long(long) => long,
         };
-        let permit = account.try_acquire(BudgetResource::Decoded, memory).ok_or(NotRendered::NoRoom)?;
+        let permit = account.try_acquire(BudgetResource::Decoded, memory).ok_or(NotRendered::NoCapacity)?;
         let (reservation, gzip, most) =
             (Reservation::new(account, BudgetResource::Responses), self.gzip, edge.max_whole_body);
         let body = self.call.offload().run(move || join(chunks, gzip, most, reservation)).await?;
@@ -224,7 +225,7 @@ fn join(chunks: Chunks, gzip: bool, most: usize, mut reservation: Reservation) -
             return Ok(None);
         }
         if !reservation.append(&mut body, &piece) {
-            return Err(NotRendered::NoRoom);
+            return Err(NotRendered::NoCapacity);
         }
     }
     Ok(Some(Encoded { bytes: body.into_boxed_slice().into(), gzip }))

@@ -37,11 +37,11 @@ impl<'a> Transit<'a> {
         }
     }
 
-    /// Returns the response, which keeps its permits until it is sent. If the share has no room for it, it is dropped
-    /// and requested `again` when there is. Without `again`, it is owed.
+    /// Returns the response, which keeps its permits until it is sent. If the share has no capacity for it, it is
+    /// dropped and requested `again` when there is. Without `again`, it is owed.
     ///
     /// # Errors
-    /// Those of the requests, and [`Error::Busy`](crate::error::Error::Busy) if the share has no room.
+    /// Those of the requests, and [`Error::Busy`](crate::error::Error::Busy) if the share has no capacity.
     pub async fn respond(
         &self,
         first: impl Future<Output = Result<Response>>,
@@ -101,7 +101,7 @@ impl<'a> Transit<'a> {
         self.connection.clone().account(self.client())
     }
 
-    /// A token is resolved only if the anonymous clients have no room left.
+    /// A token is resolved only if the anonymous clients have no capacity left.
     async fn try_acquire(&self, resource: BudgetResource, amount: usize) -> Option<BudgetPermit> {
         if let Some(permit) = self.account().try_acquire(resource, amount) {
             return Some(permit);

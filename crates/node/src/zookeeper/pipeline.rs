@@ -405,13 +405,13 @@ impl<'a> Pipeline<'a> {
     /// Sets the watches in parts, as if the client had sent several requests.
     async fn resume_watches(&mut self, mut rest: ResumedWatches) -> Result<u64, Closed> {
         loop {
-            let mut room = self.service.world.entropy.portion(limits::ZOOKEEPER_RESUMED_AT_ONCE);
+            let mut remaining = self.service.world.entropy.portion(limits::ZOOKEEPER_RESUMED_AT_ONCE);
             let ResumedWatches { zxid, data, missing, children, persistent, recursive } = &mut rest;
             let lists = [data, children, missing, persistent, recursive];
-            let is_last = lists.iter().map(|paths| paths.len()).sum::<usize>() <= room;
+            let is_last = lists.iter().map(|paths| paths.len()).sum::<usize>() <= remaining;
             let [data, children, missing, persistent, recursive] = lists.map(|paths| {
-                let part = Vec::from_iter(paths.drain(..room.min(paths.len())));
-                room -= part.len();
+                let part = Vec::from_iter(paths.drain(..remaining.min(paths.len())));
+                remaining -= part.len();
                 part
             });
             let part = ResumedWatches { zxid: *zxid, data, missing, children, persistent, recursive };

@@ -58,9 +58,9 @@ impl ImportReport {
 
     /// Counts one more record under a sentence.
     pub fn note(&mut self, sentence: &str, name: Option<&dyn Fn() -> String>) {
-        let has_room = self.notes.len() < IMPORT_NOTES || self.notes.contains_key(sentence);
+        let has_capacity = self.notes.len() < IMPORT_NOTES || self.notes.contains_key(sentence);
         let note =
-            self.notes.entry(printable(if has_room { sentence } else { "more with other problems" })).or_default();
+            self.notes.entry(printable(if has_capacity { sentence } else { "more with other problems" })).or_default();
         note.count += 1;
         note.examples.extend(name.filter(|_| note.examples.len() < IMPORT_EXAMPLES).map(|name| printable(&name())));
     }

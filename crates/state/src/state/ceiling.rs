@@ -179,8 +179,8 @@ impl State {
     /// stored however full the cluster is, because sessions end by it and DNS follows it.
     fn without_longer_outputs(&self, command: &Command) -> Option<Command> {
         let cut = |node: &str, check: &mut Check| {
-            let room = self.catalog.check(node, &check.id).map_or(usize::MAX, |row| row.check.output.len());
-            check.output.truncate(check.output.floor_char_boundary(room));
+            let max_len = self.catalog.check(node, &check.id).map_or(usize::MAX, |row| row.check.output.len());
+            check.output.truncate(check.output.floor_char_boundary(max_len));
         };
         let mut shorter = Some(command).filter(|it| matches!(it, Command::Register(_) | Command::Txn(_)))?.clone();
         match &mut shorter {
@@ -196,7 +196,7 @@ impl State {
     }
 
     /// Whether the tables that the quota refuses may grow by so much. For a batch that is not undone as a whole.
-    pub(super) fn has_room_for_data(&self, growth: u64) -> bool {
+    pub(super) fn has_capacity_for_data(&self, growth: u64) -> bool {
         let grown = |it: Occupancy| Occupancy { retained: it.retained + growth, ..it };
         self.storage_quota().is_none() || self.occupancy().is_none_or(|it| grown(it).admits(AtQuota::Refused, 0))
     }

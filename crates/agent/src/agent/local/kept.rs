@@ -36,10 +36,10 @@ impl Local {
 
     /// The status and output of all checks, to store them, with a bound on all outputs together.
     pub(in crate::agent) fn kept_states(&self) -> States {
-        let mut room = limits::STORED_OUTPUT_BYTES;
+        let mut remaining = limits::STORED_OUTPUT_BYTES;
         let states = self.checks.iter().map(|(id, own)| {
-            let output = if own.check.output.len() <= room { own.check.output.clone() } else { String::new() };
-            room -= output.len();
+            let output = if own.check.output.len() <= remaining { own.check.output.clone() } else { String::new() };
+            remaining -= output.len();
             (id.clone(), (own.check.status, output))
         });
         states.collect()

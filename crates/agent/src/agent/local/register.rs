@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, room, take_checks, unknown};
+use super::{Item, Local, OwnCheck, OwnService, Refused, Result, Source, quota, take_checks, unknown};
 use super::{NODE_MAINTENANCE, SERVICE_MAINTENANCE};
 use crate::agent::judge::Judge;
 use crate::agent::taken;
@@ -76,9 +76,9 @@ impl Local {
         self.limit_copies(origin, &service, checks.iter().map(|check| &*check.id), !replace_checks)?;
         let checks = checks.into_iter().map(|check| self.prepare(check, origin, Some(&service)));
         let checks = checks.collect::<Result<Vec<_>>>()?;
-        let mut sizes = vec![(Item::Service(id.clone()), room::definition_size(&definition))];
+        let mut sizes = vec![(Item::Service(id.clone()), quota::definition_size(&definition))];
         sizes.extend(checks.iter().map(|(id, own)| (Item::Check(id.clone()), self.check_size(own))));
-        self.check_room(origin, &sizes)?;
+        self.check_quota(origin, &sizes)?;
 
         if replace_checks {
             let gone = self.ids_under(&id).into_iter().filter(|id| !checks.iter().any(|(new, _)| new == id));
@@ -104,7 +104,7 @@ impl Local {
         }
         self.list_service(&id, own);
         checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));
-        self.room.take(source, sizes);
+        self.quota.take(source, sizes);
         for check in self.orphans.remove(&id).into_iter().flatten() {
             if !self.checks.contains_key(&check) {
                 let credential = self.credential(&Item::Service(id.clone()));
@@ -134,9 +134,9 @@ impl Local {
             times.into_iter().filter(|time| time.is_empty()).for_each(|time| "0s".clone_into(time));
         }
         let sizes = vec![(Item::Check(id.clone()), self.check_size(&own))];
-        self.check_room(origin, &sizes)?;
+        self.check_quota(origin, &sizes)?;
         self.put_check(id, own, now);
-        self.room.take(origin.source(), sizes);
+        self.quota.take(origin.source(), sizes);
         self.follow(now);
         Ok(())
     }

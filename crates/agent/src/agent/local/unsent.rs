@@ -115,7 +115,7 @@ impl Local {
         {
             let Some((_, item)) = self.unsent.order.remove_min() else { break };
             self.unsent.times.remove(&item);
-            bytes += self.room.size(&item);
+            bytes += self.quota.size(&item);
             let service = if let Item::Service(id) = &item { Some(id.clone()) } else { None };
             taken.push(item);
             let checks = service.map(|service| self.ids_under(&service)).unwrap_or_default();

@@ -18,10 +18,10 @@
 //! there are many runs. If the merge fails, the checkpoint is still written, up to a limit far below that of the format.
 //! A merge holds a block of each run in memory, and a block is at least one row. So large rows make it come sooner.
 //!
-//! **Compaction in place.** A merge or an install can need as much room as all rows. `compact` copies the live rows in the order
-//! of their keys instead, in small *pieces*, each an ingestion. After each piece it removes the old tables that the pieces
-//! cover. A table with tombstones stays to the end, because they may hide rows in a table that is not covered yet. So
-//! every step leaves an ordinary database with the same rows, and a crash needs no repair.
+//! **Compaction in place.** A merge or an install can need as much space as all rows. `compact` copies the live rows in
+//! the order of their keys instead, in small *pieces*, each an ingestion. After each piece it removes the old tables
+//! that the pieces cover. A table with tombstones stays to the end, because they may hide rows in a table that is not
+//! covered yet. So every step leaves an ordinary database with the same rows, and a crash needs no repair.
 //!
 //! **Why not one keyspace for each generation?** When fjall 3.1 opens a database, it ignores the sequence numbers in
 //! its list of keyspaces. A new keyspace can get the id of a removed one, and a number below that of the removal. Then
@@ -226,7 +226,7 @@ fn sync_dirs(dir: &Path) -> io::Result<()> {
 fn size_of_dir(dir: &Path) -> u64 {
     let size = |entry: std::fs::DirEntry| match entry.metadata() {
         Ok(meta) if meta.is_dir() => size_of_dir(&entry.path()),
-        // A journal has room reserved, and stays empty.
+        // A journal has space reserved, and stays empty.
         Ok(meta) if entry.path().extension().is_none_or(|ending| ending != "jnl") => meta.len(),
         _ => 0,
     };
@@ -302,13 +302,13 @@ impl CheckpointGenerations {
     fn compact_in_pieces(
         &mut self,
         piece_bytes: u64,
-        room: u64,
+        space: u64,
         step: &mut dyn FnMut() -> Result<(), CheckpointFailure>,
     ) -> Result<(), CheckpointFailure> {
         let Some(mut current) = self.current.take() else { return Ok(()) };
         let mut old = Vec::from_iter(current.tables().into_iter().flatten());
         let mut copied = None;
-        let most = size_of_dir(&self.dir).saturating_add(room);
+        let most = size_of_dir(&self.dir).saturating_add(space);
         while !old.is_empty() {
             if copied.is_some() && size_of_dir(&self.dir) > most {
                 return Err(io::Error::from(io::ErrorKind::StorageFull).into());
@@ -420,7 +420,8 @@ impl CheckpointGeneration {
         share.clamp(limits::COMPACTION_PIECE_BYTES, limits::CHECKPOINT_TABLE_BYTES)
     }
 
-    /// The most room that a compaction takes: a piece, and a copy of the tables that it has begun and cannot remove yet.
+    /// The most space that a compaction takes: a piece, and a copy of the tables that it has begun and cannot remove
+    /// yet.
     fn compaction_bytes(&self) -> u64 {
         let lingering = |run: Vec<TableInfo>| {
             let sizes = |tombstones| run.iter().filter(move |it| it.has_tombstones == tombstones).map(|it| it.bytes);

@@ -67,9 +67,9 @@ pub trait CheckpointStore: Send + Sync {
     /// checkpoint, the changes become the first one.
     async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()>;
     /// Replaces the whole checkpoint. Atomic, and on disk when it returns. Until then the old one stays current, so
-    /// both need room on the disk.
+    /// both need space on the disk.
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()>;
-    /// The room that the checkpoint takes, with replaced rows that only an install or a compaction removes for
+    /// The space that the checkpoint takes, with replaced rows that only an install or a compaction removes for
     /// certain. `None` if the store has no such rows, or does not know.
     async fn disk_bytes(&self) -> Option<u64> {
         None
@@ -79,8 +79,8 @@ pub trait CheckpointStore: Send + Sync {
     async fn space(&self) -> Option<(u64, u64)> {
         None
     }
-    /// Removes replaced rows without room for a second checkpoint. Rows and meta bytes stay the same, also if it fails or is
-    /// interrupted.
+    /// Removes replaced rows without space for a second checkpoint. Rows and meta bytes stay the same, also if it fails
+    /// or is interrupted.
     async fn compact(&self) -> Result<()> {
         Ok(())
     }

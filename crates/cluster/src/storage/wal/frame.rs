@@ -109,7 +109,7 @@ impl FrameHeader {
     }
 }
 
-/// Begins a frame in `buffer` with room for its header, which [`finish`] fills in.
+/// Begins a frame in `buffer` with space for its header, which [`finish`] fills in.
 pub(super) fn begin(buffer: &mut Vec<u8>) {
     buffer.clear();
     buffer.resize(FRAME_HEADER, 0);

@@ -69,9 +69,9 @@
 //! nothing on disk: they are still a part of the log, and are read like evicted ones.
 //!
 //! # When the disk is full
-//! The next segment is ready before the current one is full. If the disk has no room for the next segment,
-//! [`Wal::writable`] returns an error, and the server refuses growth. Accepted writes still have room, and deletions get
-//! the rest of the segment. A batch that has no room waits until there is some.
+//! The next segment is ready before the current one is full. If the disk has no space for the next segment,
+//! [`Wal::writable`] returns an error, and the server refuses growth. Accepted writes still have space, and deletions
+//! get the rest of the segment. A batch that has no space waits until there is some.
 //!
 //! btrfs and ZFS write each change to a new block, and XFS does so for blocks that a copy shares. There even a write into a
 //! prepared segment can fail, or its sync. The batch waits then too, and the server refuses deletions as well.
@@ -366,7 +366,7 @@ impl Wal {
             debug_assert!(extents.find(upto.index).is_none(), "a purged entry can still be read");
             extents.release(Vec::new())
         };
-        // The files of evicted entries do not wait for the writer, which may be waiting for their room.
+        // The files of evicted entries do not wait for the writer, which may be waiting for their space.
         if let Some(manager) = self.handle.manager.upgrade() {
             unneeded.into_iter().for_each(|sequence| _ = manager.send(SegmentCommand::Retire(sequence)));
         }
@@ -497,7 +497,7 @@ impl Wal {
         self.shared().syncs.distribution()
     }
 
-    /// How long the current write has waited for the disk, or for room on it.
+    /// How long the current write has waited for the disk, or for space on it.
     pub(crate) fn stall(&self) -> Duration {
         self.handle.latency.stall()
     }
@@ -529,7 +529,7 @@ impl Wal {
         let state = self.shared().lock();
         let is_exhausted = |_: &&Error| {
             let queued = state.tail.bytes_after(state.durable.last.unwrap_or(0));
-            state.segment_room < queued + size + self.handle.segment_bytes as u64 / 8
+            state.segment_space < queued + size + self.handle.segment_bytes as u64 / 8
         };
         let full = state.full.as_ref().filter(is_exhausted);
         state.failure.as_ref().or(state.blocked.as_ref()).or(full).cloned().map_or(Ok(()), Err)

@@ -22,14 +22,14 @@ use crate::limits;
 use crate::storage::{CURE, is_out_of_space};
 use crate::world::{OpenMode, World};
 
-/// What recovery does if the disk has no room to write the last batch again.
+/// What recovery does if the disk has no space to write the last batch again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum OnFullDisk {
     Fail,
     Wait,
 }
 
-/// Like [`Wal::open`], but if the disk has no room to make the last batch durable, it logs that and waits for room.
+/// Like [`Wal::open`], but if the disk has no space to make the last batch durable, it logs that and waits for space.
 ///
 /// # Errors
 /// The others of [`Wal::open`].

@@ -75,7 +75,7 @@ pub(super) struct WalSegment {
 }
 
 impl WalSegment {
-    /// The message for clients, if the blocks of this file cannot be overwritten for lack of room.
+    /// The message for clients, if the blocks of this file cannot be overwritten for lack of space.
     pub(super) fn out_of_space(&self, error: &io::Error) -> Error {
         let dir = self.path.parent().unwrap_or(&self.path).display();
         Error::Operator(format!(
@@ -106,7 +106,7 @@ impl SegmentManager {
     }
 
     /// Executes orders until the writer is gone. If it cannot prepare a segment, it says so and tries again. Meanwhile
-    /// it removes old segments, which can free the room that it needs.
+    /// it removes old segments, which can free the space that it needs.
     pub(super) async fn run(
         mut self,
         mut orders: mpsc::UnboundedReceiver<SegmentCommand>,
@@ -255,7 +255,7 @@ impl SegmentManager {
     }
 }
 
-/// The smallest useful segment: its header and some room for frames.
+/// The smallest useful segment: its header and some space for frames.
 pub(super) const MIN_CAPACITY: u64 = FIRST_FRAME + 4096;
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub(super) struct WalState {
     /// Why not even the present segment can be written.
     pub(super) blocked: Option<Error>,
     /// The bytes that are left in the segment that is being written.
-    pub(super) segment_room: u64,
+    pub(super) segment_space: u64,
     /// These entries are also in `tail` and share their bytes, so the limit of the log in memory also limits the queue.
     queue: VecDeque<QueuedWalRecord>,
     closing: bool,
@@ -68,7 +68,7 @@ impl SharedWalState {
             failure: None,
             full: None,
             blocked: None,
-            segment_room: 0,
+            segment_space: 0,
             queue: VecDeque::new(),
             closing: false,
         };
@@ -172,7 +172,7 @@ impl SharedWalState {
         }
     }
 
-    /// Sets or clears the reason why there is no room for new writes.
+    /// Sets or clears the reason why there is no space for new writes.
     pub(super) fn set_full(&self, full: Option<Error>) {
         let mut state = self.lock();
         probe!(state.full.is_none() && full.is_some(), "the log cannot prepare its next segment");
@@ -186,7 +186,7 @@ impl SharedWalState {
         self.wake.notify_one();
     }
 
-    /// Sets or clears the reason why there is no room for the batch that is being written. Only the writer calls this.
+    /// Sets or clears the reason why there is no space for the batch that is being written. Only the writer calls this.
     pub(super) fn set_blocked(&self, blocked: Option<Error>) {
         let mut state = self.lock();
         probe!(state.blocked.is_some() && blocked.is_none(), "the log writes a batch for which the disk had no room");
@@ -204,7 +204,8 @@ impl SharedWalState {
         self.wake.notify_one();
     }
 
-    /// Waits until the log is closing and has no room. The writer uses this while it waits for room that may never come.
+    /// Waits until the log is closing and has no space. The writer uses this while it waits for space that may never
+    /// come.
     pub(super) async fn hopeless(&self) {
         loop {
             {

@@ -3,7 +3,7 @@
 //! It never writes a frame before the last one is synced. Recovery depends on that. It also never waits to collect more
 //! changes: a batch is what arrived during the last sync, so batches grow with the load.
 //!
-//! If the disk has no room for a frame, the writer keeps the batch and tries again. Any other error stops the log.
+//! If the disk has no space for a frame, the writer keeps the batch and tries again. Any other error stops the log.
 
 use std::io;
 use std::sync::Arc;
@@ -29,8 +29,8 @@ const FRAME_OVERHEAD: usize = FRAME_HEADER + HEAD_BYTES + 64 + ALIGN as usize;
 
 /// The largest record that fits into a segment of this size.
 pub(super) fn max_record(capacity: u64) -> usize {
-    let room = usize::try_from(capacity.saturating_sub(FIRST_FRAME)).unwrap_or(usize::MAX);
-    room.saturating_sub(FRAME_OVERHEAD)
+    let space = usize::try_from(capacity.saturating_sub(FIRST_FRAME)).unwrap_or(usize::MAX);
+    space.saturating_sub(FRAME_OVERHEAD)
 }
 
 pub(super) struct WalWriter {
@@ -130,7 +130,7 @@ impl WalWriter {
         // and writes all of it again. It has the same bytes each time, so the remains of two attempts can mix.
         while let Err(error) = self.try_frame(records, committed, first).await {
             self.ledger = ledger.clone();
-            self.wait_for_room(&error).await?;
+            self.wait_for_space(&error).await?;
         }
         self.shared.set_blocked(None);
         let len = self.buffer.len() as u64;
@@ -178,11 +178,11 @@ impl WalWriter {
         Ok(())
     }
 
-    /// Pauses after a write that has failed for lack of room. New writes are refused until an attempt succeeds.
+    /// Pauses after a write that has failed for lack of space. New writes are refused until an attempt succeeds.
     ///
     /// # Errors
     /// If the write has failed for another reason, or the log is closed meanwhile.
-    async fn wait_for_room(&self, error: &io::Error) -> Result<()> {
+    async fn wait_for_space(&self, error: &io::Error) -> Result<()> {
         if !is_out_of_space(error) {
             return Err(Error::Operator(format!(
                 "{}: the disk failed: {error}. Nothing written since then is acknowledged, and this node takes no more \
@@ -193,7 +193,7 @@ impl WalWriter {
         self.shared.set_blocked(Some(self.segment.out_of_space(error)));
         tokio::select! {
             biased;
-            () = self.shared.hopeless() => Err(closed_without_room()),
+            () = self.shared.hopeless() => Err(closed_without_space()),
             () = self.clock.sleep_until(self.clock.now() + limits::FULL_DISK_RETRY) => Ok(()),
         }
     }
@@ -227,7 +227,7 @@ impl WalWriter {
             "batch {batch} does not follow the last one"
         );
         state.durable = self.ledger.durable(batch);
-        state.segment_room = self.segment.header.capacity.saturating_sub(self.end);
+        state.segment_space = self.segment.header.capacity.saturating_sub(self.end);
     }
 
     /// Builds the frame, and adds its records to the ledger.
@@ -266,8 +266,8 @@ impl WalWriter {
         assert!(self.end > FIRST_FRAME, "a segment is left without a frame, which recovery takes for damage");
         self.segment = tokio::select! {
             biased;
-            next = &mut self.next => next.map_err(|_| closed_without_room())?,
-            () = self.shared.hopeless() => return Err(closed_without_room()),
+            next = &mut self.next => next.map_err(|_| closed_without_space())?,
+            () = self.shared.hopeless() => return Err(closed_without_space()),
         };
         self.end = FIRST_FRAME;
         self.ledger.begin(self.segment.header.sequence);
@@ -287,6 +287,6 @@ impl WalWriter {
     }
 }
 
-fn closed_without_room() -> Error {
+fn closed_without_space() -> Error {
     Error::Retry("the log was closed before there was room for this write".into())
 }

@@ -299,11 +299,11 @@ fn ops(requests: &mut [Request]) -> impl Iterator<Item = &mut Op> {
 
 /// Checks the access lists that the client has sent, and replaces `auth` in them. That must not overfill the entry.
 fn resolve_access_lists(requests: &mut [Request], credentials: &Credentials) {
-    let mut room = limits::ZOOKEEPER_ACL_GROWTH;
+    let mut remaining = limits::ZOOKEEPER_ACL_GROWTH;
     for op in ops(requests) {
         let (Op::Create { acl, .. } | Op::SetAcl { acl, .. }) = op else { continue };
-        match acl.resolve(credentials, (acl.bytes() + room).min(limits::MAX_ZNODE_ACL)) {
-            Some(resolved) => (room, *acl) = (room - resolved.bytes().saturating_sub(acl.bytes()), resolved),
+        match acl.resolve(credentials, (acl.bytes() + remaining).min(limits::MAX_ZNODE_ACL)) {
+            Some(resolved) => (remaining, *acl) = (remaining - resolved.bytes().saturating_sub(acl.bytes()), resolved),
             None => *op = Op::Refused(Code::InvalidAcl),
         }
     }

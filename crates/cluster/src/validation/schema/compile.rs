@@ -255,7 +255,7 @@ impl<'a> SchemaCompiler<'a> {
     }
 
     fn pattern(&mut self, text: &str) -> Result<Pattern> {
-        self.budget.check_room(PATTERN_SYNTAX_BYTES + MAX_SCHEMA_PATTERN)?;
+        self.budget.check_capacity(PATTERN_SYNTAX_BYTES + MAX_SCHEMA_PATTERN)?;
         self.budget.spend(if self.is_new { Pattern::ecma_steps(text) } else { 0 })?;
         let pattern = Pattern::ecma(text, MAX_SCHEMA_PATTERN).map_err(|error| {
             InvalidValue::new(1, format!("the pattern '{text:.100}' cannot be used: {}", pattern::cause(&error)))

@@ -319,7 +319,7 @@ impl<'a> SchemaEvaluator<'a, '_> {
             (SchemaKeyword::Pattern(_, pattern), DocumentNodeKind::Text(text)) => self.is_match(pattern, text)?,
             (SchemaKeyword::UniqueItems, DocumentNodeKind::List(items)) => {
                 self.budget.spend(value.size() / size_of::<serde_json::Value>())?;
-                self.budget.check_room(items.len() * size_of::<usize>())?;
+                self.budget.check_capacity(items.len() * size_of::<usize>())?;
                 let mut sorted = Vec::from_iter(0..items.len());
                 sorted.sort_unstable_by(|a, b| items[*a].compare(&items[*b]).then(a.cmp(b)));
                 let equal = sorted.windows(2).find(|pair| items[pair[0]].compare(&items[pair[1]]).is_eq());

@@ -68,7 +68,7 @@ pub fn has_format(
     budget: &mut ValidationBudget,
 ) -> Result<bool, InvalidValue> {
     let memory = charge_text(text, name == "regex", budget)?;
-    budget.check_room(memory)?;
+    budget.check_capacity(memory)?;
     Ok(FORMATS.0.validate(&text.into(), format).is_ok())
 }
 
@@ -130,7 +130,7 @@ impl StandardMetaSchema {
     ) -> Result<Option<String>, InvalidValue> {
         let mut largest_text = 0;
         let errors = charge(value, ["", ""], 0, &mut largest_text, budget)?;
-        budget.check_room(errors + largest_text + 4 * value.size())?;
+        budget.check_capacity(errors + largest_text + 4 * value.size())?;
         let value = value.to_json();
         let error = self.0.validate(&value, self.1).err();
         Ok(std::iter::successors(error.as_ref(), |error| error.causes.first()).last().map(explain))

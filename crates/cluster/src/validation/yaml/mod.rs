@@ -180,7 +180,7 @@ fn map(
             return Err(InvalidValue::new(other.line, "<< can only merge maps"));
         };
         budget.allocate(defaults.len() * size_of::<DocumentField>())?;
-        budget.check_room((fields.len() + defaults.len()) * FIELD_BYTES)?;
+        budget.check_capacity((fields.len() + defaults.len()) * FIELD_BYTES)?;
         for (name, value) in defaults.iter() {
             fields.entry(name.clone()).or_insert_with(|| value.clone());
         }

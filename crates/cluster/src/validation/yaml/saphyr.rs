@@ -52,7 +52,7 @@ fn has_short_lookahead(text: &str) -> bool {
 fn charge_lookahead(text: &str, budget: &mut ValidationBudget) -> Result<(), InvalidValue> {
     let worst = lookahead_memory(text);
     let is_short = worst > 2 * SHORT_LOOKAHEAD_BYTES
-        && budget.check_room(SHORT_LOOKAHEAD_BYTES + count(text, b"&") * ANCHOR_BYTES).is_ok()
+        && budget.check_capacity(SHORT_LOOKAHEAD_BYTES + count(text, b"&") * ANCHOR_BYTES).is_ok()
         && has_short_lookahead(text);
     budget.allocate(if is_short { SHORT_LOOKAHEAD_BYTES } else { worst })
 }

@@ -20,7 +20,7 @@ struct Observed<'a> {
     row: Option<&'a DatacenterRow>,
     /// Why the join token admits no server now.
     token_refusal: Option<Refusal>,
-    has_room: bool,
+    has_capacity: bool,
     now: u64,
 }
 
@@ -59,7 +59,7 @@ fn next_step(application: &Application, key: &PublicKey, seen: Observed<'_>) -> 
              datacenter. If it is lost, revoke {name} with the flag -whole-datacenter of join-token revoke, and \
              create a new join token"
         ))),
-        None if seen.has_room => Ok(Step::Bootstrap),
+        None if seen.has_capacity => Ok(Step::Bootstrap),
         None => Err(EnrollError::Rejected("there are too many datacenters: revoke one first".into())),
     }
 }
@@ -86,7 +86,7 @@ impl OtherDatacenters {
             let (state, now) = (self.newest_state().await?, self.now());
             let view = EnrollmentView::of(&state);
             let (known, token_refusal) = (view.datacenters(), view.authorize_server(&token, now).err());
-            let seen = Observed { row: known.get(name), token_refusal, has_room: !known.is_full(), now };
+            let seen = Observed { row: known.get(name), token_refusal, has_capacity: !known.is_full(), now };
             let change = match next_step(&application, &proof.key, seen)? {
                 Step::Bootstrap => {
                     self.wan.open().await?;
@@ -141,9 +141,10 @@ mod tests {
             ("that server again", row(1, 2, 11), false, true, "Refer"),
             ("its ticket has expired", row(1, 2, 10), false, true, &invalid),
         ];
-        for (name, row, has_token, has_room, expected) in cases {
+        for (name, row, has_token, has_capacity, expected) in cases {
             let token_refusal = (!has_token).then_some(Refusal::InvalidJoinToken);
-            let step = next_step(&application, &key, Observed { row: row.as_ref(), token_refusal, has_room, now: 10 });
+            let step =
+                next_step(&application, &key, Observed { row: row.as_ref(), token_refusal, has_capacity, now: 10 });
             let outcome = step.map_or_else(|error| error.to_string(), |step| format!("{step:?}"));
             assert!(outcome.starts_with(expected), "{name}: {outcome}");
         }

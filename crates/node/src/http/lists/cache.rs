@@ -65,8 +65,8 @@ struct List {
 /// Why a list has no rows for a request.
 enum NoRows {
     TooLarge,
-    /// The client's share has no room for encoding them.
-    NoRoom,
+    /// The client's share has no capacity for encoding them.
+    NoCapacity,
     Failed(Failure),
 }
 
@@ -140,7 +140,7 @@ impl ListQuery {
     ) -> Result<Option<Response>, Failure> {
         let (state, authorizer) = &**seen;
         let (revision, index) = (state.revision(), state.index_of(self.table.scope().subject()));
-        // An empty response stands for `None`. It takes no room.
+        // An empty response stands for `None`. It takes no capacity.
         let response = || async {
             let Ok(mut locked) = self.lock(call, authorizer.permissions()).await else {
                 return Ok(Response::default());
@@ -152,7 +152,7 @@ impl ListQuery {
                 None if *list.first_index.get_or_insert(index) >= index => return Ok(Response::default()),
                 _ => match list.advance(call, self, authorizer.permissions()).await {
                     Ok(position) => position,
-                    Err(NoRows::TooLarge | NoRows::NoRoom) => return Ok(Response::default()),
+                    Err(NoRows::TooLarge | NoRows::NoCapacity) => return Ok(Response::default()),
                     Err(NoRows::Failed(failure)) => return Err(failure),
                 },
             };
@@ -181,7 +181,7 @@ impl ListQuery {
         let list = &mut *locked.list;
         let position = list.advance(call, self, permissions).await.map_err(|reason| match reason {
             NoRows::TooLarge => too_large(),
-            NoRows::NoRoom => call.account.refuse(BudgetResource::Responses).into(),
+            NoRows::NoCapacity => call.account.refuse(BudgetResource::Responses).into(),
             NoRows::Failed(failure) => failure,
         })?;
         let deltas = digest.and_then(|digest| list.deltas_after(digest));
@@ -219,7 +219,7 @@ impl ListQuery {
                     return Err(NoRows::TooLarge);
                 }
                 if !reservation.grow_to(bytes) {
-                    return Err(NoRows::NoRoom);
+                    return Err(NoRows::NoCapacity);
                 }
                 if array.is_empty() { array = chunk } else { array.extend(chunk) }
             }

@@ -140,7 +140,7 @@ impl Views {
         self.shed.notify_waiters();
     }
 
-    /// Reads the response to a poll, as long as the views have room for it.
+    /// Reads the response to a poll, as long as the views have capacity for it.
     async fn receive(&self, mut body: Body) -> Result<Vec<u8>, PollError> {
         let mut arriving = Arriving { views: self, bytes: Vec::new(), counted: 0 };
         while let Some(frame) = body.frame().await {
@@ -369,8 +369,8 @@ impl Poller {
         }
         if response.new_subscription.is_some() {
             // The members join again with the next poll, and the server can then continue from their rows.
-            let room = limits::VIEW_CLASSES.saturating_sub(self.classes.len());
-            self.classes.extend(old.into_iter().take(room));
+            let remaining = limits::VIEW_CLASSES.saturating_sub(self.classes.len());
+            self.classes.extend(old.into_iter().take(remaining));
         }
         self.view.rows.store(self.classes.values().map(Rows::count).max().unwrap_or(0), Relaxed);
         Ok(())

@@ -156,7 +156,7 @@ impl Document {
     /// An array of values that have no handles. They are encoded now, and charged one by one.
     ///
     /// # Errors
-    /// 503 as soon as the client's share has no room.
+    /// 503 as soon as the client's share has no capacity.
     pub fn built<T: Serialize>(
         account: &BudgetAccount,
         values: impl IntoIterator<Item = T>,

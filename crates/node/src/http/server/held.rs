@@ -24,11 +24,11 @@ use crate::serve::body::{with_permit, with_whole_permit};
 #[derive(Clone)]
 pub struct Charged;
 
-/// Makes a response that can be made again, as reads can. If the client's share has no room for it, it is dropped, and
-/// made again when there is. So waiting responses use no memory.
+/// Makes a response that can be made again, as reads can. If the client's share has no capacity for it, it is dropped,
+/// and made again when there is. So waiting responses use no memory.
 ///
 /// # Errors
-/// 503 if there is no room for [`limits::BUDGET_WAIT`].
+/// 503 if there is no capacity for [`limits::BUDGET_WAIT`].
 pub async fn make(account: &BudgetAccount, make: impl Fn() -> Response) -> Result<Response, Failure> {
     make_with(account, || std::future::ready(Ok(make()))).await
 }
@@ -89,7 +89,7 @@ impl Reservation {
         self.bytes
     }
 
-    /// Whether the client's share has room for this total.
+    /// Whether the client's share has capacity for this total.
     pub fn grow_to(&mut self, bytes: usize) -> bool {
         if bytes > self.bytes + limits::LIST_CHUNK {
             let Some(permit) = self.account.try_acquire(self.resource, bytes - self.bytes) else { return false };
@@ -99,7 +99,7 @@ impl Reservation {
         true
     }
 
-    /// Appends to a buffer, if the share has room for its capacity.
+    /// Appends to a buffer, if the share has capacity for its capacity.
     pub fn append(&mut self, buffer: &mut Vec<u8>, piece: &[u8]) -> bool {
         let length = buffer.len() + piece.len();
         if length > buffer.capacity() {
@@ -115,8 +115,8 @@ impl Reservation {
     }
 }
 
-/// Charges each piece of a response, and makes the next one only while the share has room. Without room, a large
-/// response that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
+/// Charges each piece of a response, and makes the next one only while the share has capacity. Without capacity, a
+/// large response that `is_read` is refused; that of a write is owed. `wait` is kept as long as a stream lasts.
 pub fn metered(response: Response, account: BudgetAccount, wait: BudgetPermit, is_read: bool) -> Response {
     let exact = response.body().size_hint().exact();
     if exact.is_some_and(|size| size <= limits::UNCOUNTED_BYTES as u64)
@@ -124,16 +124,16 @@ pub fn metered(response: Response, account: BudgetAccount, wait: BudgetPermit, i
     {
         return response;
     }
-    if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_room(Responses) {
+    if is_read && size(&response) > limits::CONNECTION_ALLOWANCE_BYTES && !account.has_capacity(Responses) {
         return Failure::from(account.refuse(Responses)).into_response();
     }
-    response.map(|body| Body::new(Metered { body, account, room: None, _wait: wait }))
+    response.map(|body| Body::new(Metered { body, account, capacity_wait: None, _wait: wait }))
 }
 
 struct Metered {
     body: Body,
     account: BudgetAccount,
-    room: Option<BoxFuture<'static, ()>>,
+    capacity_wait: Option<BoxFuture<'static, ()>>,
     _wait: BudgetPermit,
 }
 
@@ -142,10 +142,10 @@ impl hyper::body::Body for Metered {
     type Error = axum::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
-        let Metered { body, account, room, .. } = &mut *self;
-        if let Some(waiting) = room {
+        let Metered { body, account, capacity_wait, .. } = &mut *self;
+        if let Some(waiting) = capacity_wait {
             ready!(waiting.poll_unpin(cx));
-            *room = None;
+            *capacity_wait = None;
         }
         let frame = ready!(Pin::new(&mut *body).poll_frame(cx));
         let charge = |bytes: Bytes| {
@@ -153,9 +153,9 @@ impl hyper::body::Body for Metered {
             with_whole_permit(bytes, permit)
         };
         let frame = frame.map(|frame| frame.map(|frame| frame.map_data(charge)));
-        if !body.is_end_stream() && !account.has_room(Responses) {
+        if !body.is_end_stream() && !account.has_capacity(Responses) {
             let account = account.clone();
-            *room = Some(async move { account.room(Responses).await }.boxed());
+            *capacity_wait = Some(async move { account.wait_for_capacity(Responses).await }.boxed());
         }
         Poll::Ready(frame)
     }

@@ -140,7 +140,7 @@ impl Text {
     async fn chunk(&mut self) -> Option<Vec<u8>> {
         loop {
             // One change wakes all streams of a client at once.
-            self.account.room(BudgetResource::Responses).await;
+            self.account.wait_for_capacity(BudgetResource::Responses).await;
             let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
             while self.writer.len() < size {
                 if self.write_change() {

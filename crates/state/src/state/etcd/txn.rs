@@ -167,10 +167,11 @@ impl Txn {
 
     /// Returns the number of the block after all that are nested in this one. As in etcd, those have only the room that
     /// this one leaves.
-    fn check_block(&self, number: usize, room: usize, depth: usize) -> Result<usize, Invalid> {
+    fn check_block(&self, number: usize, max_ops: usize, depth: usize) -> Result<usize, Invalid> {
         let Block { compare, success, failure } = self.0.get(number).ok_or(Invalid::Malformed)?;
         let longest = compare.len().max(success.len()).max(failure.len());
-        let room = room.checked_sub(longest).filter(|_| depth <= MAX_ETCD_DEPTH).ok_or(Invalid::TooManyOperations)?;
+        let max_ops =
+            max_ops.checked_sub(longest).filter(|_| depth <= MAX_ETCD_DEPTH).ok_or(Invalid::TooManyOperations)?;
         let named = |key: &Key| if key.as_bytes().is_empty() { Err(Invalid::EmptyKey) } else { Ok(()) };
         compare.iter().try_for_each(|compare| named(&compare.range.from))?;
         let mut next = number + 1;
@@ -182,7 +183,7 @@ impl Txn {
                     return Err(Invalid::TooLarge);
                 }
                 Op::Put(put) => named(&put.key)?,
-                Op::Txn(nested) if *nested as usize == next => next = self.check_block(next, room, depth + 1)?,
+                Op::Txn(nested) if *nested as usize == next => next = self.check_block(next, max_ops, depth + 1)?,
                 Op::Txn(_) => return Err(Invalid::Malformed),
             }
         }

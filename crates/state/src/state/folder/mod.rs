@@ -287,8 +287,8 @@ impl State {
             FolderChange::SetExtendedRule { .. } => true,
             FolderChange::Commit(commit) => {
                 let mut staged = commit.upload.iter().flat_map(|(id, _)| self.folders.uploads.edits(*id));
-                let has_no_room = commit.draft.is_some() && self.folders.drafts.edits.bytes() >= DRAFTS_BEYOND_QUOTA;
-                has_no_room || commit.edits.iter().any(writes) || staged.any(writes)
+                let is_full = commit.draft.is_some() && self.folders.drafts.edits.bytes() >= DRAFTS_BEYOND_QUOTA;
+                is_full || commit.edits.iter().any(writes) || staged.any(writes)
             }
             FolderChange::Publish { prefix, name, .. }
             | FolderChange::Merge { merged: Commit { prefix, .. }, name, .. } => {

@@ -292,7 +292,9 @@ impl State {
         let change = &*self.without_writes_to_copies(change)?;
         let is_delayed = self.delays_zookeeper();
         let space = match self.storage_quota().map_or(Space::Free, |quota| Space::of(self.stored_bytes(), quota)) {
-            _ if matches!(change, Change::Write(batch) if !self.has_room_for_data(batch.growth())) => Space::Exhausted,
+            _ if matches!(change, Change::Write(batch) if !self.has_capacity_for_data(batch.growth())) => {
+                Space::Exhausted
+            }
             Space::Full if self.tables_at_ceiling().iter().any(|table| table.id() == id::ZNODES) => Space::Exhausted,
             space => space,
         };

@@ -32,7 +32,7 @@ enum Step {
     StopIn(u64),
     FailSync(u64),
     Full(bool),
-    /// Not even the present segment has room.
+    /// Not even the present segment has space.
     Exhaust(Overwrite),
     Kill,
     PowerLoss,

@@ -19,7 +19,7 @@ fn dir() -> &'static Path {
     Path::new("/data/wal")
 }
 
-/// Room for a few dozen batches.
+/// Space for a few dozen batches.
 const SEGMENT: usize = 16 * 1024;
 
 fn block_on<F: Future>(future: F) -> F::Output {

@@ -47,7 +47,7 @@ fn a_full_disk_refuses_writes_holds_what_was_admitted_and_recovers() {
         let wal = open(&disk).await.unwrap();
         settle().await;
         disk.set_faults(|faults| faults.capacity = Some(5 * SEGMENT as u64 / 2));
-        // The second segment is ready. Using it orders a third one, which has no room.
+        // The second segment is ready. Using it orders a third one, which has no space.
         let mut index = 0;
         while wal.writable().is_ok() {
             append(&wal, vec![entry(1, index, [3; 1000])]).await.unwrap();
@@ -56,7 +56,7 @@ fn a_full_disk_refuses_writes_holds_what_was_admitted_and_recovers() {
         }
         let sentence = wal.writable().unwrap_err().to_string();
         assert!(sentence.starts_with("the disk of /data/wal is full"), "{sentence}");
-        // Accepted writes have half a segment of room.
+        // Accepted writes have half a segment of space.
         for _ in 0..SEGMENT / 2 / 1200 {
             append(&wal, vec![entry(1, index, [3; 1000])]).await.unwrap();
             index += 1;
@@ -70,7 +70,7 @@ fn a_full_disk_refuses_writes_holds_what_was_admitted_and_recovers() {
         settle().await;
         assert!(futures_util::poll!(&mut held).is_pending());
         assert_eq!((wal.failure(), wal.last()), (None, Some(position(1, index + 8))));
-        // An incomplete file would only take room.
+        // An incomplete file would only take space.
         assert!(!disk.names().contains(&"new.tmp".to_string()), "{:?}", disk.names());
 
         disk.set_faults(|faults| faults.capacity = None);

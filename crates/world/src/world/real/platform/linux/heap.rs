@@ -74,7 +74,8 @@ pub(super) fn fixed_size() -> Option<u64> {
 fn heap_size(data: Option<u64>, unmapped: Option<u64>, processors: u64) -> Option<usize> {
     let limit = data.into_iter().chain(unmapped).min().filter(|limit| *limit <= LARGEST_LIMIT)?;
     let stacks = (2 * processors.min(32) + 40) * THREAD_STACK as u64;
-    let bytes = (2 * limit).min(LARGEST_HEAP).min(unmapped.map_or(u64::MAX, |room| room.saturating_sub(stacks)));
+    let bytes =
+        (2 * limit).min(LARGEST_HEAP).min(unmapped.map_or(u64::MAX, |remaining| remaining.saturating_sub(stacks)));
     usize::try_from(bytes / BLOCK * BLOCK).ok().filter(|bytes| *bytes > 0)
 }
 

@@ -228,7 +228,7 @@ mod tests {
 
     #[test]
     fn the_fullest_group_with_a_limit_bounds_the_anonymous_memory() {
-        let room = |parent_limit, parent_stat| {
+        let available = |parent_limit, parent_stat| {
             let own = [
                 ("/cg/a/b/memory.max", "8000"),
                 ("/cg/a/b/memory.stat", "sock 500\nactive_anon 1024\nactive_file 6000"),
@@ -236,9 +236,9 @@ mod tests {
             let parent = [("/cg/a/memory.max", parent_limit), ("/cg/a/memory.stat", parent_stat)];
             reading("0::/a/b", UNIFIED, &[own, parent].concat(), None).bounds.share.map(|share| share.anonymous)
         };
-        assert_eq!(room("12000", "active_anon 2024"), Some(7500));
-        assert_eq!(room("12000", "active_anon 10024"), Some(3000));
-        assert_eq!([room("max", "active_anon 16000"), room("17000", "active_anon 16000")], [Some(7500); 2]);
+        assert_eq!(available("12000", "active_anon 2024"), Some(7500));
+        assert_eq!(available("12000", "active_anon 10024"), Some(3000));
+        assert_eq!([available("max", "active_anon 16000"), available("17000", "active_anon 16000")], [Some(7500); 2]);
         assert_eq!(reading("0::/", UNIFIED, &[("/cg/memory.stat", "sock 1")], None).bounds.share, None);
     }
 

@@ -10,13 +10,13 @@ use crate::state::index::OrdMap;
 
 /// The memory of what programs have registered, as estimated at each registration.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Room {
+pub(super) struct RegistrationQuota {
     sizes: OrdMap<Item, usize>,
     used: usize,
     most: Option<usize>,
 }
 
-impl Room {
+impl RegistrationQuota {
     pub fn take(&mut self, source: Source, sizes: Vec<(Item, usize)>) {
         for (item, size) in sizes {
             self.free(&item);
@@ -43,7 +43,7 @@ pub(super) fn definition_size(definition: &impl Serialize) -> usize {
 
 impl Local {
     pub(in crate::agent) fn limit_memory(&mut self, bytes: u64) {
-        self.room.most = usize::try_from(bytes).ok();
+        self.quota.most = usize::try_from(bytes).ok();
     }
 
     /// With the longest output, because a report is never refused. Neither is maintenance, so it counts as nothing.
@@ -56,16 +56,16 @@ impl Local {
     }
 
     /// Refuses items with these sizes if they do not fit. The operator's files and earlier registrations must always load.
-    pub(super) fn check_room(&self, origin: Origin, sizes: &[(Item, usize)]) -> Result<()> {
+    pub(super) fn check_quota(&self, origin: Origin, sizes: &[(Item, usize)]) -> Result<()> {
         let fresh = sizes.iter().filter(|(item, _)| !self.has(item));
         if self.services.len() + self.checks.len() + fresh.count() > limits::AGENT_ITEMS {
             let text = format!("an agent has at most {} services and checks", limits::AGENT_ITEMS);
             return Err(Refused::Denied(text));
         }
-        let old: usize = sizes.iter().map(|(item, _)| self.room.size(item)).sum();
+        let old: usize = sizes.iter().map(|(item, _)| self.quota.size(item)).sum();
         let growth = sizes.iter().map(|(_, size)| size).sum::<usize>().saturating_sub(old);
         let is_limited = growth > 0 && matches!(origin, Origin::New(Source::Program));
-        match self.room.most.filter(|most| is_limited && self.room.used + growth > *most) {
+        match self.quota.most.filter(|most| is_limited && self.quota.used + growth > *most) {
             None => Ok(()),
             Some(most) => Err(Refused::Denied(format!(
                 "the services and checks of this agent have used up their {} MiB of its memory (limits.memory): deregister \
@@ -98,7 +98,7 @@ mod tests {
         register(&mut local, 9, Source::Configuration).unwrap();
         local.maintain(Some("s1"), Some("upgrade"), now).unwrap();
         (0..4).for_each(|number| local.deregister(&format!("s{number}"), now).unwrap());
-        assert_eq!((local.room.used, local.room.sizes.len()), (0, 0));
+        assert_eq!((local.quota.used, local.quota.sizes.len()), (0, 0));
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Keeps the log within the memory and the disk, by making writers wait for checkpoints.
 //!
-//! The log has three bounds: its memory, its length since the last checkpoint, and what the disk has room for (`compaction.rs`).
-//! The larger a write is, the earlier it waits, so a bulk writer stops while small writes still pass. A deletion may use all of
-//! the memory and the length, and the room on the disk that is kept for it.
+//! The log has three bounds: its memory, its length since the last checkpoint, and what the disk has space for
+//! (`compaction.rs`). The larger a write is, the earlier it waits, so a bulk writer stops while small writes still
+//! pass. A deletion may use all of the memory and the length, and the space on the disk that is kept for it.
 //!
 //! Waiting cannot help if checkpoints fail, or if the disk is full even after a compaction. That is a *fault*: growth is refused
 //! at once, and a leader hands over (`fitness.rs`).
@@ -47,9 +47,9 @@ impl BackpressureClass {
     }
 }
 
-/// What the disk has room for.
+/// What the disk has space for.
 #[derive(Debug, Clone, Default)]
-pub(super) struct DiskRoom {
+pub(super) struct DiskCapacity {
     /// The last entry of the checkpoint when this was measured.
     pub checkpoint: u64,
     /// The most bytes of log after that entry. `None` if the free space is unknown.
@@ -75,8 +75,8 @@ pub struct DiskNeeds {
 }
 
 #[derive(Default)]
-pub(super) struct Room {
-    disk: Mutex<DiskRoom>,
+pub(super) struct LogBackpressure {
+    disk: Mutex<DiskCapacity>,
     log_fault: Mutex<Option<Error>>,
     /// For each [`BackpressureClass`].
     queues: [BackpressureQueue; 4],
@@ -87,7 +87,7 @@ pub(super) struct Room {
 
 #[derive(Default)]
 struct BackpressureQueue {
-    /// Only the first write looks for room.
+    /// Only the first write looks for space.
     first: tokio::sync::Mutex<()>,
     len: AtomicUsize,
     /// The size of the writes that have passed, and have no result yet.
@@ -113,7 +113,7 @@ impl Drop for BackpressureWaiter<'_> {
     }
 }
 
-impl Room {
+impl LogBackpressure {
     pub(super) fn fault(&self) -> Option<Error> {
         let disk = self.disk.locked().fault.clone();
         disk.or_else(|| self.log_fault.locked().clone())
@@ -131,7 +131,7 @@ impl Room {
         self.disk.locked().missing
     }
 
-    pub(super) fn set_disk(&self, world: &World, new: DiskRoom) {
+    pub(super) fn set_disk(&self, world: &World, new: DiskCapacity) {
         let fault = new.fault.clone();
         let old = std::mem::replace(&mut *self.disk.locked(), new);
         report(world, "new data", old.fault, fault);
@@ -139,7 +139,7 @@ impl Room {
 
     /// The pause between two looks at the log and its checkpoints.
     pub(super) async fn pause(&self, world: &World) {
-        let pause = if self.is_waiting() { limits::LOG_ROOM_POLL } else { limits::CHECKPOINT_POLL };
+        let pause = if self.is_waiting() { limits::LOG_CAPACITY_POLL } else { limits::CHECKPOINT_POLL };
         let _ = world.timeout(pause, self.wake.notified()).await;
     }
 }
@@ -148,7 +148,7 @@ impl RaftInner {
     /// The sizes of the log without the applied entries that need not stay in memory, and the disk's bound for `recent`.
     fn log_usage(&self) -> (WalUsage, Option<u64>) {
         let (checkpoint, disk) = {
-            let disk = self.room.disk.locked();
+            let disk = self.backpressure.disk.locked();
             (disk.checkpoint, disk.log)
         };
         let keep = self.links.retention.limits.memory / limits::LOADED_LOG_DIVISOR;
@@ -170,7 +170,7 @@ impl RaftInner {
     fn fits(&self, class: BackpressureClass) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         // Most reserved bytes are in the log already. Counting them twice only makes their own class wait a little sooner.
-        let reserved = self.room.queues[class as usize].reserved.load(Relaxed);
+        let reserved = self.backpressure.queues[class as usize].reserved.load(Relaxed);
         let is_within = |bytes: u64, bound: u64| bytes + reserved <= class.share(bound);
         is_within(usage.total, bounds.max)
             && is_within(usage.memory, bounds.memory)
@@ -194,7 +194,7 @@ impl RaftInner {
     pub(super) fn check_log(&self, are_checkpoints_stuck: bool) {
         let fault = (are_checkpoints_stuck && self.has_long_log()).then(|| log_is_full(self.log_usage().0.total));
         probe!(fault.is_some(), "the log is full because no checkpoint succeeds");
-        let old = std::mem::replace(&mut *self.room.log_fault.locked(), fault.clone());
+        let old = std::mem::replace(&mut *self.backpressure.log_fault.locked(), fault.clone());
         report(&self.world, "log", old, fault);
     }
 
@@ -202,29 +202,29 @@ impl RaftInner {
     pub(super) fn needs_checkpoint(&self, checkpoint: Option<u64>, since_last: Duration) -> bool {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         let is_tight = |disk: u64| {
-            usage.recent > disk.max(limits::MIN_LOG_ROOM) / 2
-                || (disk < limits::MIN_LOG_ROOM && since_last >= limits::DISK_POLL)
+            usage.recent > disk.max(limits::MIN_LOG_CAPACITY) / 2
+                || (disk < limits::MIN_LOG_CAPACITY && since_last >= limits::DISK_POLL)
         };
         self.wal.index_keeping(bounds.checkpoint) > checkpoint
             || usage.memory > bounds.memory / 2
             || disk.is_some_and(is_tight)
-            || self.room.requested.load(Relaxed) > checkpoint.map_or(0, |index| index + 1)
+            || self.backpressure.requested.load(Relaxed) > checkpoint.map_or(0, |index| index + 1)
     }
 
     /// A follower cannot tell deletions from growth, and its checkpoints may be slower than the leader's, so it takes more.
-    pub(super) fn has_room_as_follower(&self) -> Result<()> {
+    pub(super) fn has_capacity_as_follower(&self) -> Result<()> {
         let (bounds, (usage, disk)) = (self.links.retention.limits, self.log_usage());
         // Only further entries can commit those of an earlier leader. So it refuses only if committed entries fill much.
         let uncommitted = || self.wal.bytes_after(self.wal.committed().map_or(0, |at| at.index));
         let exceeds = |bytes: u64, bound: u64| bytes > bound && bytes.saturating_sub(uncommitted()) > bound / 2;
-        let for_deletions = (self.wal.segment_bytes() as u64 / 2).max(2 * limits::MIN_LOG_ROOM);
+        let for_deletions = (self.wal.segment_bytes() as u64 / 2).max(2 * limits::MIN_LOG_CAPACITY);
         let is_full = usage.total > 2 * limits::MAX_LOG_BYTES
             || exceeds(usage.total, 2 * bounds.max)
             || exceeds(usage.memory, bounds.memory)
             || disk.is_some_and(|bound| exceeds(usage.recent, bound.max(for_deletions)));
         if is_full && self.wal.can_evict() {
             probe!("a follower with a full log refuses entries");
-            self.room.wake.notify_one();
+            self.backpressure.wake.notify_one();
             return Err(log_is_full(usage.total));
         }
         Ok(())
@@ -234,16 +234,16 @@ impl RaftInner {
 impl Raft {
     /// Asks for a checkpoint of all that is applied now. It frees the rows that were replaced or deleted since the last one.
     pub(crate) fn request_checkpoint(&self) {
-        self.inner.room.requested.fetch_max(self.view().applied_index().map_or(0, |index| index + 1), Relaxed);
-        self.inner.room.wake.notify_one();
+        self.inner.backpressure.requested.fetch_max(self.view().applied_index().map_or(0, |index| index + 1), Relaxed);
+        self.inner.backpressure.wake.notify_one();
     }
 
     pub(crate) fn disk_needs(&self) -> DiskNeeds {
-        let DiskRoom { reclaimable, compaction, .. } = *self.inner.room.disk.locked();
+        let DiskCapacity { reclaimable, compaction, .. } = *self.inner.backpressure.disk.locked();
         // A snapshot is written beside the old checkpoint. The server frees replaced rows and old log by itself.
         let for_snapshot = self.view().state.total_bytes() + limits::DISK_HEADROOM;
         DiskNeeds {
-            reserve: compaction + deletion_reserve(&self.inner) + limits::LOG_DISK_FACTOR * limits::MIN_LOG_ROOM,
+            reserve: compaction + deletion_reserve(&self.inner) + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY,
             recommended: for_snapshot.saturating_sub(reclaimable + self.inner.wal.disk_bytes_from(0)),
         }
     }
@@ -257,26 +257,27 @@ impl Raft {
         }
     }
 
-    /// Waits until the leader's log has room for a command with an entry of this size.
+    /// Waits until the leader's log has space for a command with an entry of this size.
     ///
     /// # Errors
     /// [`Error::Busy`] after [`limits::LOG_ROOM_WAIT`]. Otherwise the fault that keeps this server from storing it.
     pub(super) async fn reserve_log(&self, command: &Command, size: usize) -> Result<LogSpaceReservation<'_>> {
-        let (inner, room) = (&*self.inner, &self.inner.room);
+        let (inner, backpressure) = (&*self.inner, &self.inner.backpressure);
         let mut class = BackpressureClass::of_growth(size);
-        if room.queues[class as usize].len.load(Relaxed) > 0 || inner.writable().is_err() || !inner.fits(class) {
+        if backpressure.queues[class as usize].len.load(Relaxed) > 0 || inner.writable().is_err() || !inner.fits(class)
+        {
             if !self.view().state.may_grow(command) {
                 class = BackpressureClass::Deletion;
             }
-            Box::pin(self.wait_for_room(class, size as u64)).await?;
+            Box::pin(self.wait_for_capacity(class, size as u64)).await?;
         }
-        let queue = &room.queues[class as usize];
+        let queue = &backpressure.queues[class as usize];
         queue.reserved.fetch_add(size as u64, Relaxed);
         Ok(LogSpaceReservation(queue, size as u64))
     }
 
-    async fn wait_for_room(&self, class: BackpressureClass, size: u64) -> Result<()> {
-        let (inner, room) = (&*self.inner, &self.inner.room);
+    async fn wait_for_capacity(&self, class: BackpressureClass, size: u64) -> Result<()> {
+        let (inner, backpressure) = (&*self.inner, &self.inner.backpressure);
         let is_ready = || {
             let writable = match class {
                 BackpressureClass::Deletion => inner.writable_by_deletion(size),
@@ -284,19 +285,19 @@ impl Raft {
             };
             self.accepts(writable).map(|()| inner.fits(class))
         };
-        let queue = &room.queues[class as usize];
+        let queue = &backpressure.queues[class as usize];
         if is_ready()? && queue.len.load(Relaxed) == 0 {
             return Ok(());
         }
         if queue.len.fetch_add(1, Relaxed) == 0 {
-            room.wake.notify_one();
+            backpressure.wake.notify_one();
         }
         let _waiting = BackpressureWaiter(queue);
         probe!("a write waits for a checkpoint to shorten the log");
         let waiting = async {
             let _first = queue.first.lock().await;
             while !is_ready()? {
-                inner.world.sleep(limits::LOG_ROOM_POLL).await;
+                inner.world.sleep(limits::LOG_CAPACITY_POLL).await;
             }
             Ok(())
         };

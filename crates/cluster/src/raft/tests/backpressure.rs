@@ -85,12 +85,12 @@ fn a_bulk_writer_waits_for_a_slow_checkpoint_while_small_writes_and_deletions_pa
                 writer.submit(None, set("bulk", &"v".repeat(400_000))).await.unwrap();
             }
         });
-        until(world, || raft.inner.room.is_waiting()).await;
+        until(world, || raft.inner.backpressure.is_waiting()).await;
         let usage = raft.inner.wal.usage(0);
         assert!((20 * MIB..21 * MIB).contains(&usage.total) && usage.memory < 5 * MIB, "{usage:?}");
         raft.submit(None, set("small", "1")).await.unwrap();
         raft.submit(None, delete("small")).await.unwrap();
-        assert!(raft.inner.room.is_waiting() && raft.inner.disk_fault().is_none());
+        assert!(raft.inner.backpressure.is_waiting() && raft.inner.disk_fault().is_none());
         store.held.send_replace(false);
         bulk.await.unwrap();
     });
