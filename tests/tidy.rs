@@ -41,7 +41,7 @@ const LAYERS: &[(&str, &[&str])] = &[
             "limits",
             "busy",
             "budget",
-            "turns",
+            "fair_queue",
             "storage",
             "rpc",
             "gossip",

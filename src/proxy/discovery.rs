@@ -32,7 +32,7 @@ pub(super) enum Discovery {
     Service {
         endpoints: Followed<Endpoints>,
         /// Counts the connections.
-        turn: AtomicUsize,
+        next_index: AtomicUsize,
     },
     /// A prepared query is no blocking query, so each connection executes it.
     Query {
@@ -76,15 +76,15 @@ impl Discovery {
         };
         let endpoints = watch::follow(client, Path::named("/v1/health/connect/", name).with("passing", None), read);
         // Proxies begin at different instances.
-        Discovery::Service { endpoints, turn: AtomicUsize::new(client.world().entropy.below(1 << 16) as usize) }
+        Discovery::Service { endpoints, next_index: AtomicUsize::new(client.world().entropy.below(1 << 16) as usize) }
     }
 
     /// The instances, and the position of the one to try first.
     pub async fn find(&self, proxy: &super::Proxy, timeout: Duration) -> io::Result<(Endpoints, usize)> {
         match self {
-            Discovery::Service { endpoints, turn } => {
+            Discovery::Service { endpoints, next_index } => {
                 let all = proxy.within(timeout, async { Ok(newest(&mut endpoints.clone()).await) }).await?;
-                Ok((all, turn.fetch_add(1, Ordering::Relaxed)))
+                Ok((all, next_index.fetch_add(1, Ordering::Relaxed)))
             }
             Discovery::Query { client, path, last } => {
                 let response = proxy.world.timeout(timeout, watch::get::<Executed>(client, path.clone())).await;

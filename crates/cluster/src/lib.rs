@@ -8,6 +8,7 @@
 pub mod backstop;
 pub mod budget;
 pub mod busy;
+pub mod fair_queue;
 pub mod gossip;
 pub mod leader;
 pub mod limits;
@@ -15,7 +16,6 @@ pub mod raft;
 pub mod rpc;
 pub mod storage;
 pub mod store;
-pub mod turns;
 pub mod validation;
 
 use quorate_api::api;

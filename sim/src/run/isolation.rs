@@ -73,7 +73,7 @@ pub(super) async fn settle(calm: &Calm, client: &mut Client) -> Result<Vec<Socke
     calm.until(RECOVERY, || is_settled().then_some(()).ok_or("the faults do not end".into())).await?;
     let retry = calm.retry(RECOVERY);
     for node in &calm.nodes {
-        client.http.turn_to(*node);
+        client.http.switch_to(*node);
         while retry.again(client.get::<Value>("/v1/catalog/nodes?consistent").await).await? {}
     }
     let RaftConfiguration { servers, .. } = client.get("/v1/operator/raft/configuration").await?;

@@ -43,7 +43,7 @@ pub async fn fill_caches(observer: &Client, services: &mut BTreeSet<String>) {
     let mut client = observer.beside("caches", agents);
     for agent in agents.iter().cycle() {
         client.world.sleep(AGAIN).await;
-        client.http.turn_to(*agent);
+        client.http.switch_to(*agent);
         if !uses_caches(&client) {
             continue;
         }
@@ -69,7 +69,7 @@ pub async fn audit_within(calm: &Calm, services: &BTreeSet<String>, time: Durati
     let nodes: Vec<&Arc<Node>> = calm.shared.hosts.iter().filter(|node| node.enlisted()).collect();
     let (mut client, retry) = (calm.client(), calm.retry(SOON));
     while retry.again(servers(&mut client, &nodes).await).await? {
-        client.turn();
+        client.switch_server();
     }
     while calm.shared.setup.gossip && retry.again(members(&mut client).await).await? {}
     let copies = nodes.iter().map(|node| async {
@@ -96,11 +96,11 @@ async fn servers(client: &mut Client, nodes: &[&Arc<Node>]) -> Result<(), String
     compare("N1: the list of raft's servers", &servers)?;
     let asked = client.http.server();
     for node in real {
-        client.http.turn_to(node.http_addr());
+        client.http.switch_to(node.http_addr());
         let own: RaftConfiguration = client.get(&format!("{CONFIGURATION}?stale")).await?;
         compare(&format!("R6: {}'s own list of raft's servers", node.machine.name), &own.servers)?;
     }
-    client.http.turn_to(asked);
+    client.http.switch_to(asked);
 
     let cluster: Value = client.get("/v1/operator/cluster").await?;
     let names =

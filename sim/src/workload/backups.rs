@@ -95,7 +95,7 @@ impl Workload for Backups {
     async fn play(&self, mut client: Client) {
         while client.goes_on() {
             client.pause(2_000, 12_000).await;
-            client.turn();
+            client.switch_server();
             let mode = *client.rng.pick(&["", "?stale"]);
             self.saved.fetch_add(save(&mut client, mode).await.is_ok().into(), Ordering::Relaxed);
         }

@@ -57,7 +57,7 @@ impl Workload for Bystanders {
     async fn play(&self, mut client: Client) {
         while client.goes_on() {
             if self.look(&mut client).await.is_err() {
-                client.turn();
+                client.switch_server();
             }
             client.pause(300, 1_000).await;
         }

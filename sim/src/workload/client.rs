@@ -60,7 +60,7 @@ impl Client {
         let rng = Rng::named(world.entropy.u64(), role);
         let mut client = Client::new(*player, world.clone(), machine.clone(), shared.clone(), rng);
         client.nodes = nodes.into();
-        client.turn();
+        client.switch_server();
         client
     }
 
@@ -72,9 +72,9 @@ impl Client {
     }
 
     /// Goes on with another node, or the same.
-    pub fn turn(&mut self) {
+    pub fn switch_server(&mut self) {
         let node = *self.rng.pick(&self.nodes);
-        self.http.turn_to(node);
+        self.http.switch_to(node);
     }
 
     /// The Rust client that users run, for the same node.
@@ -138,7 +138,7 @@ impl Client {
     /// Waits until the cluster serves, or the storm is over.
     pub async fn await_cluster(&mut self) {
         while self.shared.storms() && self.get::<Value>("/v1/operator/cluster").await.is_err() {
-            self.turn();
+            self.switch_server();
             self.pause(300, 1_000).await;
         }
     }
@@ -172,7 +172,7 @@ impl Calm {
         let (player, rng) = (Player { number, ..self.player }, Rng::new(self.world.entropy.u64()));
         let client = Client::new(player, self.world.clone(), self.machine.clone(), self.shared.clone(), rng);
         let mut client = Client { nodes: self.nodes.clone(), ..client };
-        client.turn();
+        client.switch_server();
         client
     }
 
@@ -194,7 +194,7 @@ impl Calm {
     /// One more client, of this node.
     pub fn client_of(&self, node: SocketAddr) -> Client {
         let mut client = self.client();
-        client.http.turn_to(node);
+        client.http.switch_to(node);
         client
     }
 

@@ -79,7 +79,7 @@ impl Workload for ConsulLocks {
 
     async fn play(&self, mut client: Client) {
         while client.goes_on() {
-            client.turn();
+            client.switch_server();
             if let Ok(session) = Session::create(&mut client, self.ttl).await {
                 let renewer = beside(&client);
                 tokio::select! {

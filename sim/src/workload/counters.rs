@@ -77,11 +77,11 @@ impl Workload for Counters {
     }
 
     async fn play(&self, mut client: Client) {
-        client.turn();
+        client.switch_server();
         let mut counter = Counter { client, of: self, session: None };
         while counter.client.goes_on() {
             if counter.increment().await.is_none() {
-                counter.client.turn();
+                counter.client.switch_server();
                 counter.client.pause(20, 200).await;
             }
         }

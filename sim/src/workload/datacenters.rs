@@ -167,7 +167,7 @@ async fn connect(calm: &Calm, datacenter: &str, address: SocketAddr) -> Result<(
 
 impl Datacenters {
     /// Starts or stops another datacenter, and waits for that.
-    async fn turn(&self, calm: &Calm, datacenter: &str, on: bool) -> Result<(), String> {
+    async fn switch(&self, calm: &Calm, datacenter: &str, on: bool) -> Result<(), String> {
         hold(&self.hosts).entry(datacenter.into()).or_default().is_off = !on;
         let late = || format!("{datacenter} does not {}", if on { "start" } else { "stop" });
         calm.until(SOON, || (hold(&self.running).contains_key(datacenter) == on).then_some(()).ok_or_else(late)).await
@@ -194,7 +194,7 @@ impl Datacenters {
                 let retry = calm.retry(DOWN);
                 while retry.again(resolves(&mut client, name, port).await).await? {}
             }
-            self.turn(calm, datacenter, false).await?;
+            self.switch(calm, datacenter, false).await?;
             calm.world.sleep(DOWN).await;
             let sent = trace::now();
             match client.send(Method::PUT, &format!("/v1/kv/wan/late?dc={datacenter}"), "", AT_ONCE).await {

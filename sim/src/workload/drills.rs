@@ -114,7 +114,7 @@ impl Workload for Drills {
     async fn play(&self, mut client: Client) {
         let shared = client.shared.clone();
         let first = &shared.hosts[0];
-        client.http.turn_to(first.http_addr());
+        client.http.switch_to(first.http_addr());
         if shared.setup.managed {
             client.http.token = admin_token(&client, first).await;
         }

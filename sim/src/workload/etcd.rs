@@ -91,7 +91,7 @@ impl Workload for Etcd {
             2 => {
                 while client.goes_on() {
                     if hold_lease(&mut client).await.is_err() {
-                        client.turn();
+                        client.switch_server();
                         client.pause(100, 500).await;
                     }
                 }
@@ -105,7 +105,7 @@ impl Workload for Etcd {
         let (mut client, retry) = (of_servers(calm.client()), calm.retry(SOON));
         while retry.again(leases_are_over(&mut client).await).await? {}
         for server in client.nodes.clone() {
-            client.http.turn_to(server);
+            client.http.switch_to(server);
             let retry = calm.retry(SOON);
             while retry.again(watcher::sees_a_write(&mut client, self.is_http2).await).await? {}
         }
@@ -130,7 +130,7 @@ impl Etcd {
                 call(&mut client, "kv/compaction", json!({"revision": revision})).await.map(drop)
             };
             if done.is_err() || client.rng.chance(200) {
-                client.turn();
+                client.switch_server();
             }
             client.pause(20, 400).await;
         }
@@ -201,7 +201,7 @@ async fn hold_lease(client: &mut Client) -> Result<(), String> {
                 probe!("an etcd lease runs out");
                 break;
             }
-            Err(_) => client.turn(),
+            Err(_) => client.switch_server(),
         }
     }
     Ok(())
@@ -220,7 +220,7 @@ async fn leases_are_over(client: &mut Client) -> Result<(), String> {
 fn of_servers(mut client: Client) -> Client {
     let servers = client.nodes.iter().filter(|node| !client.shared.is_agent(**node));
     client.nodes = servers.map(|server| SocketAddr::new(server.ip(), ETCD)).collect();
-    client.turn();
+    client.switch_server();
     client
 }
 

@@ -94,11 +94,11 @@ impl Workload for Freshness {
     }
 
     async fn play(&self, mut client: Client) {
-        client.turn();
+        client.switch_server();
         while client.goes_on() {
             if client.player.nth == 1 {
                 if self.write(&mut client).await.is_err() {
-                    client.turn();
+                    client.switch_server();
                 }
             } else if client.player.nth <= 1 + WAITERS {
                 self.waiting.fetch_add(1, Ordering::Relaxed);
@@ -106,7 +106,7 @@ impl Workload for Freshness {
                 self.waiting.fetch_sub(1, Ordering::Relaxed);
             } else {
                 // A client changes nodes often, because some are cut off and others are not.
-                client.turn();
+                client.switch_server();
                 let mode = Mode::draw(&mut client.rng);
                 match client.rng.chance(100) {
                     true => self.resolve(&mut client).await,
@@ -193,7 +193,7 @@ impl Freshness {
         let mut rng = Rng::named(self.seed, &format!("{NAME}/{}", trace::now().as_secs() / 3));
         let (node, mode) = (*rng.pick(&client.nodes), Mode::draw(&mut rng));
         let wait = Duration::from_millis(*rng.pick(&[700, 3_000, 120_000]));
-        client.http.turn_to(node);
+        client.http.switch_to(node);
         let (world, shared, began) = (client.world.clone(), client.shared.clone(), trace::now());
         let reads = async {
             let mut index = self.read(client, mode, None).await?;

@@ -267,8 +267,8 @@ impl Generated {
     fn choose_node(&self, client: &mut Client) {
         let agent = client.nodes.iter().copied().find(|node| client.shared.is_agent(*node));
         match agent.filter(|_| self.focus == Some(Focus::Discovery) && client.rng.chance(600)) {
-            Some(agent) => client.http.turn_to(agent),
-            None => client.turn(),
+            Some(agent) => client.http.switch_to(agent),
+            None => client.switch_server(),
         }
     }
 }

@@ -98,7 +98,7 @@ impl Http {
     }
 
     /// Hangs up and speaks to another server.
-    pub fn turn_to(&mut self, server: SocketAddr) {
+    pub fn switch_to(&mut self, server: SocketAddr) {
         self.server = server;
         self.open = None;
     }

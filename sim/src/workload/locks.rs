@@ -102,7 +102,7 @@ impl Workload for Locks {
             return meddler::play(client, "lock/").await;
         }
         while client.goes_on() {
-            client.turn();
+            client.switch_server();
             let (http, began) = (client.library(), trace::now());
             let key = format!("lock/{}", client.rng.below(self.locks));
             let [ttl, wait, timeout] = [(1_000, self.ttl * 1_000), (0, 2_500), (1_000, 8_000)]
@@ -440,7 +440,7 @@ async fn leave(client: &mut Client, lock: &str, session: &str) {
 async fn limit_holds(client: &mut Client, most: usize) -> Result<(), String> {
     let mut sessions = Vec::new();
     for _ in 0..most + client.nodes.len() {
-        client.turn();
+        client.switch_server();
         sessions.extend(session(client, "60s").await);
     }
     for id in &sessions {

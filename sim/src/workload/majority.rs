@@ -88,7 +88,7 @@ impl Workload for Majority {
 
     async fn play(&self, mut client: Client) {
         let own = self.nodes.get(client.player.nth as usize - 1);
-        client.http.turn_to(client.shared.nodes[*own.unwrap_or(&self.nodes[0])]);
+        client.http.switch_to(client.shared.nodes[*own.unwrap_or(&self.nodes[0])]);
         client.world.sleep(self.from.saturating_sub(trace::now())).await;
         if own.is_some() { self.probe(client).await } else { self.load(client).await }
     }

@@ -65,7 +65,7 @@ pub async fn play(mut client: Client, folder: &str) {
         }
         let keys = if seen.is_some() { look(&mut client, folder).await } else { Vec::new() };
         if keys.is_empty() {
-            client.turn();
+            client.switch_server();
             continue;
         }
         if !client.shared.storms() {

@@ -125,7 +125,7 @@ impl Workload for Members {
     async fn play(&self, mut client: Client) {
         while client.goes_on() {
             let node = client.rng.below(client.nodes.len() as u64) as usize;
-            client.http.turn_to(client.nodes[node]);
+            client.http.switch_to(client.nodes[node]);
             if let Ok(listed) = client.get::<Vec<Listed>>("/v1/agent/members").await {
                 hold(&self.counts).looks += 1;
                 let own = name(node);
@@ -240,13 +240,13 @@ struct Judge {
 impl Judge {
     async fn ask<T: DeserializeOwned>(&mut self, node: usize, path: &str) -> Result<T, String> {
         let (name, address) = &self.nodes[node];
-        self.client.http.turn_to(*address);
+        self.client.http.switch_to(*address);
         self.client.get(path).await.map_err(|reason| format!("{name}: {reason}"))
     }
 
     /// Returns null for a response without JSON.
     async fn put(&mut self, node: usize, path: &str, body: String) -> Result<Value, String> {
-        self.client.http.turn_to(self.nodes[node].1);
+        self.client.http.switch_to(self.nodes[node].1);
         match self.client.send(Method::PUT, path, body, TIMEOUT).await {
             Reply::Response { status: 200, body, .. } => Ok(serde_json::from_slice(&body).unwrap_or_default()),
             reply => Err(format!("{path} of {} is answered {reply} in calm", self.nodes[node].0)),
@@ -277,7 +277,7 @@ impl Judge {
 
     /// The odd node is dead, and a new leader must not bring its service back (N2).
     async fn transfer_leadership(&mut self) -> Result<(), String> {
-        self.client.http.turn_to(self.nodes[self.other()].1);
+        self.client.http.switch_to(self.nodes[self.other()].1);
         // The same holds if the transfer fails.
         self.client.send(Method::POST, "/v1/operator/raft/transfer-leader", String::new(), TIMEOUT).await;
         self.client.world.sleep(Duration::from_secs(1)).await;

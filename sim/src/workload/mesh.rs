@@ -50,7 +50,7 @@ impl Workload for Mesh {
             if !client.goes_on() {
                 return;
             }
-            client.turn();
+            client.switch_server();
             if round == 3 {
                 let _ = client.call(Method::POST, "/v1/connect/ca/rotate", Value::Null).await;
             }

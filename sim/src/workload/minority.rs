@@ -89,7 +89,7 @@ impl Workload for Minority {
         let leader = voters.iter().find(|server| server["Leader"] == true).filter(|_| client.rng.chance(700));
         let lone = leader.or(voters.first()).and_then(|server| calm.shared.node(&server["Node"]));
         let Some(lone) = lone.filter(|_| voters.len() > 1) else { return Ok(()) };
-        client.http.turn_to(lone);
+        client.http.switch_to(lone);
         // A routine renewal waits for a heartbeat to confirm the leader, and any other begins a round.
         let is_routine = client.rng.chance(500);
         let ttl = format!("{}s", if is_routine { ROUTINE_TTL.as_secs() } else { 60 });
@@ -121,7 +121,7 @@ impl Workload for Minority {
 
         let retry = calm.retry(RECOVERY);
         for node in &calm.nodes {
-            client.http.turn_to(*node);
+            client.http.switch_to(*node);
             while retry.again(client.put(&format!("/v1/session/destroy/{session}"), Value::Null).await).await? {}
         }
         for name in refused.into_iter().flatten() {

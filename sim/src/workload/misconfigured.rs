@@ -71,7 +71,7 @@ impl Workload for Misconfigured {
             return;
         };
         while client.shared.storms() && hide_secret(&mut client).await.is_err() {
-            client.turn();
+            client.switch_server();
             client.pause(100, 500).await;
         }
         if !client.goes_on() {
@@ -99,14 +99,14 @@ impl Workload for Misconfigured {
         let retry = calm.retry(SOON);
         while retry.again(intrude(&client, server, "").await).await? {}
         if let Some(other) = calm.nodes.iter().find(|node| !shared.is_agent(**node) && node.ip() != server.ip) {
-            client.http.turn_to(*other);
+            client.http.switch_to(*other);
             while retry.again(is_reported(&mut client).await).await? {}
         }
         server.undo_edits();
         calm.power_cycle(server).await;
         let retry = calm.retry(SOON);
         for node in &calm.nodes {
-            client.http.turn_to(*node);
+            client.http.switch_to(*node);
             while retry.again(hide_secret(&mut client).await).await? {}
         }
         match client.get::<Vec<String>>("/v1/kv/misconfigured/?keys").await? {

@@ -41,7 +41,7 @@ const HEALTH: &str = "/v1/operator/autopilot/health";
 pub async fn run(client: Client, nodes: Vec<Arc<Node>>) {
     let admin = client.shared.setup.managed.then(|| client.beside("admin", &client.nodes));
     let Client { player, world, shared, mut http, rng, .. } = client;
-    http.turn_to(shared.nodes[0]);
+    http.switch_to(shared.nodes[0]);
     let mut operator = Operator { player, world, shared, nodes, http, rng, admin: admin.map(Admin), older: None };
     if let Some(admin) = &mut operator.admin {
         operator.shared.errands.set_busy(true);
@@ -88,15 +88,15 @@ impl Operator {
                 if let Some(admin) = &mut self.admin {
                     admin.carry_out(fault).await;
                 }
-                self.turn();
+                self.switch_server();
             }
             Kind::Replace => {
                 let Some(server) = self.expendable(place).await else { return };
                 self.shared.machines.give_up(self.nodes[place].ip);
                 if self.rng.chance(400) {
-                    self.http.turn_to(self.nodes[place].http_addr());
+                    self.http.switch_to(self.nodes[place].http_addr());
                     self.call(Method::PUT, "/v1/agent/leave").await;
-                    self.turn();
+                    self.switch_server();
                 }
                 self.remove(&server).await;
                 self.shared.errands.done(fault);
@@ -242,17 +242,17 @@ impl Operator {
         match self.http.send(method, path, None, String::new(), TIMEOUT).await {
             Reply::Response { status: 200, body, .. } => Some(body),
             _ => {
-                self.turn();
+                self.switch_server();
                 None
             }
         }
     }
 
     /// Goes on with another node that is not on its way out.
-    pub fn turn(&mut self) {
+    pub fn switch_server(&mut self) {
         let there = |node: &&Arc<Node>| node.is_member() && !self.shared.machines.lost_since(node.ip, Duration::MAX);
         let nodes: Vec<&Arc<Node>> = self.nodes.iter().filter(there).collect();
-        self.http.turn_to(self.rng.pick(&nodes).http_addr());
+        self.http.switch_to(self.rng.pick(&nodes).http_addr());
     }
 
     pub async fn pause(&self) {

@@ -64,7 +64,7 @@ impl Workload for Outsiders {
         let reads: Vec<&Route> =
             routes::all().filter(|route| route.method == Method::GET && !REAL.contains(&route.path)).collect();
         while client.goes_on() {
-            client.turn();
+            client.switch_server();
             let outside = client.shared.setup.access && client.rng.chance(700);
             client.http.token = if outside { ANONYMOUS.into() } else { String::new() };
             let (method, path, body) = match client.rng.pick(&WRITES) {

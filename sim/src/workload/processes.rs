@@ -157,7 +157,7 @@ impl Workload for Processes {
     async fn play(&self, mut client: Client) {
         let Some(program) = &self.program else { return };
         while client.goes_on() {
-            client.turn();
+            client.switch_server();
             let (player, shared, notes) = (client.player, client.shared.clone(), self.notes.clone());
             let first_note = hold(&notes).len();
             let process = Process { client: client.library(), player, shared, notes, first_note };

@@ -66,7 +66,7 @@ impl Workload for Quota {
         if fill(&mut client).await.is_ok() {
             let until = trace::now() + Duration::from_millis(client.rng.between(2_000, 8_000));
             while trace::now() < until && client.goes_on() {
-                client.turn();
+                client.switch_server();
                 let is_added = add_key(&mut client).await.is_ok() && client.shared.storms();
                 let has_capacity = |backup: &State| backup.kv().get(FILLER.as_bytes()).is_none();
                 if is_added && !client.shared.restore_explains(began, has_capacity) {
@@ -76,7 +76,7 @@ impl Workload for Quota {
             }
         }
         while client.shared.storms() && set_quota(&mut client, 0).await.is_err() {
-            client.turn();
+            client.switch_server();
             client.pause(100, 600).await;
         }
     }

@@ -84,8 +84,8 @@ impl Workload for Readers {
             let Ok(address) = node.to_string().parse::<Address>() else { return };
             let Ok(http) = Http::new(world.clone(), address, None) else { return };
             let mut reader = Reader { player, prefix, shared: &shared, tapes: &self.tapes };
-            let turn = world.clock.now() + Duration::from_millis(rng.between(1_000, 8_000));
-            since = reader.follow(&world, &http, since, |now| now >= turn && !settled, settled, &mut rng).await;
+            let switch_at = world.clock.now() + Duration::from_millis(rng.between(1_000, 8_000));
+            since = reader.follow(&world, &http, since, |now| now >= switch_at && !settled, settled, &mut rng).await;
             if !settled && rng.chance(250) {
                 since = reader.again(&mut rng);
             }
@@ -165,7 +165,7 @@ impl Reader<'_> {
         world: &World,
         http: &Http,
         since: Option<u64>,
-        turn: impl Fn(Instant) -> bool,
+        is_time_to_switch: impl Fn(Instant) -> bool,
         settled: bool,
         rng: &mut Rng,
     ) -> Option<u64> {
@@ -200,7 +200,7 @@ impl Reader<'_> {
                     return None;
                 }
             }
-            if news || turn(world.clock.now()) {
+            if news || is_time_to_switch(world.clock.now()) {
                 return follower.index();
             }
         }

@@ -163,7 +163,7 @@ impl Workload for Registers {
             let timeout = if hurried { clerk.client.rng.within(self.hurry) } else { TIMEOUT };
             clerk.operate(&name, call, timeout).await;
             if clerk.client.rng.chance(self.turns) {
-                clerk.client.turn();
+                clerk.client.switch_server();
             }
             let pause = clerk.client.rng.within(self.pause);
             clerk.client.world.sleep(pause).await;
@@ -174,7 +174,7 @@ impl Workload for Registers {
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let mut clerk = Clerk::new(calm.client());
         for server in &calm.nodes {
-            clerk.client.http.turn_to(*server);
+            clerk.client.http.switch_to(*server);
             for name in &calm.shared.registers {
                 let mut attempts = 0;
                 while !matches!(clerk.get(name).await, Outcome::Read { .. }) {
@@ -182,7 +182,7 @@ impl Workload for Registers {
                     if attempts == AUDIT_ATTEMPTS {
                         return Err(format!("a read of {name} at {server} in calm was not answered"));
                     }
-                    clerk.client.http.turn_to(*server);
+                    clerk.client.http.switch_to(*server);
                     clerk.client.world.sleep(RESPAWN * 2).await;
                 }
             }
@@ -235,7 +235,7 @@ pub struct Clerk {
 impl Clerk {
     /// A clerk who does nothing out of the ordinary.
     pub fn new(mut client: Client) -> Self {
-        client.turn();
+        client.switch_server();
         let incarnation = client.world.entropy.uuid();
         let seen = BTreeMap::new();
         let past = None;
@@ -282,7 +282,7 @@ impl Clerk {
         event!("outcome", "{key} {outcome:?}");
         hold(&self.client.shared.history).end(place, outcome);
         if matches!(outcome, Outcome::Unknown | Outcome::Failed) {
-            self.client.turn();
+            self.client.switch_server();
             let pause = Duration::from_millis(self.client.rng.below(100));
             self.client.world.sleep(pause).await;
         }
@@ -300,7 +300,7 @@ impl Clerk {
         event!("outcome", "{LIST} {outcome:?}");
         hold(&self.client.shared.history).end(place, outcome);
         if outcome == Outcome::Failed {
-            self.client.turn();
+            self.client.switch_server();
         }
     }
 
@@ -316,7 +316,7 @@ impl Clerk {
         event!("outcome", "all keys deleted: {outcome:?}");
         places.into_iter().for_each(|place| hold(&self.client.shared.history).end(place, outcome));
         if matches!(outcome, Outcome::Unknown | Outcome::Failed) {
-            self.client.turn();
+            self.client.switch_server();
         }
     }
 
@@ -401,7 +401,7 @@ impl Clerk {
                 Outcome::Failed if maybe_applied => {}
                 Outcome::Unknown => maybe_applied = true,
                 Outcome::Written { .. } if id.is_some() && self.client.rng.chance(50) => {
-                    self.client.turn();
+                    self.client.switch_server();
                     let again = self.send_once(kind, ask, repeat.as_deref(), timeout).await;
                     if matches!(again, Outcome::Written { .. }) && again != outcome {
                         let sentence = format!("{} was answered with {outcome}, and its retry with {again}", ask.path);
@@ -414,7 +414,7 @@ impl Clerk {
             if id.is_none() || attempt == ATTEMPTS || timeout < TIMEOUT {
                 break;
             }
-            self.client.turn();
+            self.client.switch_server();
             let pause = Duration::from_millis(self.client.rng.between(10, 300));
             self.client.world.sleep(pause).await;
         }

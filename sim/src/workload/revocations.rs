@@ -80,7 +80,7 @@ impl Workload for Revocations {
         let mut admin = Admin(client);
         while admin.0.shared.storms() {
             admin.0.pause(500, 1_500).await;
-            admin.turn();
+            admin.switch_server();
             // A request that fails under faults shows nothing.
             self.look(&mut admin.0).await.ok();
         }
@@ -91,7 +91,7 @@ impl Workload for Revocations {
         calm.until(SOON, || is_settled(&admin.0).then_some(()).ok_or("the faults do not end".into())).await?;
         let retry = calm.retry(SOON);
         for member in &calm.nodes {
-            admin.0.http.turn_to(*member);
+            admin.0.http.switch_to(*member);
             while retry.again(self.look(&mut admin.0).await).await? {}
         }
         while retry.again(admin.rotation_has_ended().await).await? {}
@@ -120,7 +120,7 @@ impl Workload for Revocations {
             if holds(node, "raft/wal", "", secret(node).as_bytes()) {
                 return Err(format!("A8: the log of {} has a key from after its revocation", node.machine.name));
             }
-            admin.turn();
+            admin.switch_server();
             admin.give_join_token(node).await;
             [Switch::Off, Switch::Wipe, Switch::On].into_iter().for_each(|it| shared.machines.switch(node.ip, it));
             calm.world.sleep(TIMEOUT).await;

@@ -74,7 +74,7 @@ impl Workload for Rights {
 
     async fn play(&self, mut client: Client) {
         while client.goes_on() {
-            client.turn();
+            client.switch_server();
             if let Ok(grant) = Grant::create(&mut client).await {
                 self.streams.fetch_add(follow(&mut client, &grant).await.is_some().into(), Ordering::Relaxed);
                 grant.remove(&mut client).await;

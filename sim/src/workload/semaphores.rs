@@ -87,7 +87,7 @@ impl Workload for Semaphores {
             match outcome {
                 Ok(()) => {}
                 Err(reason) if reason.contains(QUOTA_EXCEEDED) => client.shared.contradict("quota", reason),
-                Err(_) => client.turn(),
+                Err(_) => client.switch_server(),
             }
             client.pause(50, 600).await;
         }
@@ -198,7 +198,7 @@ impl Lease {
         if sent < self.until && self.until.since(sent) < self.life * 3 / 4 {
             match client.put(&format!("/v1/session/renew/{}", self.session), Value::Null).await {
                 Ok(_) => self.until = sent + self.life,
-                Err(_) => client.turn(),
+                Err(_) => client.switch_server(),
             }
         }
         client.world.clock.now() < self.until

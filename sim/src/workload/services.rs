@@ -181,7 +181,7 @@ impl Program<'_> {
     /// One instance, from beginning to end; `None` if it was given up.
     async fn live(&mut self) -> Option<()> {
         self.agent = *self.client.rng.pick(&self.client.nodes);
-        self.client.http.turn_to(self.agent);
+        self.client.http.switch_to(self.agent);
         let rng = &mut self.client.rng;
         let port = PORTS + PORTS_EACH * (self.client.player.nth as u16 - 1) + self.lives % PORTS_EACH;
         self.lives += 1;
@@ -277,7 +277,7 @@ impl Program<'_> {
     /// Looks for a service, one way or another.
     async fn look(&mut self, service: &str) {
         if self.client.rng.chance(150) {
-            self.turn();
+            self.switch_server();
         }
         let look = *self.client.rng.pick(&[Look::All, Look::Passing, Look::Names]);
         let glimpse = hold(&self.of.ledger).glimpse(service);
@@ -292,7 +292,7 @@ impl Program<'_> {
                 instances_in(&reply)
             }
         };
-        let Some(found) = found else { return self.turn() };
+        let Some(found) = found else { return self.switch_server() };
         hold(&self.of.counts).looks += 1;
         let cached = self.client.shared.setup.dns_cache && self.client.shared.is_agent(self.reads);
         if look != Look::Names || (self.of.fresh_names && !cached) {
@@ -300,9 +300,9 @@ impl Program<'_> {
         }
     }
 
-    fn turn(&mut self) {
+    fn switch_server(&mut self) {
         self.reads = *self.client.rng.pick(&self.client.nodes);
-        self.reader.turn_to(self.reads);
+        self.reader.switch_to(self.reads);
     }
 }
 

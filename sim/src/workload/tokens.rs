@@ -76,7 +76,7 @@ impl Workload for Tokens {
                 if !client.goes_on() {
                     return;
                 }
-                client.turn();
+                client.switch_server();
                 client.http.token.clear();
                 self.deployments.fetch_add(deploy(&mut client, number).await.is_ok().into(), Ordering::Relaxed);
                 client.pause(100, 1_000).await;
@@ -153,7 +153,7 @@ async fn use_expiring_token(mut client: Client) {
     let is_undone = || shared.restore_explains(born, |backup| backup.acl().by_secret(&secret).is_none());
     loop {
         client.pause(300, 2_000).await;
-        client.turn();
+        client.switch_server();
         let (node, sent) = (client.http.server(), trace::now());
         let path = match client.rng.below(3) {
             0 if shared.is_agent(node) && !shared.setup.has_down_policy("allow") => "/v1/agent/self",

@@ -72,7 +72,7 @@ impl Workload for Watchers {
 
     async fn play(&self, mut client: Client) {
         let name = client.rng.pick(&client.shared.registers).clone();
-        client.turn();
+        client.switch_server();
         self.follow(client, name).await;
     }
 
@@ -137,7 +137,7 @@ impl Watchers {
             if calm && !rested {
                 // What was last asked in the storm may never be answered.
                 (rested, index) = (true, 0);
-                client.turn();
+                client.switch_server();
             }
             let wait = if calm { LONG } else { Duration::from_millis(client.rng.between(100, 3_000)) };
             let ask = kind.get(&name);
@@ -157,7 +157,7 @@ impl Watchers {
                 }
                 Err(sentence) => client.shared.contradict("R1", format!("{player} watching {name}: {sentence}")),
                 _ => {
-                    client.turn();
+                    client.switch_server();
                     client.pause(50, 300).await;
                 }
             }

@@ -64,7 +64,7 @@ impl Workload for Witnesses {
         let mut witness = Witness { pusher: client.beside("pusher", servers), readers, renewers, client };
         while witness.client.goes_on() {
             if witness.end_session().await.is_none() {
-                witness.client.turn();
+                witness.client.switch_server();
             }
             witness.client.pause(50, self.longest_pause).await;
         }
@@ -98,7 +98,7 @@ impl Witness {
         let push = json!({"Set": [{"Key": "witnesses/pushed", "Flags": created}]});
         // At the same server and a little later, the end follows the push in the log.
         if pusher.http.server() != client.http.server() {
-            pusher.http.turn_to(client.http.server());
+            pusher.http.switch_to(client.http.server());
         }
         let pushing = pusher.put("/v1/folder/content/witnesses/", push);
         let ending = async {

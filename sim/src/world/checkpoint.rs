@@ -76,7 +76,7 @@ impl Platter {
     /// Opens the store for the process that runs now.
     pub fn open(self: &Arc<Self>, time: Arc<dyn Time>) -> SimCheckpoint {
         let process = self.kept().process;
-        SimCheckpoint { platter: self.clone(), process, time, turn: tokio::sync::Mutex::default() }
+        SimCheckpoint { platter: self.clone(), process, time, write_lock: tokio::sync::Mutex::default() }
     }
 
     /// The process has ended, with power or without: what was under way is not kept.
@@ -126,7 +126,7 @@ pub struct SimCheckpoint {
     platter: Arc<Platter>,
     process: u64,
     time: Arc<dyn Time>,
-    turn: tokio::sync::Mutex<()>,
+    write_lock: tokio::sync::Mutex<()>,
 }
 
 impl SimCheckpoint {
@@ -172,7 +172,7 @@ impl SimCheckpoint {
 #[async_trait]
 impl CheckpointStore for SimCheckpoint {
     async fn load(&self, mut sink: Box<dyn FnMut(CheckpointRow) + Send>) -> Result<Option<Vec<u8>>> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         self.rest(10).await?;
         let Some(Checkpoint { meta, rows }) = self.powered()?.synced.clone() else { return Ok(None) };
         for ((table, key), row) in rows {
@@ -182,20 +182,20 @@ impl CheckpointStore for SimCheckpoint {
     }
 
     async fn write(&self, meta: Vec<u8>, changes: Box<dyn CheckpointRowSource>) -> Result<()> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let current = self.powered()?.synced.clone().unwrap_or_default();
         self.replace(current, meta, changes.as_ref()).await
     }
 
     async fn install(&self, meta: Vec<u8>, rows: Box<dyn CheckpointRowSource>) -> Result<()> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         (self.platter.on_step)(Step::Installing);
         self.replace(Checkpoint::default(), meta, rows.as_ref()).await
     }
 
     /// A failing disk cannot always tell.
     async fn meta(&self) -> Option<Vec<u8>> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let mut kept = self.powered().ok()?;
         let is_readable = kept.rng.chance(500);
         kept.synced.as_ref().filter(|_| is_readable).map(|checkpoint| checkpoint.meta.clone())

@@ -222,7 +222,7 @@ impl Spawn for SimSpawn {
 
 #[cfg(test)]
 mod tests {
-    use quorate_testkit::time::turn;
+    use quorate_testkit::time::yield_now;
 
     use super::*;
 
@@ -244,7 +244,7 @@ mod tests {
     /// How many of a hundred new tasks are through by now, and a second later.
     fn begun(gate: &Arc<Gate>) -> (usize, usize) {
         let time = Arc::new(Hand::default());
-        let guard = |_| Box::pin(gate.guard(time.clone(), turn()));
+        let guard = |_| Box::pin(gate.guard(time.clone(), yield_now()));
         let mut tasks: Vec<_> = (0..100).map(guard).collect();
         let mut poll = || {
             let mut poll =
@@ -276,7 +276,7 @@ mod tests {
         gate.set_late(Some(Duration::from_millis(400)));
         gate.set_jitter(900);
         let late = |_: &usize| {
-            let mut task = Box::pin(gate.guard(Arc::new(Hand::default()), turn()));
+            let mut task = Box::pin(gate.guard(Arc::new(Hand::default()), yield_now()));
             // Time stands still: whoever is not through after this many turns waits for it.
             (0..1000).all(|_| task.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending())
         };

@@ -26,7 +26,7 @@ use self::pages::Pages;
 pub use self::pages::SECTOR;
 use crate::hold;
 use crate::rng::Rng;
-use crate::time::{Time, turn};
+use crate::time::{Time, yield_now};
 
 /// A machine's disk. Clones share it.
 #[derive(Clone)]
@@ -610,7 +610,7 @@ impl OpenFile {
 
     async fn write(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         if latency(&self.disk).1 {
-            turn().await;
+            yield_now().await;
         }
         let delay = self.disk.platter().faults.slow_write;
         if !delay.is_zero() {

@@ -40,7 +40,7 @@ impl Time for Yielding {
 }
 
 /// Lets other tasks have a turn. Tokio's own needs tokio's scheduler, which is not every engine's.
-pub async fn turn() {
+pub async fn yield_now() {
     let mut had = false;
     std::future::poll_fn(|cx| {
         if std::mem::replace(&mut had, true) {

@@ -114,7 +114,7 @@ pub struct OwnCheck {
     /// Since when the check has been critical.
     critical: Option<Instant>,
     /// The times when its status changed, newest last.
-    turns: VecDeque<Instant>,
+    status_changes: VecDeque<Instant>,
     /// The number of its last change that had to be synced at once.
     pub(super) last_change: u64,
 }
@@ -475,13 +475,13 @@ impl Local {
     }
 
     /// How often a check's status has changed within [`limits::FLAPPING`].
-    pub fn turns(own: &OwnCheck, now: Instant) -> usize {
-        own.turns.iter().filter(|at| now.since(**at) <= limits::FLAPPING).count()
+    pub fn status_changes(own: &OwnCheck, now: Instant) -> usize {
+        own.status_changes.iter().filter(|at| now.since(**at) <= limits::FLAPPING).count()
     }
 
     /// Whether a check flaps: its status has changed at least [`limits::FLAPS`] times within [`limits::FLAPPING`].
     pub fn flaps(own: &OwnCheck, now: Instant) -> bool {
-        Local::turns(own, now) >= limits::FLAPS
+        Local::status_changes(own, now) >= limits::FLAPS
     }
 
     /// Restores the status of the checks after a restart. Programs have their whole TTL for the next report. Probes run
@@ -501,7 +501,7 @@ impl Local {
             }
         }
         for (id, own) in self.checks.clone().iter() {
-            self.checks[id].turns.clear();
+            self.checks[id].status_changes.clear();
             match &own.work {
                 Work::Report { within } => self.plan(id, Some(now + *within)),
                 Work::Probe(probe) => self.plan(id, Some(soon(&self.node, id, probe.interval, now))),
@@ -518,7 +518,7 @@ impl Local {
         if let Some(old) = &old {
             self.unlist(&id, old);
             (own.check.status, own.check.output) = (old.check.status, old.check.output.clone());
-            (own.critical, own.turns) = (old.critical, old.turns.clone());
+            (own.critical, own.status_changes) = (old.critical, old.status_changes.clone());
         }
         if old.as_ref().is_none_or(|old| old.check != own.check || old.definition.token != own.definition.token) {
             self.tell(Item::Check(id.clone()), now);
@@ -640,16 +640,16 @@ impl Local {
         if (check.status, &check.output) == (status, &output) {
             return;
         }
-        let (turned, is_first) = (check.status != status, check.output.is_empty() && own.turns.is_empty());
+        let (turned, is_first) = (check.status != status, check.output.is_empty() && own.status_changes.is_empty());
         (check.status, check.output) = (status, output);
         let reach = aliases::reach(check, turned);
         if turned {
             own.critical = (status == Status::Critical).then_some(now);
             self.critical.remove(id);
             self.critical.extend(own.critical.map(|_| id.to_owned()));
-            own.turns.push_back(now);
-            if own.turns.len() > limits::STATUS_CHANGES {
-                own.turns.pop_front();
+            own.status_changes.push_back(now);
+            if own.status_changes.len() > limits::STATUS_CHANGES {
+                own.status_changes.pop_front();
             }
             // Only the program knows the status of this check, and it reports it only once.
             if matches!(own.work, Work::Report { .. }) {

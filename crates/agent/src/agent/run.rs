@@ -42,7 +42,7 @@ pub(super) async fn run(agent: Opaque<Inner>) {
                 let Due { id, run, what } = due;
                 let result = match what {
                     What::Probe(probe) => {
-                        let _turn = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
+                        let _permit = if probe.target.runs_program() { commands.acquire().await.ok() } else { None };
                         probe::look(&runner.world, &probe, &runner.certificates.load_full()).await
                     }
                     What::Follow { node, service } => follow(&runner, &id, &node, service.as_deref()).await,

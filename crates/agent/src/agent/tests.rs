@@ -164,10 +164,10 @@ impl goldenscript::Runner for Runner {
                 for own in local.checks() {
                     let check = &own.check;
                     let of = if check.service_id.is_empty() { "the node" } else { &check.service_id };
-                    let turns = Local::turns(own, now);
+                    let status_changes = Local::status_changes(own, now);
                     writeln!(
                         lines,
-                        "{} {:?} of {of}, {}: {:?} {:?}, {turns} changes",
+                        "{} {:?} of {of}, {}: {:?} {:?}, {status_changes} changes",
                         check.id, check.name, check.kind, check.status, check.output
                     )?;
                 }

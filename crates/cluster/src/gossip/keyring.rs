@@ -182,7 +182,7 @@ impl GossipKeyring {
     /// # Errors
     /// The error of the change, or [`Error::Operator`] if the keys cannot be stored. Then nothing has changed.
     pub(super) async fn change(&self, change: impl FnOnce(&mut MergeableKeyring) -> Result<()>) -> Result<()> {
-        let _turn = self.0.changing.lock().await;
+        let _guard = self.0.changing.lock().await;
         let mut ring = MergeableKeyring::clone(&self.ring());
         change(&mut ring)?;
         if ring != *self.ring() {

@@ -240,7 +240,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     pub(super) async fn run(self: Arc<Self>, raft: Raft) {
         loop {
             let term = raft.leads_in();
-            self.turn(|_| term);
+            self.reset(|_| term);
             tokio::select! {
                 () = raft.leads_no_more_in(term) => {}
                 () = self.load(&raft) => {}
@@ -250,7 +250,7 @@ impl<R: LeasedRow> SessionLessor<R> {
     }
 
     /// Forgets all leases, and begins or stops leading. `next` gets the term so far.
-    fn turn(&self, next: impl FnOnce(Option<u64>) -> Option<u64>) {
+    fn reset(&self, next: impl FnOnce(Option<u64>) -> Option<u64>) {
         let mut leases = self.hold();
         let new = next(leases.term()).map_or_else(LeaseDeadlines::default, LeaseDeadlines::unloaded);
         let old = std::mem::replace(&mut *leases, new);
@@ -377,7 +377,7 @@ impl<R: LeasedRow> StateViewObserver for SessionLessor<R> {
         }
         let Some(touched) = touched else {
             probe!("a restore replaces the leases of a leader");
-            self.turn(|term| term);
+            self.reset(|term| term);
             return self.replaced.notify_one();
         };
         let own = touched.iter().filter(|change| change.subject == R::SUBJECT);
@@ -414,7 +414,7 @@ mod tests {
         let last = view.state.etcd().lease(count as i64).unwrap();
         let run = block_on(async |world| {
             let lessor = SessionLessor::<etcd::Lease>::new(&world);
-            let (election, restore) = (|| lessor.turn(|_| Some(1)), || lessor.published(&view, None));
+            let (election, restore) = (|| lessor.reset(|_| Some(1)), || lessor.published(&view, None));
             for begin in [&election as &dyn Fn(), &restore] {
                 let mut before = visits::total();
                 begin();

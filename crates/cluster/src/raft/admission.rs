@@ -97,7 +97,7 @@ struct AdmissionLedger {
     /// Only those with an admitted or a waiting write.
     shares: BTreeMap<ProposalClient, ClientAdmissionQueue>,
     /// The clients with a waiting write. The first one is next.
-    turns: VecDeque<ProposalClient>,
+    round_robin: VecDeque<ProposalClient>,
     tickets: u64,
 }
 
@@ -157,7 +157,7 @@ impl ProposalAdmission {
 
     /// Whether any write waits.
     pub(super) fn is_waiting(&self) -> bool {
-        [&self.small, &self.large].iter().any(|lane| !lane.ledger.locked().turns.is_empty())
+        [&self.small, &self.large].iter().any(|lane| !lane.ledger.locked().round_robin.is_empty())
     }
 
     #[cfg(test)]
@@ -176,17 +176,17 @@ impl ProposalAdmission {
         let cost = cost.zip(lane.capacity, usize::min);
         let mut ledger = lane.ledger.locked();
         ledger.tickets += 1;
-        let AdmissionLedger { used, shares, turns, tickets } = &mut *ledger;
+        let AdmissionLedger { used, shares, round_robin, tickets } = &mut *ledger;
         let (share, ticket) = (shares.entry(client).or_default(), *tickets);
         let mut wait = None;
-        if turns.is_empty() && share.has_capacity(cost) && lane.has_capacity(*used, cost) {
+        if round_robin.is_empty() && share.has_capacity(cost) && lane.has_capacity(*used, cost) {
             share.charge(used, cost);
         } else {
             let since = now();
             match share.queue.values().next() {
                 Some(oldest) if since.since(oldest.since) >= limits::BACKLOG_AGE => return None,
                 Some(_) => {}
-                None => turns.push_back(client),
+                None => round_robin.push_back(client),
             }
             let (admitted, receiver) = oneshot::channel();
             share.queue.insert(ticket, AdmissionWaiter { cost, since, admitted });
@@ -205,11 +205,11 @@ impl AdmissionLane {
     }
 
     /// The sums equal a recount, and exactly the clients with a waiting write have a turn.
-    fn assert_balanced(&self, AdmissionLedger { used, shares, turns, .. }: &AdmissionLedger) {
+    fn assert_balanced(&self, AdmissionLedger { used, shares, round_robin, .. }: &AdmissionLedger) {
         assert_eq!(used.zip(self.capacity, usize::min), *used, "a lane exceeds its capacity");
         assert_eq!(used.work, shares.values().map(|share| share.work).sum::<usize>(), "the admitted work is wrong");
         assert!(
-            used.work > 0 || (*used == ProposalCost::default() && turns.is_empty()),
+            used.work > 0 || (*used == ProposalCost::default() && round_robin.is_empty()),
             "an idle lane is charged, or lets a write wait"
         );
         for (client, share) in shares {
@@ -217,15 +217,15 @@ impl AdmissionLane {
             assert!(share.work > 0 || !share.queue.is_empty(), "{client:?} is idle, and keeps its share");
         }
         let waiting = shares.iter().filter(|(_, share)| !share.queue.is_empty()).map(|(client, _)| client);
-        let mut turns = Vec::from_iter(turns);
-        turns.sort_unstable();
-        assert!(waiting.eq(turns), "the turns are not those of the waiting clients");
+        let mut round_robin = Vec::from_iter(round_robin);
+        round_robin.sort_unstable();
+        assert!(waiting.eq(round_robin), "the turns are not those of the waiting clients");
     }
 
     /// Admits one write of each client in turn, while there is capacity.
-    fn serve(&self, AdmissionLedger { used, shares, turns, .. }: &mut AdmissionLedger) {
+    fn serve(&self, AdmissionLedger { used, shares, round_robin, .. }: &mut AdmissionLedger) {
         let (mut position, mut passed) = (0, 0);
-        while let Some(&client) = turns.get(position)
+        while let Some(&client) = round_robin.get(position)
             && let Some(share) = shares.get_mut(&client)
             && let Some(cost) = share.queue.values().next().map(|oldest| oldest.cost)
         {
@@ -246,8 +246,8 @@ impl AdmissionLane {
             if let Some((_, waiter)) = share.queue.pop_first() {
                 let _ = waiter.admitted.send(());
             }
-            turns.remove(position);
-            turns.extend((!share.queue.is_empty()).then_some(client));
+            round_robin.remove(position);
+            round_robin.extend((!share.queue.is_empty()).then_some(client));
         }
     }
 }
@@ -266,14 +266,14 @@ impl ClientAdmissionQueue {
 impl Drop for AdmissionPermit {
     fn drop(&mut self) {
         let mut ledger = self.lane.ledger.locked();
-        let AdmissionLedger { used, shares, turns, .. } = &mut *ledger;
+        let AdmissionLedger { used, shares, round_robin, .. } = &mut *ledger;
         debug_assert!(shares.contains_key(&self.client), "a permit has outlived its share");
         let Some(share) = shares.get_mut(&self.client) else { return };
         if share.queue.remove(&self.ticket).is_none() {
             share.work -= self.cost.work;
             *used = used.zip(self.cost, usize::saturating_sub);
         } else if share.queue.is_empty() {
-            turns.retain(|other| *other != self.client);
+            round_robin.retain(|other| *other != self.client);
         }
         // Each write has some work, so none is admitted.
         if share.work == 0 && share.queue.is_empty() {

@@ -21,8 +21,8 @@ use crate::world::Instant;
 /// Whether a leader that has not worked for so long is silent. The others may also need its log, which can be the
 /// newest. So it pauses and continues in turn.
 pub(super) fn is_paused(idle: Duration, multiplier: u32) -> bool {
-    let turn = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
-    idle.checked_sub(limits::QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / turn).is_multiple_of(2))
+    let period = (limits::QUORUM_LOSS_PAUSE * multiplier).as_millis();
+    idle.checked_sub(limits::QUORUM_LOSS * multiplier).is_some_and(|lost| (lost.as_millis() / period).is_multiple_of(2))
 }
 
 #[derive(Default)]
@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn a_leader_that_does_not_work_pauses_and_continues_in_turn() {
         let paused = |millis, multiplier| is_paused(Duration::from_millis(millis), multiplier);
-        let turns = [0, 1_400, 1_600, 3_900, 4_100, 6_600].map(|idle| paused(idle, 1));
-        assert_eq!(turns, [false, false, true, true, false, true]);
+        let pauses = [0, 1_400, 1_600, 3_900, 4_100, 6_600].map(|idle| paused(idle, 1));
+        assert_eq!(pauses, [false, false, true, true, false, true]);
         assert_eq!([1_600, 3_100].map(|idle| paused(idle, 2)), [false, true]);
     }
 

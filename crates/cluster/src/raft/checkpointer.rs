@@ -56,7 +56,7 @@ pub(super) struct Checkpointer {
     /// The state that the store has on disk.
     stored: ArcSwap<StateView>,
     /// Allows only one install, checkpoint or compaction at a time.
-    turn: Mutex<()>,
+    write_lock: Mutex<()>,
     /// Whether the last attempt to write has failed.
     is_failing: AtomicBool,
     /// How long the changes of each checkpoint took to reach the disk.
@@ -94,8 +94,8 @@ impl Checkpointer {
             }
         };
         let stored = ArcSwap::from_pointee(stored);
-        let (turn, is_failing, times) = Default::default();
-        Ok(Checkpointer { world: world.clone(), store, wal, stored, turn, is_failing, times })
+        let (write_lock, is_failing, times) = Default::default();
+        Ok(Checkpointer { world: world.clone(), store, wal, stored, write_lock, is_failing, times })
     }
 
     /// The state that the store has on disk. It survives a crash.
@@ -106,7 +106,7 @@ impl Checkpointer {
     /// Writes `view`, unless the store already has a newer state. Returns the state that the store has on disk then,
     /// which can be the old one after a failure.
     pub(super) async fn checkpoint(&self, view: &StateView) -> Arc<StateView> {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         self.rewrite_if_obsolete(view).await;
         let stored = self.stored();
         // A snapshot may have been installed since this view was taken. Never replace a newer state with an older one.
@@ -130,7 +130,7 @@ impl Checkpointer {
 
     /// Takes `view` for the stored state if it has the same rows, which may be in other allocations. Returns whether it has.
     pub(super) async fn adopt(&self, view: Arc<StateView>) -> bool {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         if self.stored().applied != view.applied {
             return false;
         }
@@ -156,7 +156,7 @@ impl Checkpointer {
 
     /// Writes the stored state anew, beside the old checkpoint. After an error, the store has the same rows either way.
     pub(super) async fn rewrite(&self) -> Result<()> {
-        debug_assert!(self.turn.try_lock().is_err(), "a rewrite can overlap a checkpoint");
+        debug_assert!(self.write_lock.try_lock().is_err(), "a rewrite can overlap a checkpoint");
         let view = self.stored();
         self.store.install(self.meta(&view)?, Box::new(AllStateRows(view.state.clone()))).await
     }
@@ -169,7 +169,7 @@ impl Checkpointer {
 
     /// Replaces the state in the store with `view`. It is on disk when this returns.
     pub(super) async fn install(&self, view: &StateView) {
-        let _turn = self.turn.lock().await;
+        let _guard = self.write_lock.lock().await;
         let rows = AllStateRows(view.state.clone());
         if self.store.space().await.is_some_and(|(free, _)| free < view.state.total_bytes() * 3 / 2) {
             // It may fit without that, and the next step reports it otherwise.
@@ -201,7 +201,7 @@ impl Checkpointer {
     where
         F: Future<Output = Result<()>>,
     {
-        debug_assert!(self.turn.try_lock().is_err(), "two checkpoints can be written at once");
+        debug_assert!(self.write_lock.try_lock().is_err(), "two checkpoints can be written at once");
         assert!(self.stored().applied <= view.applied, "an older checkpoint would overwrite a newer one");
         let result = match self.meta(view) {
             Ok(meta) => write(meta).await,
@@ -255,7 +255,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
         let is_failing = checkpointer.is_failing.load(Relaxed);
         inner.check_log(is_failing || now.since(long_since.1) >= limits::CHECKPOINT_STALL);
 
-        let Ok(turn) = checkpointer.turn.try_lock() else { continue };
+        let Ok(guard) = checkpointer.write_lock.try_lock() else { continue };
         // A compaction holds up checkpoints, and can take long.
         let stalling = async {
             world.sleep(limits::CHECKPOINT_STALL).await;
@@ -269,7 +269,7 @@ pub(super) async fn run(server: Raft, checkpointer: Weak<Checkpointer>, due: Che
             () = compactor.run(inner, &checkpointer, is_failing) => {}
             () = stalling => {}
         }
-        drop(turn);
+        drop(guard);
 
         // The content from before a restore stays in memory until the next checkpoint.
         if server.view().state.epoch() != epoch {

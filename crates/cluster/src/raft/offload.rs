@@ -60,7 +60,7 @@ impl HeavyWorkOffloader {
         let readers = world.sleep(limits::RETIRED_STATE);
         self.world.spawn(async move {
             readers.await;
-            let _turn = freeing.acquire().await;
+            let _permit = freeing.acquire().await;
             let _ = world.blocking(move || drop(state.into_inner())).await;
         });
     }

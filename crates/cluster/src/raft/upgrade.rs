@@ -132,7 +132,7 @@ impl Raft {
         let servers = || self.local_servers().into_iter().map(|server| (server.id, server.member)).collect::<Vec<_>>();
         let asked = servers();
         let version = self.common_version(asked.clone()).await?;
-        let _turn = self.inner.membership.lock().await;
+        let _guard = self.inner.membership.lock().await;
         // Without a roster the membership is changing, and a server that is being removed may stay.
         if self.roster().is_some() && servers() == asked && version > self.view().state.cluster_version() {
             self.propose_in(term, Command::Cluster(ClusterChange::Upgrade { version, new: false })).await?;

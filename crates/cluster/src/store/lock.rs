@@ -48,18 +48,18 @@ impl Store {
             Asked::Refused => return Ok(None),
             Asked::Waits(line) => line,
         };
-        let turn = async {
+        let grant = async {
             // In case log time stands still, or the session has asked again with a longer wait.
-            let turn = self.inner.world.timeout(wait + limits::LEADER_WAIT, line.turn()).await;
-            turn.unwrap_or_else(|| {
+            let grant = self.inner.world.timeout(wait + limits::LEADER_WAIT, line.wait_for_grant()).await;
+            grant.unwrap_or_else(|| {
                 let reason = "this wait is over, but the session may still get the lock: there is no leader to end the \
                            wait, or another request of the session waits longer";
                 Err(Error::Unknown(reason.into()).into())
             })
         };
-        let (turn, keeps) = tokio::select! {
+        let (grant, keeps) = tokio::select! {
             biased;
-            turn = turn => (turn, false),
+            grant = grant => (grant, false),
             () = self.inner.raft.stale() => {
                 probe!("a server that lags ends a wait for a lock");
                 let reason = "this server lags, and cannot see the lock pass on. The session stays in the queue, and may \
@@ -70,8 +70,8 @@ impl Store {
                 (Err(Error::Retry("This server is shutting down; repeat the request at another one".into()).into()), true)
             }
         };
-        line.over = keeps || turn.is_ok();
-        turn
+        line.over = keeps || grant.is_ok();
+        grant
     }
 
     async fn join(self, origin: Origin, lock: Key, session: Uuid, wait: Duration) -> Result<Asked, WriteError<Error>> {
@@ -114,7 +114,7 @@ struct LockQueueGuard {
 
 impl LockQueueGuard {
     /// Waits until the session has the lock, or has lost its place.
-    async fn turn(&self) -> Result<Option<u64>, WriteError<Error>> {
+    async fn wait_for_grant(&self) -> Result<Option<u64>, WriteError<Error>> {
         let inner = &self.store.inner;
         // Registers the wait before it looks at the state, so that it misses no change.
         let wait = inner.watch.wait(WatchScope::Key(Subject::Lock, self.lock.clone()))?;

@@ -45,18 +45,18 @@ pub(super) async fn keep_alive(call: &Call, requests: Requests) -> Result<Respon
     let ids = stream::try_unfold((requests, call.clone()), |(mut requests, call)| async {
         Ok::<_, Status>(requests.next::<LeaseId>(&call).await?.map(|LeaseId { id }| (id, (requests, call))))
     });
-    let turn = Arc::new(Semaphore::new(1));
-    let renewals = ids.map_ok(move |id| renew(own.clone(), id, turn.clone()));
+    let renewing = Arc::new(Semaphore::new(1));
+    let renewals = ids.map_ok(move |id| renew(own.clone(), id, renewing.clone()));
     let responses = renewals.try_buffered(limits::ETCD_RENEWALS).map_ok(Outgoing::Whole).boxed();
     format.stream_responses(call, responses).await
 }
 
-/// A lease that is gone has the TTL 0. A stream can always have one renewal under way, by its `turn`.
-async fn renew(mut call: Call, id: i64, turn: Arc<Semaphore>) -> Result<LeaseResponse, Status> {
+/// A lease that is gone has the TTL 0. A stream can always have one renewal under way, by its `renewing`.
+async fn renew(mut call: Call, id: i64, renewing: Arc<Semaphore>) -> Result<LeaseResponse, Status> {
     let service = call.service.clone();
     let permit = match service.renewals.clone().try_acquire_owned() {
         Ok(permit) => Some(permit),
-        Err(_) => turn.acquire_owned().await.ok(),
+        Err(_) => renewing.acquire_owned().await.ok(),
     };
     // A stream that is not read is not polled. Its renewals must still end, because they hold calls to the leader.
     let renewal = service.world.run(Box::pin(async move {

@@ -11,7 +11,7 @@ use crate::budget::BudgetResource;
 use crate::limits;
 use crate::state::etcd::Refusal;
 use crate::store::WriteError;
-use crate::store::etcd::{EtcdError, LockCandidate, Turn};
+use crate::store::etcd::{EtcdError, LockCandidate, WaitOutcome};
 
 /// A key that is the first of its queue.
 pub(super) struct Grant {
@@ -60,17 +60,17 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
             Err(status) => return drop(responder.send(Err(status))),
         };
         let writer = call.writer();
-        let turn = loop {
-            let turn = tokio::select! {
+        let outcome = loop {
+            let outcome = tokio::select! {
                 biased;
                 () = responder.closed() => break Ok(None),
-                turn = Box::pin(writer.wait_for_turn(&candidate)) => turn,
+                outcome = Box::pin(writer.wait_for_turn(&candidate)) => outcome,
                 status = call.interrupted() => break Err(status),
             };
-            let again = match turn {
-                Ok(Turn::Granted(revision)) => break Ok(Some(revision)),
-                Ok(Turn::Lost) => break Ok(None),
-                Ok(Turn::Deleted) => Box::pin(enqueue(&call, &name, lease, &value)).await,
+            let again = match outcome {
+                Ok(WaitOutcome::Granted(revision)) => break Ok(Some(revision)),
+                Ok(WaitOutcome::Lost) => break Ok(None),
+                Ok(WaitOutcome::Deleted) => Box::pin(enqueue(&call, &name, lease, &value)).await,
                 Err(error) => Err(error),
             };
             match again {
@@ -83,7 +83,7 @@ async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> 
             }
         };
         let (key, created) = (Bytes::copy_from_slice(candidate.key.as_bytes()), candidate.created);
-        let grant = turn.map(|turn| turn.map(|revision| Grant { key, created, lease, revision }));
+        let grant = outcome.map(|outcome| outcome.map(|revision| Grant { key, created, lease, revision }));
         let is_granted = matches!(grant, Ok(Some(_)));
         if responder.send(grant).is_err() || !is_granted {
             Box::pin(withdraw(&call.service, &candidate)).await;

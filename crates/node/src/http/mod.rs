@@ -130,7 +130,7 @@ pub(crate) struct Edge {
     traffic: Traffic,
     activity: Activity,
     clients: rates::Clients,
-    backups: snapshot::Turns,
+    backups: snapshot::SnapshotPermits,
     bodies: rendered::Bodies,
     lists: lists::ListCache,
     subscriptions: lists::Subscriptions,

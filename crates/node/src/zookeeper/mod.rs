@@ -186,7 +186,7 @@ impl Service {
         if !is_long {
             return Ok(work());
         }
-        let turn = self.long_lists.clone().acquire_owned().await;
-        Box::pin(self.world.blocking(move || (work(), turn).0)).await.map_err(|lost| Error::Retry(lost.to_string()))
+        let permit = self.long_lists.clone().acquire_owned().await;
+        Box::pin(self.world.blocking(move || (work(), permit).0)).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 }

@@ -60,7 +60,7 @@ pub async fn folder(tenant: Tenant) -> Result<(), String> {
 
 pub async fn etcd(Tenant { mut client, name, .. }: Tenant) -> Result<(), String> {
     let server = SocketAddr::new(client.http.server().ip(), ETCD);
-    client.http.turn_to(server);
+    client.http.switch_to(server);
     let key = STANDARD.encode(name);
     let lease = post(&mut client, "/v3/lease/grant", json!({"TTL": 60})).await?["ID"].take();
     for (path, request) in [

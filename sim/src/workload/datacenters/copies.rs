@@ -149,7 +149,7 @@ impl Copies {
         while client.goes_on() {
             match self.advance(&mut client, source).await {
                 Some(version) => hold(&self.versions).entry(source.into()).or_default().push((trace::now(), version)),
-                None => client.turn(),
+                None => client.switch_server(),
             }
             client.pause(10, 300).await;
         }
@@ -160,7 +160,7 @@ impl Copies {
         let mut seen = 0;
         while client.goes_on() {
             client.pause(10, 250).await;
-            client.turn();
+            client.switch_server();
             let complete = if client.rng.chance(300) { complete_until(&mut client, true).await } else { None };
             let version = match version(&mut client, source).await {
                 Ok(Some((version, _))) => version,
@@ -198,7 +198,7 @@ impl Copies {
     pub async fn keep_tokens(&self, mut client: Client) {
         while client.goes_on() && client.shared.setup.access {
             client.pause(100, 500).await;
-            client.turn();
+            client.switch_server();
             let Ok((accessor, secret)) = create_token(&mut client).await else { continue };
             hold(&self.tokens).push((secret, None));
             client.pause(500, 2_000).await;

@@ -310,7 +310,7 @@ impl Operator<'_> {
 
     async fn stop(&self, datacenter: &str) -> Result<(), String> {
         if datacenter != HOME {
-            return self.of.turn(self.calm, datacenter, false).await;
+            return self.of.switch(self.calm, datacenter, false).await;
         }
         self.switch(Switch::Off);
         self.calm.client().pause(100, 2_000).await;
@@ -330,7 +330,7 @@ impl Operator<'_> {
     async fn start(&self, datacenter: &str, edits: &[Edit]) -> Result<(), String> {
         if datacenter != HOME {
             hold(&self.of.hosts).entry(datacenter.into()).or_default().edits.extend_from_slice(edits);
-            return self.of.turn(self.calm, datacenter, true).await;
+            return self.of.switch(self.calm, datacenter, true).await;
         }
         self.servers().for_each(|host| host.edit(edits));
         self.switch(Switch::On);

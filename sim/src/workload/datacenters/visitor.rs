@@ -63,7 +63,7 @@ impl Visits {
             };
             let write = applied.map(|applied| Write { datacenter, key: key.clone(), sent, applied });
             hold(&self.0).extend(write.clone());
-            client.turn();
+            client.switch_server();
             if let Some(write) = write.filter(|write| write.applied)
                 && let Reply::Response { status: 404, .. } = client.send(Method::GET, &path, "", TIMEOUT).await
                 && !write.is_undone(&client.shared)

@@ -63,7 +63,7 @@ async fn from_backup(client: &Client) -> Fork {
     spare.prepare(Preparation::Write(BACKUP, backup.to_vec()));
     spare.edit(&[("init_from", json!(format!("{DATA}/{BACKUP}")))]);
     switch_on(&mut client, spare).await;
-    client.http.turn_to(spare.http_addr());
+    client.http.switch_to(spare.http_addr());
     client.http.token = admin_token(&client, spare).await;
     let began = trace::now();
     while restore_into(&mut client, backup.clone()).await.is_err() {

@@ -80,7 +80,7 @@ impl Workload for Imports {
             if ended.is_some() {
                 count.fetch_add(1, Ordering::Relaxed);
             }
-            client.turn();
+            client.switch_server();
             client.pause(100, 1_000).await;
         }
     }
@@ -111,7 +111,7 @@ async fn cancel_all(client: &mut Client, protocol: Protocol) -> Result<(), Strin
 /// Whether to try again after this outcome, at any node. `None` when the storm is over.
 async fn again(outcome: Result<(), String>, client: &mut Client) -> Option<bool> {
     if outcome.is_err() {
-        client.turn();
+        client.switch_server();
         client.pause(50, 500).await;
     }
     client.shared.storms().then_some(outcome.is_err())

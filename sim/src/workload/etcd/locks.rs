@@ -84,7 +84,7 @@ impl Workload for EtcdLocks {
             } else {
                 self.contend(&mut client).await;
             }
-            client.turn();
+            client.switch_server();
             client.pause(20, 500).await;
         }
     }
@@ -93,7 +93,7 @@ impl Workload for EtcdLocks {
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let mut client = of_servers(calm.client());
         for server in client.nodes.clone() {
-            client.http.turn_to(server);
+            client.http.switch_to(server);
             let retry = calm.retry(SOON);
             while retry.again(lock_once(&mut client).await).await? {}
         }
@@ -156,7 +156,7 @@ impl Lease {
             let sent = trace::now();
             match call(&mut client, "lease/keepalive", json!({"ID": self.id})).await {
                 Ok(response) if number(&response["result"]["TTL"]) > 0 => *hold(&self.renewed) = sent,
-                _ => client.turn(),
+                _ => client.switch_server(),
             }
         }
     }
@@ -186,7 +186,7 @@ async fn acquire(client: &mut Client, lease: &Lease) -> Option<Value> {
         if !client.goes_on() {
             break;
         }
-        client.turn();
+        client.switch_server();
     }
     None
 }
@@ -208,7 +208,7 @@ async fn verify(client: &mut Client, lease: &Lease, grant: &Value) {
                 return report(client, "E5", Err(sentence));
             }
             Ok(_) => client.pause(10, 200).await,
-            Err(_) => client.turn(),
+            Err(_) => client.switch_server(),
         }
     }
 }

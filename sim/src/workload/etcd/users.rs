@@ -64,7 +64,7 @@ impl Workload for EtcdUsers {
             let name = format!("{}-{number}", client.player);
             // Faults end the life of a user early.
             let _ = self.use_user(&mut client, &name).await;
-            client.turn();
+            client.switch_server();
             client.pause(300, 2_000).await;
         }
     }
@@ -106,7 +106,7 @@ impl EtcdUsers {
 
     /// Reads or deletes the user's key at any server. The key never exists, so the other clients see no revision.
     async fn expect(&self, client: &mut Client, token: &str, fields: &Value, wanted: u16, began: Duration) {
-        client.turn();
+        client.switch_server();
         let path = if client.rng.chance(500) { "/v3/kv/range" } else { "/v3/kv/deleterange" };
         client.http.token = token.into();
         let reply = client.send(Method::POST, path, fields.to_string(), TIMEOUT).await;

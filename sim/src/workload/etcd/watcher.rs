@@ -30,7 +30,7 @@ struct Watcher<'a> {
 pub(super) async fn follow(workload: &Etcd, mut client: Client, key: Option<&'static str>) {
     let mut watcher = Watcher { workload, key, position: 1 };
     while client.goes_on() {
-        client.turn();
+        client.switch_server();
         // A watch can also begin at a revision that no server has yet.
         if client.rng.chance(250) {
             watcher.position = hold(&workload.ledger).newest() + client.rng.between(1, 12);

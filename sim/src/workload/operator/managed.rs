@@ -94,7 +94,7 @@ impl Admin {
     pub async fn register(&mut self, place: usize) {
         let service = json!({"Name": SERVICE, "Port": place + 1});
         loop {
-            self.0.http.turn_to(self.0.shared.nodes[place]);
+            self.0.http.switch_to(self.0.shared.nodes[place]);
             if self.0.put("/v1/agent/service/register", service.clone()).await.is_ok() {
                 return;
             }
@@ -114,11 +114,11 @@ impl Admin {
         node.set_revoked(true);
         shared.machines.give_up(node.ip);
         if fault.revoked() == Revoked::HasLeft {
-            self.0.http.turn_to(node.http_addr());
+            self.0.http.switch_to(node.http_addr());
             self.0.send(Method::PUT, "/v1/agent/leave", "", LEAVING).await;
         }
         let path = format!("/v1/operator/host/{}", node.machine.name);
-        self.turn();
+        self.switch_server();
         loop {
             match self.0.send(Method::DELETE, &path, "", TIMEOUT).await {
                 Reply::Response { status: 200, .. } => break,
@@ -140,7 +140,7 @@ impl Admin {
     /// # Errors
     /// Nothing was started, because the last one goes on or the cluster does not respond.
     pub async fn rotate(&mut self, kinds: &[&'static str], compromised: bool) -> Result<(), String> {
-        self.turn();
+        self.switch_server();
         self.rotation_has_ended().await?;
         let mut old = self.secrets().await?;
         // The list fails while a member is away.
@@ -220,15 +220,15 @@ impl Admin {
     }
 
     async fn go_on(&mut self) {
-        self.turn();
+        self.switch_server();
         self.0.world.sleep(PAUSE).await;
     }
 
     /// Goes on with another member.
-    pub fn turn(&mut self) {
+    pub fn switch_server(&mut self) {
         self.0.nodes =
             self.0.shared.hosts.iter().filter(|node| node.is_member()).map(|node| node.http_addr()).collect();
-        self.0.turn();
+        self.0.switch_server();
     }
 }
 

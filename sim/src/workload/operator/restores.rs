@@ -59,7 +59,7 @@ impl Operator {
         let reply = self.http.send(Method::GET, "/v1/snapshot", None, Bytes::new(), TIMEOUT).await;
         let Reply::Response { status: 200, body: bytes, .. } = reply else {
             reads.into_iter().for_each(|read| hold(&self.shared.history).end(read, Outcome::Failed));
-            self.turn();
+            self.switch_server();
             return None;
         };
         let archive = match archive::read(&mut &bytes[..]) {
@@ -104,7 +104,7 @@ impl Operator {
             Reply::Response { status: 200, index, .. } => Some(index),
             Reply::NotSent | Reply::Response { status: 400 | 413 | 500 | 503, .. } => None,
             _ => {
-                self.turn();
+                self.switch_server();
                 self.look_for(before).await
             }
         };
@@ -125,7 +125,7 @@ impl Operator {
             if let Reply::Response { status: 200, .. } = reply {
                 return;
             }
-            self.turn();
+            self.switch_server();
             self.pause().await;
         }
     }
@@ -151,7 +151,7 @@ impl Operator {
     async fn sessions(&mut self) -> Option<(u64, BTreeSet<Uuid>)> {
         let reply = self.http.send(Method::GET, "/v1/session/list", None, Bytes::new(), TIMEOUT).await;
         let Reply::Response { status: 200, epoch, body, .. } = reply else {
-            self.turn();
+            self.switch_server();
             return None;
         };
         let sessions: Vec<serde_json::Value> = serde_json::from_slice(&body).ok()?;

@@ -159,7 +159,7 @@ impl Local {
         let check = taken::check(&definition, &work, service).map_err(Refused::Invalid)?;
         let judge = Judge::of(&definition);
         let id = check.id.to_ascii_lowercase();
-        let turns = VecDeque::new();
+        let status_changes = VecDeque::new();
         Ok((
             id,
             OwnCheck {
@@ -171,7 +171,7 @@ impl Local {
                 next: None,
                 run: 0,
                 critical: None,
-                turns,
+                status_changes,
                 last_change: 0,
             },
         ))

@@ -118,7 +118,7 @@ fn writes_that_leave_in_any_order_leave_nothing_behind() {
     }
     for lane in [&admission.small, &admission.large] {
         let ledger = lane.ledger.locked();
-        assert!(ledger.used == ProposalCost::default() && ledger.shares.is_empty() && ledger.turns.is_empty());
+        assert!(ledger.used == ProposalCost::default() && ledger.shares.is_empty() && ledger.round_robin.is_empty());
     }
 }
 

@@ -128,7 +128,7 @@ impl ClusterIdStore {
     /// # Errors
     /// [`Error::Operator`] if the server belongs to another cluster, or if the disk fails.
     pub(crate) async fn adopt(&self, id: Uuid) -> Result<()> {
-        let _turn = self.keeping.lock().await;
+        let _guard = self.keeping.lock().await;
         match self.id() {
             Some(own) if own == id => return Ok(()),
             Some(own) => return Err(Error::Operator(format!("this server is of cluster {own}, not of {id}"))),

@@ -356,7 +356,7 @@ impl Raft {
     async fn change(&self, change: ChangeMembers<Uuid, RaftNodeInfo>) -> Result<()> {
         let keep_removed_voters = false;
         let changing = async {
-            let _turn = self.inner.membership.lock().await;
+            let _guard = self.inner.membership.lock().await;
             loop {
                 // A leader that was just removed continues for a moment, but openraft refuses its changes.
                 if !self.local_servers().iter().any(|server| server.id == self.inner.joining.id) {

@@ -86,7 +86,7 @@ impl Raft {
             Precondition::LastMembershipLogId { last_membership_log_id: roster.membership },
         ];
         let changing = async {
-            let _turn = self.inner.membership.lock().await;
+            let _guard = self.inner.membership.lock().await;
             let keep_removed_voters = false;
             let changed = self.inner.raft.change_membership_if(change, keep_removed_voters, still).await;
             changed.map(drop).map_err(refusal)

@@ -12,23 +12,23 @@ use bytes::Bytes;
 use super::{AccessError, AuthorizedStore, Caller};
 use crate::acl::TokenBearer;
 use crate::error::Error;
+use crate::fair_queue::FairQueue;
 use crate::state::etag::Editable;
 use crate::state::folder::{Commit, FolderChange, KeyWrite, Rules, Stamp};
 use crate::state::{Command, Fence, Key, State, Subject};
 use crate::store::{ReadOptions, WriteError};
-use crate::turns::Turns;
 use crate::{busy, limits, validation};
 
 /// What the parsers of a server share.
 pub(super) struct SharedParserState {
-    /// A turn is also the reservation of [`limits::VALIDATION_MEMORY`], within which its parser stays.
-    turns: Turns,
+    /// A permit is also the reservation of [`limits::VALIDATION_MEMORY`], within which its parser stays.
+    queue: FairQueue,
     schemas: Arc<validation::SchemaCache>,
 }
 
 impl SharedParserState {
     pub fn new() -> SharedParserState {
-        SharedParserState { turns: Turns::new(limits::VALIDATIONS, 1), schemas: Arc::default() }
+        SharedParserState { queue: FairQueue::new(limits::VALIDATIONS, 1), schemas: Arc::default() }
     }
 }
 
@@ -214,11 +214,11 @@ impl AuthorizedStore {
         parse: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
         let world = self.0.store.world();
-        let turn = self.0.parsers.turns.take(self.client(caller), world.sleep(limits::VALIDATION_WAIT)).await;
+        let permit = self.0.parsers.queue.take(self.client(caller), world.sleep(limits::VALIDATION_WAIT)).await;
         let reason = "Nothing was written: too many values wait for validation; repeat the request";
-        let turn = turn.ok_or_else(|| busy::client_excess(reason))?;
+        let permit = permit.ok_or_else(|| busy::client_excess(reason))?;
         self.0.store.raft().admit_validation()?;
-        world.blocking(move || (parse(), turn).0).await.map_err(|lost| Error::Retry(lost.to_string()))
+        world.blocking(move || (parse(), permit).0).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 
     /// The author comes from the token, or else from the connection.

@@ -45,7 +45,7 @@ pub struct LockCandidate {
 }
 
 /// How the wait of a [`LockCandidate`] ends.
-pub enum Turn {
+pub enum WaitOutcome {
     /// Its key was the first at this revision.
     Granted(u64),
     /// Its key was deleted. It can enqueue again, unless its lease has ended.
@@ -119,11 +119,11 @@ impl EtcdWriter<'_> {
     ///
     /// # Errors
     /// The caller has lost a permission, there is no leader, or too many reads are waiting.
-    pub async fn wait_for_turn(&self, candidate: &LockCandidate) -> Result<Turn, WriteError<EtcdError>> {
+    pub async fn wait_for_turn(&self, candidate: &LockCandidate) -> Result<WaitOutcome, WriteError<EtcdError>> {
         Ok(match self.wait_until_first(candidate).await {
-            Ok(Some(revision)) => Turn::Granted(revision),
-            Ok(None) if self.keys.store().read_local(State::epoch) == candidate.epoch => Turn::Deleted,
-            Ok(None) | Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => Turn::Lost,
+            Ok(Some(revision)) => WaitOutcome::Granted(revision),
+            Ok(None) if self.keys.store().read_local(State::epoch) == candidate.epoch => WaitOutcome::Deleted,
+            Ok(None) | Err(WriteError::Failed(EtcdError::Refused(Refusal::LeaseNotFound))) => WaitOutcome::Lost,
             Err(error) => return Err(error),
         })
     }

@@ -19,14 +19,14 @@ use super::{AccessError, AuthorizedStore, Caller, ReadConsistency, ReadOptions, 
 use crate::acl::{self, AccessLevel, PermissionDenied};
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::error::Error;
+use crate::fair_queue::FairQueue;
 use crate::state::etcd::{
     End, Executed, Invalid, KeyRange, KeySpace, Op, OpResult, Query, Refusal, Scan, Snapshot, Txn,
 };
-use crate::turns::Turns;
 use crate::{busy, limits};
 
 pub use election::{ElectionLeader, ElectionObserver};
-pub use lock::{LockCandidate, Turn};
+pub use lock::{LockCandidate, WaitOutcome};
 pub use watch::{EtcdWatch, EtcdWatchBatch};
 
 /// Why a call has failed.
@@ -64,14 +64,14 @@ pub struct KeySpaceHash {
 pub struct EtcdStore {
     authorized: AuthorizedStore,
     snapshots: Arc<RevisionSnapshotCache>,
-    long_reads: Turns,
+    long_reads: FairQueue,
     max_operations: usize,
 }
 
 impl EtcdStore {
     pub fn new(authorized: AuthorizedStore) -> EtcdStore {
         let snapshots = Arc::new(RevisionSnapshotCache::new(authorized.unchecked().world()));
-        let long_reads = Turns::new(limits::ETCD_LONG_READS, 1);
+        let long_reads = FairQueue::new(limits::ETCD_LONG_READS, 1);
         EtcdStore { authorized, snapshots, long_reads, max_operations: limits::MAX_ETCD_OPERATIONS }
     }
 
@@ -111,7 +111,7 @@ impl EtcdStore {
     }
 
     /// Reads, or takes the results out of what the log has executed. If it has none, they come from the history. The
-    /// account pays for the memory of long work. It need not wait, because the turns bound that work.
+    /// account pays for the memory of long work. It need not wait, because the fair queue bounds that work.
     async fn results(
         &self,
         (caller, account): (&Caller, Option<&BudgetAccount>),
@@ -243,7 +243,7 @@ impl EtcdStore {
         self.in_background(caller, view.state.etcd().clone(), evaluate).await.ok()?
     }
 
-    /// Runs a long read on another thread, when its client has a turn.
+    /// Runs a long read on another thread, when its client has a permit.
     async fn in_background<T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -251,9 +251,9 @@ impl EtcdStore {
         read: impl FnOnce(&KeySpace, &PastSnapshot<'_>) -> T + Send + 'static,
     ) -> Result<T, Error> {
         let (world, snapshots) = (self.store().world(), self.snapshots.clone());
-        let turn = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
-        let turn = turn.ok_or_else(|| busy::client_excess(TOO_MANY_LONG_READS))?;
-        let work = move || (read(&keys, &|revision| snapshots.get(&keys, revision, usize::MAX)), turn).0;
+        let permit = self.long_reads.take(self.authorized.client(caller), world.sleep(limits::LEADER_WAIT)).await;
+        let permit = permit.ok_or_else(|| busy::client_excess(TOO_MANY_LONG_READS))?;
+        let work = move || (read(&keys, &|revision| snapshots.get(&keys, revision, usize::MAX)), permit).0;
         world.blocking(work).await.map_err(|lost| Error::Retry(lost.to_string()))
     }
 

@@ -13,7 +13,7 @@ use axum::body::Body;
 use futures_util::stream;
 use quorate_api::limits::REQUEST_STEPS;
 use quorate_api::steps;
-use quorate_cluster::turns::Turns;
+use quorate_cluster::fair_queue::FairQueue;
 
 use super::reply::Failure;
 use crate::budget::{BudgetAccount, BudgetClient, ClientHost};
@@ -47,7 +47,7 @@ pub struct Offload {
 
 struct Pool {
     world: World,
-    turns: Turns,
+    queue: FairQueue,
 }
 
 /// Stops a piece when its future is dropped.
@@ -60,7 +60,7 @@ impl Drop for Cancel {
 }
 
 impl Call {
-    /// Runs work in the turns of this request's client, and within this request's budget of steps.
+    /// Runs work with a permit of this request's client, and within this request's budget of steps.
     pub(in crate::http) fn offload(&self) -> Offload {
         let filter = self.route.declares("filter").then(|| self.query.text("filter")).flatten();
         Offload {
@@ -80,8 +80,8 @@ impl Offload {
 
     /// Uses a pool. Each of its threads finds its next piece waiting, and one client leaves a thread to the others.
     pub fn on(pool: &World, threads: usize) -> Offload {
-        let turns = Turns::new(2 * threads.max(1), threads.saturating_sub(1).max(1));
-        let pool = Arc::new(Pool { world: pool.clone(), turns });
+        let queue = FairQueue::new(2 * threads.max(1), threads.saturating_sub(1).max(1));
+        let pool = Arc::new(Pool { world: pool.clone(), queue });
         Offload { pool, client: BudgetClient::Host(ClientHost::new(None, "")), steps: None, is_costly: false }
     }
 
@@ -134,18 +134,18 @@ impl Offload {
         Body::from_stream(view::evictable(account, Box::pin(chunks)))
     }
 
-    /// The turn lasts as long as the work, also if the client leaves.
+    /// The permit lasts as long as the work, also if the client leaves.
     async fn in_turn<T: Send + 'static>(
         &self,
         timeout: impl Future<Output = ()>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, Error> {
-        let turn = self.pool.turns.take(self.client, timeout).await.ok_or_else(busy)?;
+        let permit = self.pool.queue.take(self.client, timeout).await.ok_or_else(busy)?;
         let most = self.steps.as_ref().map_or(REQUEST_STEPS, |left| left.load(Relaxed));
         let cancel = Cancel(Arc::default());
         let cancelled = cancel.0.clone();
         let piece = move || {
-            let _turn = turn;
+            let _permit = permit;
             if cancelled.load(Relaxed) { (None, 0) } else { steps::metered(most, Some(cancelled), work) }
         };
         let (result, spent) = self.pool.world.blocking(piece).await.map_err(|lost| Error::Retry(lost.to_string()))?;

@@ -31,7 +31,7 @@ static READING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 pub async fn get(call: Call) -> Outcome {
     let (world, dir) = (&call.edge.world, &call.edge.config.data_dir);
     let reading = async {
-        let _turn = READING.lock().await;
+        let _guard = READING.lock().await;
         world.spawn.machine(dir).await
     };
     let late = || Failure::internal("This machine does not give its data in time: check the disk of data_dir");

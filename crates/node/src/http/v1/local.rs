@@ -221,7 +221,7 @@ pub async fn checks(call: Call) -> Outcome {
         };
         let to_body = |own: &OwnCheck| {
             let check = to_api::check_on(&edge.identity.name, &own.check);
-            AgentCheck { check, changes: counted.then(|| Local::turns(own, now)) }
+            AgentCheck { check, changes: counted.then(|| Local::status_changes(own, now)) }
         };
         // A pattern can take long, and all checks of the agent would wait for its lock.
         let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());

@@ -177,7 +177,7 @@ impl Run {
             let sent = trace::now();
             let lease = if is_at_copy { self.acquire(&mut client).await } else { hold(&self.source).acquire() };
             let Some(lease) = lease else {
-                client.turn();
+                client.switch_server();
                 continue;
             };
             self.rely(&client, lease, sent);
@@ -187,7 +187,7 @@ impl Run {
                 let sent = trace::now();
                 let is_renewed =
                     if is_at_copy { renew(&mut client, lease).await } else { hold(&self.source).renew(lease) };
-                if is_renewed { self.rely(&client, lease, sent) } else { client.turn() }
+                if is_renewed { self.rely(&client, lease, sent) } else { client.switch_server() }
             }
         }
     }

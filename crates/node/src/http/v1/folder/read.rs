@@ -197,7 +197,7 @@ pub async fn content(call: ServerCall) -> Outcome {
     if let Some(text) = filled("contains") {
         selection.contains = Some(Search::new(&call, text).await?);
     }
-    // A change wakes all hosts at once. The other threads have a low priority, and few turns.
+    // A change wakes all hosts at once. The other threads have a low priority, and few permits.
     let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
     let most = call.edge.world.entropy.portion(limits::INLINE_ROWS);
     let short = || selection.is_short(state, authorizer, most).then(|| selection.content(state, authorizer));

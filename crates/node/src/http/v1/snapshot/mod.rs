@@ -55,14 +55,14 @@ pub static ROUTES: &[Route] = &[
 ];
 
 /// Bounds the backups and the restores that run at a time.
-pub(crate) struct Turns {
+pub(crate) struct SnapshotPermits {
     save: Permits,
     restore: Permits,
 }
 
-impl Default for Turns {
-    fn default() -> Turns {
-        Turns { save: Permits::new(limits::SNAPSHOT_DOWNLOADS), restore: Permits::new(1) }
+impl Default for SnapshotPermits {
+    fn default() -> SnapshotPermits {
+        SnapshotPermits { save: Permits::new(limits::SNAPSHOT_DOWNLOADS), restore: Permits::new(1) }
     }
 }
 

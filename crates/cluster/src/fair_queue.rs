@@ -1,7 +1,7 @@
 //! Lets clients take turns for work on other threads, such as long reads and validations.
 //!
 //! A client first waits behind its own work, and only then joins the queue of all. So however long its own queue is, it is
-//! ahead of another client with no more than the turns that it may have at once.
+//! ahead of another client with no more than the permits that it may have at once.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use crate::budget::BudgetClient;
 use crate::sync::{Mutex, MutexExt};
 
-pub struct Turns {
+pub struct FairQueue {
     all: Arc<Semaphore>,
     per_client: usize,
     clients: Mutex<Clients>,
@@ -19,31 +19,31 @@ pub struct Turns {
 
 #[derive(Default)]
 struct Clients {
-    /// The clients that have a turn or wait for one, and some that did. Those without a valid token count as one.
+    /// The clients that have a permit or wait for one, and some that did. Those without a valid token count as one.
     own: BTreeMap<Option<BudgetClient>, Weak<Semaphore>>,
     /// How many were left when the idle ones were last removed.
     active: usize,
 }
 
 /// Ends when it is dropped. Move it into the work, so that it lasts as long as that, also if the client leaves.
-pub struct Turn {
+pub struct FairPermit {
     _permits: [OwnedSemaphorePermit; 2],
 }
 
-impl Turns {
-    /// So many turns can run at once, in all and for one client.
-    pub fn new(all: usize, per_client: usize) -> Turns {
-        Turns { all: Arc::new(Semaphore::new(all)), per_client, clients: Mutex::default() }
+impl FairQueue {
+    /// So many permits can be held at once, in all and for one client.
+    pub fn new(all: usize, per_client: usize) -> FairQueue {
+        FairQueue { all: Arc::new(Semaphore::new(all)), per_client, clients: Mutex::default() }
     }
 
-    /// Waits for a turn. `timeout` ends only the wait behind the client's own turns.
-    pub async fn take(&self, client: BudgetClient, timeout: impl Future<Output = ()>) -> Option<Turn> {
+    /// Waits for a permit. `timeout` ends only the wait behind the client's own work.
+    pub async fn take(&self, client: BudgetClient, timeout: impl Future<Output = ()>) -> Option<FairPermit> {
         let own = tokio::select! {
             biased;
             own = self.of(client).acquire_owned() => own.ok()?,
             () = timeout => return None,
         };
-        Some(Turn { _permits: [own, self.all.clone().acquire_owned().await.ok()?] })
+        Some(FairPermit { _permits: [own, self.all.clone().acquire_owned().await.ok()?] })
     }
 
     fn of(&self, client: BudgetClient) -> Arc<Semaphore> {
@@ -73,8 +73,8 @@ mod tests {
 
     #[test]
     fn only_its_own_queue_makes_a_client_time_out() {
-        let turns = Turns::new(2, 1);
-        let take = |id| Box::pin(turns.take(BudgetClient::Token(Uuid::from_u128(id)), ready(())));
+        let fair_queue = FairQueue::new(2, 1);
+        let take = |id| Box::pin(fair_queue.take(BudgetClient::Token(Uuid::from_u128(id)), ready(())));
         let running = [1, 2].map(|id| take(id).now_or_never().unwrap().unwrap());
         assert!(take(1).now_or_never().unwrap().is_none());
         let mut third = take(3);
@@ -85,11 +85,12 @@ mod tests {
 
     #[test]
     fn a_client_with_a_queue_leaves_a_turn_to_the_others() {
-        let (turns, [busy, other]) = (Turns::new(2, 1), [1, 2].map(|id| BudgetClient::Token(Uuid::from_u128(id))));
-        let first = turns.take(busy, pending()).now_or_never().unwrap();
-        let mut queue = Vec::from_iter((0..10).map(|_| Box::pin(turns.take(busy, pending()))));
+        let (fair_queue, [busy, other]) =
+            (FairQueue::new(2, 1), [1, 2].map(|id| BudgetClient::Token(Uuid::from_u128(id))));
+        let first = fair_queue.take(busy, pending()).now_or_never().unwrap();
+        let mut queue = Vec::from_iter((0..10).map(|_| Box::pin(fair_queue.take(busy, pending()))));
         assert!(queue.iter_mut().all(|waiting| waiting.now_or_never().is_none()));
-        assert!(turns.take(other, pending()).now_or_never().is_some());
+        assert!(fair_queue.take(other, pending()).now_or_never().is_some());
         drop(first);
         assert!(queue.remove(0).now_or_never().is_some());
     }
