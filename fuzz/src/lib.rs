@@ -167,8 +167,8 @@ pub fn with_header(version: u8, body: &[u8]) -> Vec<u8> {
 pub fn edit(bytes: &mut [u8], edits: &[u8]) {
     let len = bytes.len().max(1);
     for edit in edits.chunks_exact(3) {
-        let place = usize::from(u16::from_le_bytes([edit[0], edit[1]])) % len;
-        bytes.get_mut(place).into_iter().for_each(|byte| *byte = edit[2]);
+        let position = usize::from(u16::from_le_bytes([edit[0], edit[1]])) % len;
+        bytes.get_mut(position).into_iter().for_each(|byte| *byte = edit[2]);
     }
 }
 

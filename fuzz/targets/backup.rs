@@ -43,8 +43,8 @@ fuzz_target!(|data: &[u8]| {
         0 => rest.to_vec(),
         which => {
             let mut files = FILES.clone();
-            let place = usize::from(*which) % files.len();
-            let content = &mut files[place].1;
+            let position = usize::from(*which) % files.len();
+            let content = &mut files[position].1;
             if content.starts_with(b"quorate state") && which % 2 == 0 {
                 // Changes the rows and computes their checksum again.
                 let mut rows = content.split_off(LINE + HEAD);

@@ -4,7 +4,7 @@
 
 use libfuzzer_sys::fuzz_target;
 use quorate::tls::constraints;
-use quorate::tls::normalize::{Place, normalized};
+use quorate::tls::normalize::{ChainPosition, normalized};
 use quorate_fuzz::edit;
 
 const VALID: &str = include_str!("../../tests/process/certificates/policies.crt");
@@ -20,7 +20,7 @@ fuzz_target!(|data: &[u8]| {
     constraints::without_uris(data, &[b"spiffe://a.consul/web"]);
     constraints::without_uris(b"\xa0\x06\x30\x04\x86\x02.a", &[data]);
     let certificate = bytes.into();
-    for place in [Place::Leaf, Place::Authority] {
-        normalized(&certificate, place);
+    for position in [ChainPosition::Leaf, ChainPosition::Authority] {
+        normalized(&certificate, position);
     }
 });

@@ -22,8 +22,9 @@ impl Clocks {
     /// Keeps the setting in this directory.
     pub fn new(dir: &Path, jumps: bool) -> io::Result<Self> {
         let debian = format!("/usr/lib/{}-linux-gnu", std::env::consts::ARCH);
-        let places = [&debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
-        let mut libraries = places.iter().map(|place| Path::new(place).join("faketime/libfaketimeMT.so.1"));
+        let directories = [&debian, "/usr/lib64", "/usr/lib", "/usr/local/lib"];
+        let mut libraries =
+            directories.iter().map(|directory| Path::new(directory).join("faketime/libfaketimeMT.so.1"));
         let library = libraries.find(|library| library.exists());
         let library = library.ok_or_else(|| io::Error::other("there is no libfaketime here: install libfaketime"))?;
         Ok(Clocks { library, file: dir.join("clock"), setting: String::new(), jumps })

@@ -122,11 +122,11 @@ impl Files {
             Inode::File(number) => FILES + number as u64,
             Inode::Directory => {
                 let mut directories = hold(&self.directories);
-                let place = directories.iter().position(|known| known == path).unwrap_or_else(|| {
+                let position = directories.iter().position(|known| known == path).unwrap_or_else(|| {
                     directories.push(path.into());
                     directories.len() - 1
                 });
-                place as u64 + 1
+                position as u64 + 1
             }
         }))
     }

@@ -60,9 +60,9 @@ pub struct Node {
     pub setup: Setup,
     /// All servers write the entries that they apply into the same one.
     pub history: Arc<quorate_model::History>,
-    place: usize,
+    node_index: usize,
     /// Where all nodes are, as the operator would write it into their configuration.
-    places: Arc<Mutex<Vec<Place>>>,
+    locations: Arc<Mutex<Vec<Location>>>,
     enlisted: AtomicBool,
     revoked: AtomicBool,
     /// Whether its disk is a copy.
@@ -107,12 +107,12 @@ impl Preparation {
 
 /// Where a node is. Each time that it moves, it listens on other ports.
 #[derive(Debug, Clone, Copy)]
-struct Place {
+struct Location {
     ip: IpAddr,
     moves: u16,
 }
 
-impl Place {
+impl Location {
     fn at(self, port: u16) -> SocketAddr {
         SocketAddr::new(self.ip, port + self.moves)
     }
@@ -153,21 +153,23 @@ fn prepare_disk(machine: &Machine) {
 impl Node {
     /// Nodes with empty data directories. Servers that do not bootstrap the cluster do not run yet.
     pub fn all(machines: &[Arc<Machine>], ips: &[IpAddr], setup: &Setup) -> Vec<Arc<Self>> {
-        let places = Arc::new(Mutex::new(ips.iter().map(|ip| Place { ip: *ip, moves: 0 }).collect()));
+        let locations = Arc::new(Mutex::new(ips.iter().map(|ip| Location { ip: *ip, moves: 0 }).collect()));
         let history = Arc::new(quorate_model::History::new(crate::trace::now));
-        let nodes = machines.iter().zip(ips).enumerate().map(|(place, (machine, ip))| {
+        let nodes = machines.iter().zip(ips).enumerate().map(|(node_index, (machine, ip))| {
             prepare_disk(machine);
             Arc::new(Node {
                 machine: machine.clone(),
                 ip: *ip,
-                place,
+                node_index,
                 setup: setup.clone(),
                 history: history.clone(),
-                places: Arc::clone(&places),
-                enlisted: AtomicBool::new(place < setup.initial_servers || (place >= setup.servers && !setup.managed)),
+                locations: Arc::clone(&locations),
+                enlisted: AtomicBool::new(
+                    node_index < setup.initial_servers || (node_index >= setup.servers && !setup.managed),
+                ),
                 revoked: AtomicBool::new(false),
                 copied: AtomicBool::new(false),
-                old: AtomicBool::new(place < setup.old_servers),
+                old: AtomicBool::new(node_index < setup.old_servers),
                 stop: Notify::new(),
                 leaves: AtomicBool::new(false),
                 ready: AtomicBool::new(false),
@@ -190,12 +192,12 @@ impl Node {
 
     /// Whether it is a server.
     pub fn is_server(&self) -> bool {
-        self.place < self.setup.servers
+        self.node_index < self.setup.servers
     }
 
     /// Whether it is one of the servers that bootstrap the cluster.
     pub fn bootstraps(&self) -> bool {
-        self.place < self.setup.initial_servers
+        self.node_index < self.setup.initial_servers
     }
 
     /// Whether it is a server that never votes.
@@ -205,7 +207,7 @@ impl Node {
 
     /// Where it gossips.
     pub fn gossip_addr(&self) -> SocketAddr {
-        hold(&self.places)[self.place].at(GOSSIP)
+        hold(&self.locations)[self.node_index].at(GOSSIP)
     }
 
     /// Its next process recovers the cluster with this `peers.json`.
@@ -252,12 +254,12 @@ impl Node {
 
     /// Where it listens for other nodes, if it is a server.
     pub fn rpc_addr(&self) -> SocketAddr {
-        hold(&self.places)[self.place].at(RPC)
+        hold(&self.locations)[self.node_index].at(RPC)
     }
 
     /// From its next start it listens for other nodes elsewhere.
     pub fn move_on(&self) {
-        hold(&self.places)[self.place].moves += 1;
+        hold(&self.locations)[self.node_index].moves += 1;
     }
 
     /// Whether it is to run: a server may join the cluster later.

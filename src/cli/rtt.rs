@@ -50,25 +50,26 @@ pub async fn run(cx: &mut Context, rtt: Rtt) -> anyhow::Result<ExitCode> {
         bail!("with -wan a node is named as NODE.DATACENTER");
     }
     let options = rtt.http.read_options();
-    let places: Vec<Place> = if rtt.wan {
+    let nodes: Vec<Place> = if rtt.wan {
         let path = Path::new("/v1/coordinate/datacenters".into());
         let all: Vec<Datacenter> = http.read(path, &options).await?.data;
         let of = |Datacenter { datacenter, coordinates, .. }: Datacenter| {
-            let named = move |place: Place| Place { node: format!("{}.{datacenter}", place.node), ..place };
+            let named =
+                move |coordinate: Place| Place { node: format!("{}.{datacenter}", coordinate.node), ..coordinate };
             coordinates.into_iter().map(named)
         };
         all.into_iter().flat_map(of).collect()
     } else {
         http.read(Path::new("/v1/coordinate/nodes".into()), &options).await?.data
     };
-    let place = |node: &str| -> anyhow::Result<Coordinate> {
-        let place = places.iter().find(|place| place.node.eq_ignore_ascii_case(node));
-        let place = place.with_context(|| {
+    let coordinate = |node: &str| -> anyhow::Result<Coordinate> {
+        let coordinate = nodes.iter().find(|coordinate| coordinate.node.eq_ignore_ascii_case(node));
+        let coordinate = coordinate.with_context(|| {
             format!("{node} has no coordinate. An agent publishes it about 20 seconds after it has joined other agents: see quorate members")
         })?;
-        Coordinate::try_from(place.coord.clone()).map_err(|reason| anyhow::anyhow!("{node}: {reason}"))
+        Coordinate::try_from(coordinate.coord.clone()).map_err(|reason| anyhow::anyhow!("{node}: {reason}"))
     };
-    let took = place(&one)?.round_trip(&place(&other)?) * 1000.0;
+    let took = coordinate(&one)?.round_trip(&coordinate(&other)?) * 1000.0;
     let network = if rtt.wan { "WAN" } else { "LAN" };
     let estimate = json!({ "Nodes": [one, other], "Milliseconds": took, "WAN": rtt.wan });
     cx.print(&estimate, |out| {

@@ -63,7 +63,7 @@ fn a_waiter_whose_session_has_ended_starts_again_before_its_next_renewal() {
     let test = |world: World| async move {
         let http = http(&world, &agent);
         let guard = Lock::new(&http, "k").acquire(None).await.unwrap().unwrap();
-        let place = Semaphore::new(&http, "s", 1).acquire(None).await.unwrap().unwrap();
+        let slot = Semaphore::new(&http, "s", 1).acquire(None).await.unwrap().unwrap();
         let lock = Lock::new(&http, "k").session("waiter", HOUR);
         let semaphore = Semaphore::new(&http, "s", 1).session("waiter", HOUR);
         let lock = world.spawn(async move { lock.acquire(None).await });
@@ -76,7 +76,7 @@ fn a_waiter_whose_session_has_ended_starts_again_before_its_next_renewal() {
         for session in http.sessions(None).await.unwrap().iter().filter(|session| session.name == "waiter") {
             http.session_destroy(&session.id.to_string()).await.unwrap();
         }
-        assert!(guard.release().await.unwrap() && place.release().await.unwrap());
+        assert!(guard.release().await.unwrap() && slot.release().await.unwrap());
         assert!(lock.await.unwrap().unwrap().unwrap().is_held().await.unwrap());
         assert!(semaphore.await.unwrap().unwrap().unwrap().is_held().await.unwrap());
     };
@@ -204,10 +204,10 @@ fn the_holder_of_a_place_needs_no_new_connection_to_release_it() {
     let test = |world: World| async move {
         let (http, mut open) = (http(&world, &agent), Vec::new());
         let semaphore = Semaphore::new(&http, "s", 2);
-        let place = semaphore.acquire(None).await.unwrap().unwrap();
+        let slot = semaphore.acquire(None).await.unwrap().unwrap();
         use_up_connections(&http, &mut open).await;
-        assert!(place.is_held().await.unwrap());
-        assert!(place.release().await.unwrap());
+        assert!(slot.is_held().await.unwrap());
+        assert!(slot.release().await.unwrap());
     };
     real::block_on(test).unwrap();
 }
@@ -224,9 +224,9 @@ fn a_guard_that_is_dropped_frees_its_lock_when_its_lease_has_run_out() {
         let second = lock.acquire(Some(HANG)).await.unwrap().unwrap();
         assert!(world.clock.now() >= until, "not before");
         assert!(second.fence() > fence);
-        let place =
+        let slot =
             Semaphore::new(&http, "s", 1).session("dropped", Duration::from_secs(2)).acquire(None).await.unwrap();
-        drop(place);
+        drop(slot);
         assert!(Semaphore::new(&http, "s", 1).acquire(Some(HANG)).await.unwrap().is_some());
     };
     real::block_on(test).unwrap();

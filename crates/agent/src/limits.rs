@@ -363,12 +363,12 @@ pub(crate) const RETRANSMIT_MULT_MAX: u32 = 50;
 // --- Network coordinates ---------------------------------------------------------------------------------------------
 
 /// How often an agent sends its network coordinate to the servers, if the coordinate has changed. Less often in large
-/// clusters, because of [`PLACES_TOLD`]. As in Consul.
-pub const TELL_PLACE: Duration = Duration::from_secs(15);
+/// clusters, because of [`COORDINATES_PER_SECOND`]. As in Consul.
+pub const COORDINATE_UPDATE: Duration = Duration::from_secs(15);
 /// Coordinates that all agents together send in a second.
-pub const PLACES_TOLD: u64 = 64;
+pub const COORDINATES_PER_SECOND: u64 = 64;
 /// How often an agent resends an unchanged coordinate, which a failed leader may have lost.
-pub const TELL_PLACE_ANYWAY: Duration = Duration::from_secs(5 * 60);
+pub const COORDINATE_REFRESH: Duration = Duration::from_secs(5 * 60);
 
 // --- Remote commands -------------------------------------------------------------------------------------------------
 

@@ -372,15 +372,15 @@ mod tests {
 
     #[test]
     fn a_value_is_written_in_the_oldest_version_that_holds_all_of_it() {
-        let places: [fn(Part) -> Whole; 4] = [
+        let wrappers: [fn(Part) -> Whole; 4] = [
             |part| Whole(vec![Piece::One(part)], None, [].into()),
             |part| Whole(vec![Piece::Two { part, more: 7 }], None, [].into()),
             |part| Whole(vec![], Some(part), [].into()),
             |part| Whole(vec![], None, [(1, part)].into()),
         ];
-        for place in places {
+        for wrap in wrappers {
             for (weight, tags, oldest) in [(0, vec![], 1), (5, vec![], 2), (0, vec![String::new()], 3)] {
-                let whole = place(Part { name: "a".into(), weight, tags });
+                let whole = wrap(Part { name: "a".into(), weight, tags });
                 let bytes = encode(&whole).unwrap();
                 assert_eq!(version(&bytes), oldest, "{whole:?}");
                 assert_eq!(decode::<then::Whole>(&bytes).is_ok(), oldest == 1);

@@ -59,7 +59,7 @@ impl LatencyMeter {
 
     pub fn distribution(&self) -> MeterDistribution {
         let total = self.read();
-        let time = |place: u64| Duration::from_micros(self.recent[place as usize % RECENT].load(Relaxed).into());
+        let time = |position: u64| Duration::from_micros(self.recent[position as usize % RECENT].load(Relaxed).into());
         let recent = (total.times.saturating_sub(RECENT as u64)..total.times).map(time).collect();
         MeterDistribution { total, buckets: self.buckets.each_ref().map(|count| count.load(Relaxed)), recent }
     }

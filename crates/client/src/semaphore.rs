@@ -27,19 +27,19 @@ use crate::world::Instant;
 
 /// A semaphore that this client can acquire.
 pub struct Semaphore {
-    places: Places,
+    slots: Slots,
     session: KeeperOptions,
 }
 
 /// A place that this client holds. If it is dropped, the place becomes free when its lease ends. [`Place::release`]
 /// frees it at once.
 pub struct Place {
-    places: Places,
+    slots: Slots,
     fence: Option<u64>,
     keeper: Keeper,
 }
 
-struct Places {
+struct Slots {
     http: Arc<Http>,
     prefix: String,
     limit: usize,
@@ -74,7 +74,7 @@ impl Semaphore {
         let prefix = prefix.trim_end_matches('/').to_string();
         let name = format!("semaphore {prefix}");
         let session = KeeperOptions { name, ttl: limits::LOCK_TTL, behavior: Behavior::Delete };
-        Semaphore { places: Places { http: http.another().into(), prefix, limit }, session }
+        Semaphore { slots: Slots { http: http.another().into(), prefix, limit }, session }
     }
 
     /// Sets the name and the TTL of the session.
@@ -101,28 +101,24 @@ impl Semaphore {
         patience: Option<Duration>,
         called_off: impl Future<Output = ()>,
     ) -> Result<Option<Place>> {
-        let http = &self.places.http;
+        let http = &self.slots.http;
         let contest = Contest { http, session: &self.session, end: patience.map(|patience| http.now() + patience) };
-        let key = |session: Uuid| self.places.key(&session.to_string());
+        let key = |session: Uuid| self.slots.key(&session.to_string());
         let won = contest.win(called_off, key, |session| self.take(session, &contest)).await?;
-        Ok(won.map(|(keeper, Taken { fence })| Place {
-            places: self.places.with(http.another().into()),
-            fence,
-            keeper,
-        }))
+        Ok(won.map(|(keeper, Taken { fence })| Place { slots: self.slots.with(http.another().into()), fence, keeper }))
     }
 
     /// Gives a place to a session. It is safe to repeat this.
     async fn take(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Taken>> {
-        let places = &self.places;
+        let slots = &self.slots;
         let own = session.to_string();
         let taken =
-            || Error::Request(format!("another session holds {}, which bears the name of this one", places.key(&own)));
+            || Error::Request(format!("another session holds {}, which bears the name of this one", slots.key(&own)));
         let mut fence = self.contend(session, contest).await?.ok_or_else(taken)?.fence;
         let (mut index, mut refused) = (0, None);
         loop {
             let wait = contest.left().min(limits::LOCK_TURN);
-            let state = match places.find(index, wait).await {
+            let state = match slots.find(index, wait).await {
                 Ok((state, next)) => {
                     index = next;
                     state
@@ -138,7 +134,7 @@ impl Semaphore {
                     _ if contest.left().is_zero() => return Ok(None),
                     Some(taken) => fence = taken.fence,
                     // A lock-delay runs, or the session has ended.
-                    None => places.http.world().sleep(limits::LOCK_RETRY).await,
+                    None => slots.http.world().sleep(limits::LOCK_RETRY).await,
                 }
                 index = 0;
                 continue;
@@ -146,17 +142,17 @@ impl Semaphore {
             if state.holders.holders.contains_key(&own) {
                 return Ok(Some(Taken { fence }));
             }
-            if state.holders.holders.len() < places.limit {
+            if state.holders.holders.len() < slots.limit {
                 index = 0;
                 let mut holders = state.holders;
                 holders.holders.insert(own.clone(), true);
-                match places.write(&holders, state.modified).await {
+                match slots.write(&holders, state.modified).await {
                     Ok(true) => return Ok(Some(Taken { fence })),
                     // Another client has changed the list.
                     Ok(false) if refused.replace(state.modified) != Some(state.modified) => {}
                     // Nobody has, so the places are delayed (G1.8).
                     Ok(false) if contest.left().is_zero() => return Ok(None),
-                    Ok(false) => places.http.world().sleep(limits::LOCK_RETRY).await,
+                    Ok(false) => slots.http.world().sleep(limits::LOCK_RETRY).await,
                     Err(error) => contest.wait_out(error).await?,
                 }
             } else if contest.left().is_zero() {
@@ -167,7 +163,7 @@ impl Semaphore {
 
     /// Locks the session's own key, if it can.
     async fn contend(&self, session: Uuid, contest: &Contest<'_>) -> Result<Option<Taken>> {
-        let (http, key) = (&self.places.http, self.places.key(&session.to_string()));
+        let (http, key) = (&self.slots.http, self.slots.key(&session.to_string()));
         let when = When::Acquire(session.to_string());
         let options = PutOptions { flags: SEMAPHORE_FLAGS, when, ..PutOptions::default() };
         let put = || http.kv_put_fenced(&key, Bytes::new(), &options);
@@ -180,12 +176,12 @@ impl Semaphore {
     /// # Errors
     /// As [`Http::kv_delete`].
     pub async fn remove(&self) -> Result<bool> {
-        let (state, _) = self.places.find(0, Duration::ZERO).await?;
+        let (state, _) = self.slots.find(0, Duration::ZERO).await?;
         match state.modified {
             _ if !state.holders.holders.is_empty() => Ok(false),
             0 => Ok(true),
             modified => {
-                let (http, key) = (&self.places.http, self.places.key(LOCK));
+                let (http, key) = (&self.slots.http, self.slots.key(LOCK));
                 http.kv_delete(&key, &Delete::Unchanged(modified), None, None).await
             }
         }
@@ -199,10 +195,10 @@ struct Taken {
 /// The name of the key that lists the holders.
 const LOCK: &str = ".lock";
 
-impl Places {
+impl Slots {
     /// The same places, by another client.
-    fn with(&self, http: Arc<Http>) -> Places {
-        Places { http, prefix: self.prefix.clone(), limit: self.limit }
+    fn with(&self, http: Arc<Http>) -> Slots {
+        Slots { http, prefix: self.prefix.clone(), limit: self.limit }
     }
 
     fn key(&self, name: &str) -> String {
@@ -285,7 +281,7 @@ impl Place {
 
     /// The holder's own key.
     pub fn key(&self) -> String {
-        self.places.key(&self.keeper.session().to_string())
+        self.slots.key(&self.keeper.session().to_string())
     }
 
     /// The keeper of the session that holds the place.
@@ -313,13 +309,13 @@ impl Place {
     }
 
     async fn monitor(&self) -> Loss {
-        let world = self.places.http.world();
+        let world = self.slots.http.world();
         let own = self.keeper.session().to_string();
         let (mut index, mut refused) = (0, None);
         loop {
             let left = self.until().map_or(Duration::ZERO, |until| until.since(world.clock.now()));
             // The keeper deals with an agent that does not respond.
-            match world.timeout(left, self.places.find(index, left / 2)).await {
+            match world.timeout(left, self.slots.find(index, left / 2)).await {
                 Some(Ok((state, _))) if !state.contenders.contains(&own) => {
                     return Loss::Taken(format!(
                         "{} was released or may no longer be read, or the session was ended",
@@ -329,7 +325,7 @@ impl Place {
                 Some(Ok((state, _))) if !state.holders.holders.contains_key(&own) => {
                     return Loss::Taken(format!(
                         "{} does not count it among the holders any more",
-                        self.places.key(LOCK)
+                        self.slots.key(LOCK)
                     ));
                 }
                 Some(Ok((_, next))) => (index, refused) = (next, None),
@@ -350,10 +346,10 @@ impl Place {
     /// # Errors
     /// As [`Http::send`].
     pub async fn is_held(&self) -> Result<bool> {
-        let world = self.places.http.world();
+        let world = self.slots.http.world();
         let find = || async {
-            match self.places.find(0, Duration::ZERO).await {
-                Err(Error::Retry(_)) => self.places.with(self.keeper.http().clone()).find(0, Duration::ZERO).await,
+            match self.slots.find(0, Duration::ZERO).await {
+                Err(Error::Retry(_)) => self.slots.with(self.keeper.http().clone()).find(0, Duration::ZERO).await,
                 state => state,
             }
         };
@@ -368,9 +364,9 @@ impl Place {
     /// As [`Http::send`]. The place becomes free when its lease ends.
     pub async fn release(self) -> Result<bool> {
         let session = self.keeper.session().to_string();
-        let (world, places) = (self.places.http.world(), self.places.with(self.keeper.http().clone()));
+        let (world, slots) = (self.slots.http.world(), self.slots.with(self.keeper.http().clone()));
         let end = world.clock.now() + limits::LOCK_FAREWELL;
-        let released = persist(world, end, || places.leave(&session)).await;
+        let released = persist(world, end, || slots.leave(&session)).await;
         // If this fails, the session ends with its TTL.
         let _ = self.keeper.end().await;
         released

@@ -120,11 +120,11 @@ fn take_engine(arguments: &mut Vec<String>, among: &[&'static Engine]) -> Option
 
 /// Takes `--flag VALUE` or `--flag=VALUE` out of the arguments.
 fn take(arguments: &mut Vec<String>, flag: &str) -> Option<String> {
-    let place = arguments.iter().position(|argument| argument.split('=').next() == Some(flag))?;
-    let argument = arguments.remove(place);
+    let position = arguments.iter().position(|argument| argument.split('=').next() == Some(flag))?;
+    let argument = arguments.remove(position);
     match argument.split_once('=') {
         Some((_, value)) => Some(value.to_owned()),
-        None if place < arguments.len() => Some(arguments.remove(place)),
+        None if position < arguments.len() => Some(arguments.remove(position)),
         None => Some(String::new()),
     }
 }

@@ -72,9 +72,9 @@ impl Sources {
     fn file(&mut self, path: &str) -> io::Result<&mut File> {
         Ok(match self.patched.entry(self.root.join(path)) {
             Entry::Occupied(file) => file.into_mut(),
-            Entry::Vacant(place) => {
-                let text = fs::read_to_string(place.key())?;
-                place.insert(File::new(&text))
+            Entry::Vacant(entry) => {
+                let text = fs::read_to_string(entry.key())?;
+                entry.insert(File::new(&text))
             }
         })
     }
@@ -90,9 +90,9 @@ impl File {
         let hunk: Vec<(&str, &str)> = hunk.lines().skip(1).map(|line| line.split_at(line.len().min(1))).collect();
         let old: Vec<&str> = hunk.iter().filter(|(sign, _)| *sign != "+").map(|(_, text)| *text).collect();
         let fits = |at: &usize| self.lines[*at..].iter().take(old.len()).eq(&old);
-        let places: Vec<usize> = (0..self.lines.len()).filter(fits).collect();
-        let [mut at] = places[..] else {
-            return Err(format!("{} places have these lines, not one:\n{}", places.len(), old.join("\n")));
+        let positions: Vec<usize> = (0..self.lines.len()).filter(fits).collect();
+        let [mut at] = positions[..] else {
+            return Err(format!("{} places have these lines, not one:\n{}", positions.len(), old.join("\n")));
         };
         let mut instead = None;
         for (sign, text) in hunk {

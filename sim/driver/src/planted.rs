@@ -225,8 +225,8 @@ pub fn hunt(
 pub fn outcome(output: &Output, from: u64, began: Instant) -> Outcome {
     let text = String::from_utf8_lossy(&output.stdout);
     let words: Vec<&str> = text.split_whitespace().collect();
-    let number = |place: usize| words.get(place).and_then(|word| word.parse().ok()).unwrap_or(0);
-    let time = |place: usize| words.get(place).and_then(|word| word.parse().ok()).unwrap_or(0.0);
+    let number = |position: usize| words.get(position).and_then(|word| word.parse().ok()).unwrap_or(0);
+    let time = |position: usize| words.get(position).and_then(|word| word.parse().ok()).unwrap_or(0.0);
     match words.first() {
         Some(&"found") => {
             let checker = words.get(4..).unwrap_or_default().join(" ");

@@ -76,7 +76,7 @@ impl Time for MadsimTime {
     }
 
     fn sleep(&self, duration: Duration) -> Sleep {
-        Box::pin(Nap { timers: self.0.clone(), deadline: Madsim::now() + duration, place: None })
+        Box::pin(Nap { timers: self.0.clone(), deadline: Madsim::now() + duration, position: None })
     }
 }
 
@@ -84,7 +84,7 @@ struct Nap {
     timers: Arc<Timers>,
     deadline: Duration,
     /// Its key among the sleeps, while it is there.
-    place: Option<u64>,
+    position: Option<u64>,
 }
 
 impl Future for Nap {
@@ -96,7 +96,7 @@ impl Future for Nap {
         }
         let timers = self.timers.clone();
         let mut state = timers.lock();
-        let number = *self.place.get_or_insert_with(|| {
+        let number = *self.position.get_or_insert_with(|| {
             state.number += 1;
             state.number
         });
@@ -112,7 +112,7 @@ impl Future for Nap {
 
 impl Drop for Nap {
     fn drop(&mut self) {
-        if let Some(number) = self.place {
+        if let Some(number) = self.position {
             self.timers.lock().sleeps.remove(&(self.deadline, number));
         }
     }

@@ -125,9 +125,11 @@ impl Expected {
             (Value::Object(fields), Value::Object(_)) => {
                 Vec::from_iter(fields.iter().map(|(name, field)| (format!(".{name}"), field, &actual[name])))
             }
-            (Value::Array(items), Value::Array(others)) if items.len() == others.len() && !self.unordered => {
-                items.iter().enumerate().map(|(place, item)| (format!("[{place}]"), item, &others[place])).collect()
-            }
+            (Value::Array(items), Value::Array(others)) if items.len() == others.len() && !self.unordered => items
+                .iter()
+                .enumerate()
+                .map(|(position, item)| (format!("[{position}]"), item, &others[position]))
+                .collect(),
             _ => Vec::new(),
         };
         parts.into_iter().find(|(_, pattern, actual)| !self.matches(pattern, actual))

@@ -35,8 +35,8 @@ fn pairs(book: &Book) -> impl Iterator<Item = (Claim, Claim)> {
     let mut claims = book.claims.clone();
     claims.sort_by(|a, b| (&a.lock, a.from, a.fence).cmp(&(&b.lock, b.from, b.fence)));
     let rest = claims.clone();
-    claims.into_iter().enumerate().flat_map(move |(place, one)| {
-        let later = rest[place + 1..].to_vec();
+    claims.into_iter().enumerate().flat_map(move |(position, one)| {
+        let later = rest[position + 1..].to_vec();
         let lock = one.lock.clone();
         later.into_iter().take_while(move |other| other.lock == lock).map(move |other| (one.clone(), other))
     })

@@ -91,8 +91,9 @@ fn agreement(tapes: &[Tape]) -> Option<String> {
             tape.records.iter().flat_map(|(index, changes)| changes.iter().map(|change| (*index, change.key.as_str())));
         let own: std::collections::BTreeSet<(u64, &str)> = own.collect();
         let covered = told.range((tape.begin + 1, "")..(tape.end + 1, ""));
-        let mut missing =
-            covered.filter(|((_, key), _)| key.starts_with(&tape.prefix)).filter(|(place, _)| !own.contains(place));
+        let mut missing = covered
+            .filter(|((_, key), _)| key.starts_with(&tape.prefix))
+            .filter(|(position, _)| !own.contains(position));
         missing.next().map(|((index, _), (other, change))| {
             format!("{} was not told what {} was at {index}: {change}", name(tape), name(other))
         })
@@ -106,7 +107,7 @@ fn untold(tape: &Tape, read: &Operation, found: &ObservedRow) -> Option<String> 
         return None;
     }
     let record = tape.records.binary_search_by_key(&index, |(index, _)| *index).ok();
-    let changes = record.map(|place| &tape.records[place].1[..]).unwrap_or_default();
+    let changes = record.map(|position| &tape.records[position].1[..]).unwrap_or_default();
     let row = changes.iter().find(|change| change.key == read.key).and_then(|change| change.after.as_ref());
     let same = row.is_some_and(|row| row.value == found.value.to_string() && row.create_index == found.create_index);
     (!same).then(|| format!("{} was told {} at {index}, and a client read {found}", name(tape), Row::describe(row)))

@@ -43,11 +43,11 @@ pub fn history(recorder: &Recorder, file: &Path) -> String {
     text
 }
 
-/// The place of an end that nobody has seen. It comes after all others.
+/// The position of an end that nobody has seen. It comes after all others.
 const NEVER: u64 = u64::MAX;
 
 struct Event {
-    /// Its place in the order of all events.
+    /// Its position in the order of all events.
     at: u64,
     process: usize,
     outcome: &'static str,
@@ -101,15 +101,15 @@ fn asked(operation: &Operation, values: &BTreeMap<(&str, u64), u64>) -> Option<(
 /// Sorts events, and gives each operation a process that does nothing else at the same time. In Jepsen's histories, a
 /// process never does anything after an operation with an unknown outcome.
 fn number(events: Vec<Event>) -> Vec<Event> {
-    let mut order: Vec<(u64, usize)> = events.iter().zip(0..).map(|(event, place)| (event.at, place)).collect();
+    let mut order: Vec<(u64, usize)> = events.iter().zip(0..).map(|(event, position)| (event.at, position)).collect();
     order.sort_unstable();
     let (mut free, mut new) = (BTreeSet::new(), 0..);
     let mut busy: BTreeMap<usize, usize> = BTreeMap::new();
     let mut events: Vec<Option<Event>> = events.into_iter().map(Some).collect();
-    let next = |(_, place): (u64, usize)| {
-        let mut event = events[place].take()?;
+    let next = |(_, position): (u64, usize)| {
+        let mut event = events[position].take()?;
         // Beginning and end of an operation are neighbours.
-        let operation = place / 2;
+        let operation = position / 2;
         event.process = if event.outcome == "invoke" {
             let process = free.pop_first().or_else(|| new.next())?;
             busy.insert(operation, process);

@@ -86,12 +86,12 @@ fn side_by_side<E: Engine>(from: u64, count: u64, options: &Options) -> Vec<Line
         for _ in 0..2 {
             scope.spawn(|| {
                 loop {
-                    let place = next.fetch_add(1, Ordering::Relaxed);
-                    if place >= count {
+                    let position = next.fetch_add(1, Ordering::Relaxed);
+                    if position >= count {
                         return;
                     }
-                    let trace = trace_of::<E>(from + place, options);
-                    hold(&traces)[place as usize] = trace;
+                    let trace = trace_of::<E>(from + position, options);
+                    hold(&traces)[position as usize] = trace;
                 }
             });
         }
@@ -104,9 +104,9 @@ fn compare(seed: u64, with: &str, one: &Lines, other: &Lines) -> bool {
     if one == other {
         return true;
     }
-    let place = one.hashes.iter().zip(&other.hashes).take_while(|(one, other)| one == other).count();
+    let position = one.hashes.iter().zip(&other.hashes).take_while(|(one, other)| one == other).count();
     let [one, other] = [one, other].map(|lines| lines.hashes.len());
-    println!("seed {seed}: {with} parts at line {} of {one} and {other}", place + 1);
+    println!("seed {seed}: {with} parts at line {} of {one} and {other}", position + 1);
     false
 }
 

@@ -164,8 +164,8 @@ impl Drawing {
     fn servers(&mut self, report: &Report) {
         let mut views: BTreeMap<&str, Vec<&NodeView>> = BTreeMap::new();
         report.film.views.iter().for_each(|view| views.entry(&view.node).or_default().push(view));
-        for (place, said) in views.into_values().enumerate() {
-            self.name(&format!("n{}", place + 1), ROW);
+        for (position, said) in views.into_values().enumerate() {
+            self.name(&format!("n{}", position + 1), ROW);
             let mut since = 0;
             for at in 0..said.len() {
                 let (first, last) = (said[since], said[at]);

@@ -8,7 +8,7 @@ impl Fault {
     /// The nodes that the cluster may mark as failed because of this fault.
     pub fn affected(&self, size: &Size) -> BTreeSet<usize> {
         // Such a server may be a majority by itself, and then it rightly fails all that it does not hear.
-        let decides_alone = |place: usize| place < size.servers && size.initial_servers < 3;
+        let decides_alone = |node_index: usize| node_index < size.servers && size.initial_servers < 3;
         match self.kind {
             // Probes fall back to TCP when datagrams are lost.
             Kind::Loss | Kind::Clock | Kind::Transfer | Kind::Restore | Kind::Grow => BTreeSet::new(),
@@ -16,7 +16,7 @@ impl Fault {
             // No point is in the way of a probe or a heartbeat.
             Kind::Point => BTreeSet::new(),
             Kind::Latency | Kind::Outage => (0..size.nodes).collect(),
-            Kind::Hold | Kind::Call if decides_alone(self.place) => (0..size.nodes).collect(),
+            Kind::Hold | Kind::Call if decides_alone(self.node_index) => (0..size.nodes).collect(),
             Kind::Delay if 2 * self.time() <= super::ROUND_TRIP => BTreeSet::new(),
             Kind::Partition | Kind::Delay | Kind::Bandwidth => {
                 let ends: BTreeSet<usize> = (0..size.nodes).filter(|node| !self.cut_from(*node).is_empty()).collect();
@@ -29,7 +29,7 @@ impl Fault {
                 });
                 isolated.map_or(ends, |node| BTreeSet::from([node]))
             }
-            _ => BTreeSet::from([self.place]),
+            _ => BTreeSet::from([self.node_index]),
         }
     }
 

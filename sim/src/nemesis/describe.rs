@@ -37,7 +37,7 @@ impl Kind {
 
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (node, site) = (Host::Node(self.place), Host::Site(self.place));
+        let (node, site) = (Host::Node(self.node_index), Host::Site(self.node_index));
         let (ms, percent) = (self.size, (self.size + 5) / 10);
         let words = match self.kind {
             Kind::Power => format!("{node} has no power"),

@@ -248,8 +248,8 @@ pub enum Host {
 impl fmt::Display for Host {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Host::Node(place) => write!(f, "n{}", place + 1),
-            Host::Site(place) => write!(f, "s{}", place + 1),
+            Host::Node(node_index) => write!(f, "n{}", node_index + 1),
+            Host::Site(node_index) => write!(f, "s{}", node_index + 1),
         }
     }
 }
@@ -260,7 +260,7 @@ pub struct Fault {
     /// What.
     pub kind: Kind,
     /// The place of the node or the site that it strikes.
-    pub place: usize,
+    pub node_index: usize,
     /// How bad it is. `describe.rs` shows what the number means for each kind.
     pub size: i64,
     /// The links that it strikes, each in one direction. Of a partition, none: whoever leads when it begins is alone.
@@ -271,8 +271,8 @@ pub struct Fault {
 
 impl Fault {
     /// A fault without a size, at a node or a site.
-    pub fn of(kind: Kind, place: usize) -> Self {
-        Fault { kind, place, size: 0, cuts: Vec::new(), trap: None }
+    pub fn of(kind: Kind, node_index: usize) -> Self {
+        Fault { kind, node_index, size: 0, cuts: Vec::new(), trap: None }
     }
 
     /// Nobody reaches whoever leads when it begins, nor is reached.
@@ -281,13 +281,13 @@ impl Fault {
     }
 
     /// Nobody reaches this one of so many nodes, nor is reached.
-    pub fn alone(place: usize, nodes: usize) -> Self {
-        Fault { cuts: alone(place, nodes), ..Fault::leader_alone() }
+    pub fn alone(node_index: usize, nodes: usize) -> Self {
+        Fault { cuts: alone(node_index, nodes), ..Fault::leader_alone() }
     }
 
     /// These of so many nodes do not reach the others, nor are reached.
-    pub fn cut_off(places: &[usize], nodes: usize) -> Self {
-        let cuts = pairs(nodes, &|a, b| places.contains(&a) != places.contains(&b));
+    pub fn cut_off(node_indexes: &[usize], nodes: usize) -> Self {
+        let cuts = pairs(nodes, &|a, b| node_indexes.contains(&a) != node_indexes.contains(&b));
         Fault { cuts, ..Fault::leader_alone() }
     }
 
@@ -298,7 +298,7 @@ impl Fault {
 
     /// A fault of the links between those of so many nodes for which it is so.
     pub fn of_links(kind: Kind, size: i64, nodes: usize, struck: &dyn Fn(usize, usize) -> bool) -> Self {
-        Fault { kind, place: 0, size, cuts: pairs(nodes, struck), trap: None }
+        Fault { kind, node_index: 0, size, cuts: pairs(nodes, struck), trap: None }
     }
 
     /// So many of a thousand passes of a point meet a fault, and less than all.
@@ -313,8 +313,8 @@ impl Fault {
     }
 
     /// This server's syncs take so long.
-    pub fn slow_sync(place: usize, time: Duration) -> Self {
-        Fault { kind: Kind::Sync, place, size: time.as_millis() as i64, cuts: Vec::new(), trap: None }
+    pub fn slow_sync(node_index: usize, time: Duration) -> Self {
+        Fault { kind: Kind::Sync, node_index, size: time.as_millis() as i64, cuts: Vec::new(), trap: None }
     }
 
     /// Whether it strikes whoever leads when it begins, if anybody is known to.
@@ -466,9 +466,9 @@ impl Draw {
     }
 
     /// Only the faults at these places of the plan happen.
-    pub fn keep(&mut self, places: &BTreeSet<usize>) {
-        let mut place = 0..;
-        self.plan.retain(|_| place.next().is_some_and(|place| places.contains(&place)));
+    pub fn keep(&mut self, positions: &BTreeSet<usize>) {
+        let mut position = 0..;
+        self.plan.retain(|_| position.next().is_some_and(|position| positions.contains(&position)));
     }
 }
 
@@ -489,10 +489,10 @@ fn draw_fault(kind: Kind, size: &Size, rng: &mut Rng) -> Fault {
         Target::ClientAgent => size.servers..size.nodes,
         Target::Site => 0..size.sites,
     };
-    let place = among.start + rng.below(among.len() as u64) as usize;
+    let node_index = among.start + rng.below(among.len() as u64) as usize;
     let drawn = least + rng.below((most - least + 1) as u64) as i64;
     let cuts = if kind == Kind::Partition { partition(size, rng) } else { Vec::new() };
-    Fault { kind, place, size: drawn, cuts, trap: (kind == Kind::Trap).then(|| Trap::draw(rng)) }
+    Fault { kind, node_index, size: drawn, cuts, trap: (kind == Kind::Trap).then(|| Trap::draw(rng)) }
 }
 
 /// The pairs of nodes for which it is so.
@@ -528,7 +528,8 @@ fn partition(size: &Size, rng: &mut Rng) -> Vec<(Host, Host)> {
         _ => {
             let site = Host::Site(rng.below(size.sites as u64) as usize);
             let (there, back) = *rng.pick(&[(true, true), (true, false), (false, true)]);
-            let cut: Vec<Host> = (0..nodes).filter(|place| *place == node || rng.chance(400)).map(Host::Node).collect();
+            let cut: Vec<Host> =
+                (0..nodes).filter(|node_index| *node_index == node || rng.chance(400)).map(Host::Node).collect();
             let out = cut.iter().filter(|_| there).map(|node| (site, *node));
             out.chain(cut.iter().filter(|_| back).map(|node| (*node, site))).collect()
         }
@@ -572,7 +573,7 @@ impl Nemesis {
                 fault.cuts = leader().map(|leader| alone(leader, nodes)).unwrap_or_default();
             }
             if fault.is_for_leader() {
-                fault.place = leader().unwrap_or(fault.place);
+                fault.node_index = leader().unwrap_or(fault.node_index);
             }
             steps.push(Step::Begin(fault.clone(), until));
             self.running.push((until, fault));

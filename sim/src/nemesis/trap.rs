@@ -58,12 +58,12 @@ impl Trap {
     }
 
     /// Its effect on this one of so many nodes. A lone node has no link to cut, so it pauses.
-    pub fn fault(&self, place: usize, nodes: usize) -> Fault {
+    pub fn fault(&self, node_index: usize, nodes: usize) -> Fault {
         match self.effect {
-            Kind::Partition if nodes == 1 => Fault::of(Kind::Pause, place),
-            Kind::Partition => Fault::alone(place, nodes),
-            Kind::Sync => Fault::slow_sync(place, self.duration),
-            effect => Fault::of(effect, place),
+            Kind::Partition if nodes == 1 => Fault::of(Kind::Pause, node_index),
+            Kind::Partition => Fault::alone(node_index, nodes),
+            Kind::Sync => Fault::slow_sync(node_index, self.duration),
+            effect => Fault::of(effect, node_index),
         }
     }
 }

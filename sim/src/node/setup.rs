@@ -134,7 +134,7 @@ impl Node {
         let Flags { scalars, lists, .. } = self.flags();
         let mut file = json!({});
         for FlagValue { key, value, .. } in scalars.into_iter().chain(lists) {
-            *key.split('.').fold(&mut file, |place, part| &mut place[part]) = value;
+            *key.split('.').fold(&mut file, |object, part| &mut object[part]) = value;
         }
         file
     }
@@ -148,7 +148,7 @@ impl Node {
     }
 
     pub(super) fn flags(&self) -> Flags {
-        let places = hold(&self.places).clone();
+        let locations = hold(&self.locations).clone();
         let set = |key, value: Value| FlagValue { flag: "-simulated", key, value };
         let time = |time: Duration| json!(format!("{}ms", time.as_millis()));
         let mut scalars = vec![
@@ -160,10 +160,10 @@ impl Node {
             set("ports.http", json!(HTTP)),
             set("ports.dns", json!(self.setup.names.map_or(-1, |_| i32::from(DNS)))),
             set("dns_config.allow_stale", json!(self.setup.names != Some(true))),
-            set("ports.server", json!(places[self.place].at(RPC).port())),
+            set("ports.server", json!(locations[self.node_index].at(RPC).port())),
             set(
                 "ports.serf_lan",
-                if self.setup.gossip { json!(places[self.place].at(GOSSIP).port()) } else { json!(-1) },
+                if self.setup.gossip { json!(locations[self.node_index].at(GOSSIP).port()) } else { json!(-1) },
             ),
             set("retry_interval", json!("1s")),
             // As small as may be: files are full and reused more often.
@@ -186,7 +186,7 @@ impl Node {
             scalars.push(set("ports.etcd", json!(ETCD)));
         }
         // Only the leader's setting counts, so one server goes without.
-        if self.setup.lease_reads && self.is_server() && self.place != 2 {
+        if self.setup.lease_reads && self.is_server() && self.node_index != 2 {
             scalars.push(set("performance.lease_reads", json!(true)));
         }
         if self.setup.dns_cache {
@@ -247,17 +247,20 @@ impl Node {
             // The clients are on other hosts, and have no TLS.
             scalars.extend(["addresses.http", "addresses.dns"].map(|key| set(key, json!("0.0.0.0"))));
             scalars.extend(self.bootstraps().then(|| set("init", json!(true))));
-        } else if self.setup.initial_servers == 1 && self.place == 0 {
+        } else if self.setup.initial_servers == 1 && self.node_index == 0 {
             scalars.push(set("bootstrap", json!(true)));
-        } else if self.place < self.setup.initial_servers {
+        } else if self.node_index < self.setup.initial_servers {
             scalars.push(set("bootstrap_expect", json!(self.setup.initial_servers)));
         }
         apply_edits(&mut scalars, &hold(&self.edits));
         // A new node names the servers that were there before it; they need not name it.
         let port = if self.setup.gossip { GOSSIP } else { RPC };
-        let known =
-            places.iter().take(self.setup.initial_servers).enumerate().filter(|(place, _)| *place != self.place);
-        let others: Vec<String> = known.map(|(_, place)| place.at(port).to_string()).collect();
+        let known = locations
+            .iter()
+            .take(self.setup.initial_servers)
+            .enumerate()
+            .filter(|(node_index, _)| *node_index != self.node_index);
+        let others: Vec<String> = known.map(|(_, node_index)| node_index.at(port).to_string()).collect();
         let is_told = !others.is_empty() && !self.setup.managed;
         let lists = Vec::from_iter(is_told.then(|| set("retry_join", json!(others))));
         Flags { scalars, lists, ..Flags::default() }

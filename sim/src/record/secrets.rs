@@ -9,7 +9,7 @@ pub type Secret = (&'static str, String);
 /// What the cluster has acknowledged.
 #[derive(Debug, Clone, Default)]
 pub struct Secrets {
-    /// The places of the revoked hosts, and when each revocation was acknowledged.
+    /// The indexes of the revoked hosts, and when each revocation was acknowledged.
     pub revoked: BTreeMap<usize, Duration>,
     /// What must be invalid once the last rotation has ended.
     pub retired: BTreeSet<Secret>,

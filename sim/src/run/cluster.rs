@@ -132,7 +132,7 @@ impl Cluster {
         let (plan, usual_latency) = (scene.draw.plan.clone(), scene.latency);
         wires.set_latency(usual_latency);
         for Planned { fault, .. } in plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade) {
-            nodes[fault.place].set_old(true);
+            nodes[fault.node_index].set_old(true);
         }
         let status = |node: &Arc<Node>| if node.enlisted() { Status::Up } else { Status::Down(Duration::MAX) };
         Cluster {
@@ -163,7 +163,7 @@ impl Cluster {
     /// Does what is due before the engine's next step.
     pub fn step(&mut self, hosts: &mut dyn Hosts, now: Duration) {
         // Before a fault ends, so that a node that fails in its last step has its excuse.
-        (0..self.nodes.len()).for_each(|place| self.excuse(place));
+        (0..self.nodes.len()).for_each(|node_index| self.excuse(node_index));
         for Machine { name, checkpoint, .. } in self.nodes.iter().map(|node| &*node.machine) {
             if let Some((before, after)) = checkpoint.fell() {
                 let text = format!("R2: {name}'s checkpoint went back, from entry {before} to {after}");
@@ -189,8 +189,8 @@ impl Cluster {
         for (machine, switched) in self.shared.machines.take_switched() {
             self.switch(hosts, now, machine, switched);
         }
-        for place in 0..self.nodes.len() {
-            self.follow(hosts, now, place);
+        for node_index in 0..self.nodes.len() {
+            self.follow(hosts, now, node_index);
         }
         // A node can need seconds to stop, so its restart can outlast the plan.
         if self.status.iter().any(|status| matches!(status, Status::Stopping(_))) {
@@ -237,39 +237,39 @@ impl Cluster {
 
     /// A disk that fails is reason enough for a node to end, until its next start. A full one can only keep it from
     /// starting.
-    fn excuse(&mut self, place: usize) {
-        let faults = self.nodes[place].machine.disk.faults();
-        let cannot_start = faults.full && !self.nodes[place].has_started();
-        self.excused[place] |= faults.errors_per_mille > 0 || faults.sync_failed || cannot_start;
+    fn excuse(&mut self, node_index: usize) {
+        let faults = self.nodes[node_index].machine.disk.faults();
+        let cannot_start = faults.full && !self.nodes[node_index].has_started();
+        self.excused[node_index] |= faults.errors_per_mille > 0 || faults.sync_failed || cannot_start;
     }
 
     /// Does to a machine what an audit has asked for.
     fn switch(&mut self, hosts: &mut dyn Hosts, now: Duration, machine: IpAddr, switch: Switch) {
-        let Some(place) = self.nodes.iter().position(|node| node.ip == machine) else { return };
+        let Some(node_index) = self.nodes.iter().position(|node| node.ip == machine) else { return };
         let label = if self.shared.storms() { "operator" } else { "final check" };
-        self.note(now, None, format!("{label:<13}{} {}", self.nodes[place].machine.name, switch.words()));
+        self.note(now, None, format!("{label:<13}{} {}", self.nodes[node_index].machine.name, switch.words()));
         self.shared.machines.affect(machine, false);
-        match (switch, self.status[place]) {
-            (Switch::On, Status::Down(_)) => self.status[place] = Status::Down(now),
+        match (switch, self.status[node_index]) {
+            (Switch::On, Status::Down(_)) => self.status[node_index] = Status::Down(now),
             // It has left, and its process is about to end.
-            (Switch::On, _) => self.status[place] = Status::Stopping(now),
-            (Switch::Off, _) => self.drop_process(hosts, place, Duration::MAX, Kind::Power),
+            (Switch::On, _) => self.status[node_index] = Status::Stopping(now),
+            (Switch::Off, _) => self.drop_process(hosts, node_index, Duration::MAX, Kind::Power),
             (Switch::Wipe, _) => {
-                self.nodes[place].replace_machine();
+                self.nodes[node_index].replace_machine();
                 self.shared.machines.lose(machine);
             }
-            (Switch::Pause, _) => self.nodes[place].machine.gate.set_paused(true),
-            (Switch::Resume, _) => self.nodes[place].machine.gate.set_paused(false),
+            (Switch::Pause, _) => self.nodes[node_index].machine.gate.set_paused(true),
+            (Switch::Resume, _) => self.nodes[node_index].machine.gate.set_paused(false),
             (Switch::Throttle(bandwidth), _) => {
                 let others = self.nodes.iter().filter(|node| node.ip != machine);
                 others.for_each(|node| self.wires.throttle(node.ip, machine, bandwidth));
             }
             (Switch::Isolate, _) => {
-                let fault = Fault::alone(place, self.size.nodes);
+                let fault = Fault::alone(node_index, self.size.nodes);
                 fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to));
             }
             (Switch::Reconnect, _) => {
-                self.end(hosts, now, &Fault::alone(place, self.size.nodes));
+                self.end(hosts, now, &Fault::alone(node_index, self.size.nodes));
                 // The engines do not repeat what was lost, so the connections would have gaps.
                 self.wires.reset(machine);
             }
@@ -277,17 +277,17 @@ impl Cluster {
     }
 
     /// The process's end, and its next start.
-    fn follow(&mut self, hosts: &mut dyn Hosts, now: Duration, place: usize) {
-        let node = self.nodes[place].clone();
-        self.excuse(place);
+    fn follow(&mut self, hosts: &mut dyn Hosts, now: Duration, node_index: usize) {
+        let node = self.nodes[node_index].clone();
+        self.excuse(node_index);
         if let Some(exit) = node.take_exit() {
-            let again = match self.status[place] {
+            let again = match self.status[node_index] {
                 Status::Stopping(again) => again,
                 _ if exit == Exit::Left => Duration::MAX,
                 _ => now + RESPAWN,
             };
-            let refused = self.damaged[place].is_some() && exit.refuses_data();
-            let label = if refused || self.excused[place] { "expected" } else { "" };
+            let refused = self.damaged[node_index].is_some() && exit.refuses_data();
+            let label = if refused || self.excused[node_index] { "expected" } else { "" };
             // Such a refusal disturbs nobody.
             if node.may_refuse() {
                 event!("refusal", "{} ended: {exit}", node.machine.name);
@@ -295,7 +295,7 @@ impl Cluster {
                 self.note(now, None, format!("{label:<13}{} ended: {exit}", node.machine.name));
             }
             if let Exit::Failed(error) = &exit
-                && !self.excused[place]
+                && !self.excused[node_index]
                 && !refused
                 && !node.may_refuse()
             {
@@ -304,30 +304,30 @@ impl Cluster {
             self.crash(hosts, node.ip);
             node.machine.disk.end_process();
             node.machine.checkpoint.end_process();
-            self.status[place] = Status::Down(again);
+            self.status[node_index] = Status::Down(again);
             if refused {
                 probe!("a server refuses damaged or old data");
                 // What it says is what the operator does.
-                self.damaged[place] = None;
+                self.damaged[node_index] = None;
                 node.replace_machine();
                 self.shared.machines.lose(node.ip);
                 self.shared.errands.damage_is_over(true);
             }
         }
-        if let Some(damaged) = &mut self.damaged[place] {
+        if let Some(damaged) = &mut self.damaged[node_index] {
             if node.take_ready() {
                 damaged.since = Some(now);
             }
             if damaged.since.is_some_and(|since| since + damaged.timeout <= now) {
-                self.damaged[place] = None;
+                self.damaged[node_index] = None;
                 self.shared.errands.damage_is_over(false);
             }
         }
-        if let Status::Down(again) = self.status[place]
+        if let Status::Down(again) = self.status[node_index]
             && again <= now
         {
-            self.status[place] = Status::Up;
-            self.excused[place] = false;
+            self.status[node_index] = Status::Up;
+            self.excused[node_index] = false;
             node.starts();
             node.machine.disk.set_faults(|faults| faults.sync_failed = false);
             self.shared.machines.starts(node.ip);
@@ -335,12 +335,12 @@ impl Cluster {
         }
     }
 
-    fn spring(&mut self, hosts: &mut dyn Hosts, now: Duration, Sprung { trap, probe, place }: &Sprung) {
+    fn spring(&mut self, hosts: &mut dyn Hosts, now: Duration, Sprung { trap, probe, node_index }: &Sprung) {
         let (fault, until) =
-            (trap.fault(*place, self.size.nodes), now.saturating_add(trap.duration).min(self.span).max(now));
-        if self.status[*place] == Status::Up {
+            (trap.fault(*node_index, self.size.nodes), now.saturating_add(trap.duration).min(self.span).max(now));
+        if self.status[*node_index] == Status::Up {
             *self.happened.entry(Kind::Trap).or_default() += 1;
-            self.note(now, None, format!("{:<13}at {}, {}", "trap", Host::Node(*place), probe.name));
+            self.note(now, None, format!("{:<13}at {}, {}", "trap", Host::Node(*node_index), probe.name));
             self.begin(hosts, now, &fault, until);
             self.nemesis.end_at(until, fault);
         }
@@ -351,7 +351,7 @@ impl Cluster {
             return;
         }
         if matches!(fault.kind, Kind::Copy | Kind::Rollback) {
-            self.images[fault.place] = Some((self.nodes[fault.place].machine.image(), false));
+            self.images[fault.node_index] = Some((self.nodes[fault.node_index].machine.image(), false));
         }
         if self.shared.errands.ask(fault) {
             // It has happened when it is done: `carry_out`.
@@ -362,34 +362,35 @@ impl Cluster {
         if until.saturating_sub(now) > limits::TOMBSTONE_TTL && fault.kind != Kind::Freeze {
             probe!("an outage outlasts tombstones, request ids and caches");
         }
-        let place = fault.place;
+        let node_index = fault.node_index;
         match fault.kind {
-            Kind::Power | Kind::Kill => self.drop_process(hosts, place, until, fault.kind),
+            Kind::Power | Kind::Kill => self.drop_process(hosts, node_index, until, fault.kind),
             Kind::Restart => {
-                self.status[place] = Status::Stopping(until);
-                self.nodes[place].stop(false);
+                self.status[node_index] = Status::Stopping(until);
+                self.nodes[node_index].stop(false);
             }
             Kind::Upgrade => {
                 probe!("a server of the previous release is upgraded");
-                self.nodes[place].set_old(false);
-                if self.status[place] == Status::Up {
-                    self.status[place] = Status::Stopping(until);
-                    self.nodes[place].stop(false);
+                self.nodes[node_index].set_old(false);
+                if self.status[node_index] == Status::Up {
+                    self.status[node_index] = Status::Stopping(until);
+                    self.nodes[node_index].stop(false);
                 }
             }
             Kind::Leave => {
-                self.status[place] = Status::Stopping(until);
-                self.shared.machines.leaves(self.nodes[place].ip);
-                self.nodes[place].stop(true);
+                self.status[node_index] = Status::Stopping(until);
+                self.shared.machines.leaves(self.nodes[node_index].ip);
+                self.nodes[node_index].stop(true);
             }
             Kind::Outage => {
                 let on = |status: &Status| !matches!(status, Status::Down(_));
-                let struck: Vec<usize> = (0..self.nodes.len()).filter(|place| on(&self.status[*place])).collect();
-                struck.into_iter().for_each(|place| self.drop_process(hosts, place, until, Kind::Power));
+                let struck: Vec<usize> =
+                    (0..self.nodes.len()).filter(|node_index| on(&self.status[*node_index])).collect();
+                struck.into_iter().for_each(|node_index| self.drop_process(hosts, node_index, until, Kind::Power));
             }
             Kind::Move => {
-                self.nodes[place].move_on();
-                self.drop_process(hosts, place, until, fault.kind);
+                self.nodes[node_index].move_on();
+                self.drop_process(hosts, node_index, until, fault.kind);
             }
             Kind::Partition => fault.cuts.iter().for_each(|(from, to)| self.cut(hosts, *from, *to)),
             Kind::Latency => self.set_latency(hosts, fault.time()),
@@ -397,16 +398,16 @@ impl Cluster {
                 let (point, per_mille) = fault.point();
                 self.nodes.iter().for_each(|node| node.machine.fault_points.turn_on(point, per_mille, until));
             }
-            Kind::Reset => self.wires.reset(self.nodes[place].ip),
-            Kind::Hold => self.wires.hold(self.nodes[place].ip, which(fault)),
-            Kind::Fsync => self.nodes[place].machine.disk.set_faults(|faults| faults.fail_sync_in = Some(0)),
+            Kind::Reset => self.wires.reset(self.nodes[node_index].ip),
+            Kind::Hold => self.wires.hold(self.nodes[node_index].ip, which(fault)),
+            Kind::Fsync => self.nodes[node_index].machine.disk.set_faults(|faults| faults.fail_sync_in = Some(0)),
             _ => self.set(fault, true),
         }
     }
 
     /// Sets what has a beginning and an end.
     fn set(&self, fault: &Fault, on: bool) {
-        let node = || &self.nodes[fault.place];
+        let node = || &self.nodes[fault.node_index];
         let disk = |change: &dyn Fn(&mut DiskFaults)| node().machine.disk.set_faults(|faults| change(faults));
         let links = || fault.cuts.iter().map(|(from, to)| (self.ip(*from), self.ip(*to)));
         let (size, time) = (if on { fault.size } else { 0 }, on.then(|| fault.time()));
@@ -427,9 +428,9 @@ impl Cluster {
             Kind::Bandwidth => {
                 links().for_each(|(from, to)| self.wires.throttle(from, to, on.then_some(size.unsigned_abs() * 1_000)));
             }
-            Kind::Trickle => self.wires.trickle(self.sites[fault.place].ip, time),
+            Kind::Trickle => self.wires.trickle(self.sites[fault.node_index].ip, time),
             Kind::Freeze => {
-                self.sites[fault.place].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));
+                self.sites[fault.node_index].players.iter().for_each(|(machine, _)| machine.gate.set_paused(on));
             }
             Kind::Power | Kind::Kill | Kind::Restart | Kind::Move | Kind::Partition | Kind::Latency => {}
             Kind::Leave | Kind::Outage | Kind::Upgrade | Kind::Trap => {}
@@ -442,10 +443,10 @@ impl Cluster {
     /// Whether a fault makes a difference now: a process that does not run cannot be killed.
     fn applies(&self, fault: &Fault) -> bool {
         match fault.kind {
-            Kind::Move => self.status[fault.place] == Status::Up && !self.shared.errands.busy(),
+            Kind::Move => self.status[fault.node_index] == Status::Up && !self.shared.errands.busy(),
             Kind::Copy | Kind::Rollback => !self.shared.errands.busy(),
-            Kind::Kill | Kind::Restart | Kind::Leave => self.status[fault.place] == Status::Up,
-            Kind::Power | Kind::Brownout => !matches!(self.status[fault.place], Status::Down(_)),
+            Kind::Kill | Kind::Restart | Kind::Leave => self.status[fault.node_index] == Status::Up,
+            Kind::Power | Kind::Brownout => !matches!(self.status[fault.node_index], Status::Down(_)),
             // Nobody leads yet who could be alone.
             Kind::Partition => !fault.cuts.is_empty(),
             _ => true,
@@ -455,26 +456,26 @@ impl Cluster {
     fn end(&mut self, hosts: &mut dyn Hosts, now: Duration, fault: &Fault) {
         match fault.kind {
             Kind::Brownout => {
-                if !matches!(self.status[fault.place], Status::Down(_)) {
-                    self.drop_process(hosts, fault.place, now + fault.time(), Kind::Power);
+                if !matches!(self.status[fault.node_index], Status::Down(_)) {
+                    self.drop_process(hosts, fault.node_index, now + fault.time(), Kind::Power);
                 }
                 self.set(fault, false);
             }
             Kind::Partition => fault.cuts.iter().for_each(|(from, to)| self.heal(hosts, *from, *to)),
             Kind::Latency => self.set_latency(hosts, self.usual_latency),
             Kind::Hold => {
-                self.wires.thaw(self.nodes[fault.place].ip, which(fault), now, fault.apart(), fault.order());
+                self.wires.thaw(self.nodes[fault.node_index].ip, which(fault), now, fault.apart(), fault.order());
             }
             Kind::Copy | Kind::Rollback => {
-                if let Some((image, true)) = self.images[fault.place].take() {
-                    self.drop_process(hosts, fault.place, now + BACK, Kind::Power);
-                    self.nodes[fault.place].machine.put_back(image, fault.kind == Kind::Copy);
-                    self.shared.machines.lose(self.nodes[fault.place].ip);
-                    self.doubt(fault.place, TOLD);
+                if let Some((image, true)) = self.images[fault.node_index].take() {
+                    self.drop_process(hosts, fault.node_index, now + BACK, Kind::Power);
+                    self.nodes[fault.node_index].machine.put_back(image, fault.kind == Kind::Copy);
+                    self.shared.machines.lose(self.nodes[fault.node_index].ip);
+                    self.doubt(fault.node_index, TOLD);
                     self.note(
                         now,
                         None,
-                        format!("{:<13}{} restarts with its old data", "", self.nodes[fault.place].machine.name),
+                        format!("{:<13}{} restarts with its old data", "", self.nodes[fault.node_index].machine.name),
                     );
                 }
             }
@@ -488,32 +489,32 @@ impl Cluster {
     fn carry_out(&mut self, hosts: &mut dyn Hosts, now: Duration, fault: &Fault) {
         self.note(now, None, fault.to_string());
         self.happens(fault);
-        let place = fault.place;
+        let node_index = fault.node_index;
         match fault.kind {
             Kind::Replace | Kind::Destroy => {
-                self.drop_process(hosts, place, now + fault.time(), fault.kind);
-                self.nodes[place].replace_machine();
-                self.shared.machines.lose(self.nodes[place].ip);
+                self.drop_process(hosts, node_index, now + fault.time(), fault.kind);
+                self.nodes[node_index].replace_machine();
+                self.shared.machines.lose(self.nodes[node_index].ip);
             }
             Kind::Rot | Kind::Misdirect => {
-                self.drop_process(hosts, place, now + fault.time(), fault.kind);
+                self.drop_process(hosts, node_index, now + fault.time(), fault.kind);
                 let damage = if fault.kind == Kind::Rot { Damage::Rot } else { Damage::Misdirected };
-                let what = self.nodes[place].machine.disk.damage(damage);
-                self.shared.machines.lose(self.nodes[place].ip);
+                let what = self.nodes[node_index].machine.disk.damage(damage);
+                self.shared.machines.lose(self.nodes[node_index].ip);
                 self.note(now, None, format!("{:<13}the damage is in {}", "", what.as_deref().unwrap_or("nothing")));
-                self.doubt(place, Duration::ZERO);
+                self.doubt(node_index, Duration::ZERO);
             }
-            Kind::Copy | Kind::Rollback => match &mut self.images[place] {
+            Kind::Copy | Kind::Rollback => match &mut self.images[node_index] {
                 Some((_, agreed)) => *agreed = true,
                 // It is too late for it.
                 None => self.shared.errands.damage_is_over(false),
             },
             Kind::Join => {
-                self.nodes[place].enlist();
-                self.status[place] = Status::Down(now);
+                self.nodes[node_index].enlist();
+                self.status[node_index] = Status::Down(now);
             }
             Kind::Revoke if fault.revoked() != Revoked::KeepsRunning => {
-                self.drop_process(hosts, place, now + RESPAWN, Kind::Kill);
+                self.drop_process(hosts, node_index, now + RESPAWN, Kind::Kill);
             }
             Kind::Grow => {
                 while let Some(spare) = self.shared.hosts.iter().position(|node| !node.enlisted()) {
@@ -526,9 +527,9 @@ impl Cluster {
     }
 
     /// The data of a server are not what they should be: it must refuse them, or have lost nothing.
-    fn doubt(&mut self, place: usize, timeout: Duration) {
-        self.nodes[place].take_ready();
-        self.damaged[place] = Some(Damaged { timeout, since: None });
+    fn doubt(&mut self, node_index: usize, timeout: Duration) {
+        self.nodes[node_index].take_ready();
+        self.damaged[node_index] = Some(Damaged { timeout, since: None });
     }
 
     fn happens(&mut self, fault: &Fault) {
@@ -536,13 +537,13 @@ impl Cluster {
         if fault.kind == Kind::Clock {
             self.shared.machines.mislead();
         }
-        for place in fault.affected(&self.size) {
-            self.shared.machines.affect(self.nodes[place].ip, fault.is_bridged(&self.size));
+        for node_index in fault.affected(&self.size) {
+            self.shared.machines.affect(self.nodes[node_index].ip, fault.is_bridged(&self.size));
         }
     }
 
-    fn drop_process(&mut self, hosts: &mut dyn Hosts, place: usize, until: Duration, how: Kind) {
-        let node = self.nodes[place].clone();
+    fn drop_process(&mut self, hosts: &mut dyn Hosts, node_index: usize, until: Duration, how: Kind) {
+        let node = self.nodes[node_index].clone();
         let power = matches!(how, Kind::Power | Kind::Replace | Kind::Destroy);
         // A machine without power says no goodbye: the engine closes the sockets of dropped tasks, so nothing may get out.
         // Its kernel says it when only the process is gone.
@@ -564,13 +565,13 @@ impl Cluster {
             node.machine.disk.end_process();
         }
         node.take_exit();
-        self.status[place] = Status::Down(until);
+        self.status[node_index] = Status::Down(until);
     }
 
     fn ip(&self, host: Host) -> IpAddr {
         match host {
-            Host::Node(place) => self.nodes[place].ip,
-            Host::Site(place) => self.sites[place].ip,
+            Host::Node(node_index) => self.nodes[node_index].ip,
+            Host::Site(node_index) => self.sites[node_index].ip,
         }
     }
 

@@ -177,8 +177,8 @@ async fn audit(
         client.shared.progress.set(Step::Audits(done, all));
         done += 1;
     };
-    for (place, workload) in workloads.iter().enumerate() {
-        if Some(place) == first {
+    for (position, workload) in workloads.iter().enumerate() {
+        if Some(position) == first {
             begin("copies");
             rest::audit(&calm, services).await?;
             // These audits repeat no write. The engines do not resend a lost segment, so its connection hangs until a

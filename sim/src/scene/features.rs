@@ -128,9 +128,9 @@ fn versions(scene: &mut Scene, rng: &mut Rng) {
         scene.setup.old_servers = scene.initial_servers;
         return;
     }
-    for place in 0..rng.between(1, scene.initial_servers as u64) as usize {
+    for node_index in 0..rng.between(1, scene.initial_servers as u64) as usize {
         let at = rng.within(scene.span);
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, node_index) });
     }
 }
 
@@ -146,11 +146,11 @@ fn timeouts(scene: &mut Scene, rng: &mut Rng) {
 /// The file changes once the cluster has access control, and counts from the next start of its server.
 fn misconfigure(scene: &mut Scene, rng: &mut Rng) {
     let joins = scene.spare > 0 && rng.chance(600);
-    let place = if joins { scene.initial_servers } else { rng.below(scene.initial_servers as u64) as usize };
-    scene.setup.misconfigured = Some(place);
+    let node_index = if joins { scene.initial_servers } else { rng.below(scene.initial_servers as u64) as usize };
+    scene.setup.misconfigured = Some(node_index);
     let at = time(rng, 4, 12);
     let (kind, until) = if joins { (Kind::Grow, at) } else { (Kind::Kill, at + time(rng, 0, 2)) };
-    scene.draw.plan.push(Planned { at, until, fault: Fault::of(kind, place) });
+    scene.draw.plan.push(Planned { at, until, fault: Fault::of(kind, node_index) });
 }
 
 /// Each has a site of its own. Its link is cut again and again: in both directions or in one, from all servers or some.
@@ -163,8 +163,10 @@ fn datacenters(scene: &mut Scene, rng: &mut Rng) {
         while at < scene.span.min(Duration::from_secs(60)) {
             let (until, some) = (at + time(rng, 0, 14), rng.chance(250));
             let (there, back) = *rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
-            let servers: Vec<Host> =
-                (0..scene.servers()).filter(|place| *place == 0 || !some || rng.chance(500)).map(Host::Node).collect();
+            let servers: Vec<Host> = (0..scene.servers())
+                .filter(|node_index| *node_index == 0 || !some || rng.chance(500))
+                .map(Host::Node)
+                .collect();
             let out = servers.iter().filter(|_| there).map(|server| (site, *server));
             let cuts = out.chain(servers.iter().filter(|_| back).map(|server| (*server, site))).collect();
             scene.draw.plan.push(Planned { at, until, fault: Fault { cuts, ..Fault::leader_alone() } });

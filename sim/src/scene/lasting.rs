@@ -42,7 +42,7 @@ pub(super) fn enable(scene: &mut Scene, rng: &mut Rng) {
     faulty.extend((scene.initial_servers..scene.servers()).filter(|_| scene.setup.read_replica));
     let from = Duration::from_millis(rng.between(6_000, 10_000));
     let agent = (scene.servers()..scene.nodes()).next().filter(|_| scene.features.contains(&"agents"));
-    let nodes = (0..scene.initial_servers).filter(|place| !faulty.contains(place)).chain(agent).collect();
+    let nodes = (0..scene.initial_servers).filter(|node_index| !faulty.contains(node_index)).chain(agent).collect();
     let is_small = scene.limits != Limits::Real;
     scene.the::<Majority>().set(nodes, faulty, from, is_small);
     // Every write to the majority must succeed.
@@ -56,19 +56,26 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
     spare_the_majority(scene, &faulty, from);
     let mut lasting = Lasting { rng: Rng::named(scene.seed, "lasting"), from, until: scene.span, plan: Vec::new() };
     lasting.add_distance(scene);
-    if let Some(place) = faulty.first().filter(|place| **place < scene.initial_servers && lasting.rng.chance(650)) {
+    if let Some(node_index) =
+        faulty.first().filter(|node_index| **node_index < scene.initial_servers && lasting.rng.chance(650))
+    {
         let at = from.saturating_sub(Duration::from_secs(2));
-        lasting.plan.push(Planned { at, until: at, fault: Fault { size: 1, ..Fault::of(Kind::Transfer, *place) } });
+        lasting.plan.push(Planned {
+            at,
+            until: at,
+            fault: Fault { size: 1, ..Fault::of(Kind::Transfer, *node_index) },
+        });
     }
-    if faulty.iter().any(|place| *place >= scene.initial_servers) {
+    if faulty.iter().any(|node_index| *node_index >= scene.initial_servers) {
         let at = Duration::from_secs(2);
         lasting.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Grow, 0) });
     }
-    faulty.iter().for_each(|place| lasting.strike(*place, scene));
+    faulty.iter().for_each(|node_index| lasting.strike(*node_index, scene));
     lasting.plan.retain(|planned| allowed.contains(&planned.fault.kind));
     // The end of a fault would also end a lasting one of its kind.
     let repeats = |short: &Planned| {
-        let twin = |long: &Planned| (long.fault.kind, long.fault.place) == (short.fault.kind, short.fault.place);
+        let twin =
+            |long: &Planned| (long.fault.kind, long.fault.node_index) == (short.fault.kind, short.fault.node_index);
         short.until >= from && short.fault.cuts.is_empty() && lasting.plan.iter().any(twin)
     };
     scene
@@ -127,22 +134,22 @@ impl Lasting {
     }
 
     /// Gives a server one or two faults.
-    fn strike(&mut self, place: usize, scene: &Scene) {
+    fn strike(&mut self, node_index: usize, scene: &Scene) {
         // Without writes, a fault of the disk does little. So the first one strikes links.
         let first = if scene.features.contains(&IDLE) { self.rng.between(6, 13) } else { self.rng.below(16) };
         let second = self.rng.chance(400).then(|| self.rng.below(16));
         let mut kinds = BTreeSet::new();
         for choice in [first].into_iter().chain(second) {
-            let sized = |kind, size: u64| Fault { size: size.cast_signed(), ..Fault::of(kind, place) };
+            let sized = |kind, size: u64| Fault { size: size.cast_signed(), ..Fault::of(kind, node_index) };
             let fault = match choice {
                 0..3 => sized(Kind::Full, choice),
-                3 => Fault::of(Kind::Stuck, place),
+                3 => Fault::of(Kind::Stuck, node_index),
                 4 => sized(Kind::Sync, self.rng.between(300, 6_000)),
                 5 => sized(Kind::Checkpoint, 1_000),
-                6..8 => self.links(Kind::Delay, (160, 1_500), place, scene),
-                8..11 => self.links(Kind::Bandwidth, (10, 200), place, scene),
-                11..14 => self.links(Kind::Partition, (0, 0), place, scene),
-                14 => Fault::of(*self.rng.pick(&[Kind::Pause, Kind::Power, Kind::Hold]), place),
+                6..8 => self.links(Kind::Delay, (160, 1_500), node_index, scene),
+                8..11 => self.links(Kind::Bandwidth, (10, 200), node_index, scene),
+                11..14 => self.links(Kind::Partition, (0, 0), node_index, scene),
+                14 => Fault::of(*self.rng.pick(&[Kind::Pause, Kind::Power, Kind::Hold]), node_index),
                 _ => sized(Kind::Slow, self.rng.between(20, 200)),
             };
             if !kinds.insert(fault.kind) {
@@ -154,11 +161,12 @@ impl Lasting {
     }
 
     /// A fault of the links between a server and all other nodes or some, in both directions or in one.
-    fn links(&mut self, kind: Kind, (least, most): (u64, u64), place: usize, scene: &Scene) -> Fault {
-        let (all, one) = (self.rng.chance(600), (place + 1) % scene.initial_servers);
+    fn links(&mut self, kind: Kind, (least, most): (u64, u64), node_index: usize, scene: &Scene) -> Fault {
+        let (all, one) = (self.rng.chance(600), (node_index + 1) % scene.initial_servers);
         let others: Vec<bool> = (0..scene.nodes()).map(|other| all || other == one || self.rng.chance(300)).collect();
         let (out, back) = *self.rng.pick(&[(true, true), (true, true), (true, false), (false, true)]);
-        let struck = |from, to: usize| (out && from == place && others[to]) || (back && to == place && others[from]);
+        let struck =
+            |from, to: usize| (out && from == node_index && others[to]) || (back && to == node_index && others[from]);
         Fault::of_links(kind, self.rng.between(least, most).cast_signed(), scene.nodes(), &struck)
     }
 
@@ -196,14 +204,17 @@ mod tests {
         for mut scene in scenes {
             let majority = scene.the::<Majority>();
             let (faulty, from) = (majority.faulty.clone(), majority.from);
-            assert!(faulty.iter().filter(|place| **place < scene.initial_servers).count() * 2 < scene.initial_servers);
-            let is_faulty = |host: &Host| matches!(host, Host::Node(place) if faulty.contains(place));
+            assert!(
+                faulty.iter().filter(|node_index| **node_index < scene.initial_servers).count() * 2
+                    < scene.initial_servers
+            );
+            let is_faulty = |host: &Host| matches!(host, Host::Node(node_index) if faulty.contains(node_index));
             let late: Vec<&Planned> = scene.draw.plan.iter().filter(|planned| planned.until > from).collect();
             assert!(!late.is_empty(), "seed {}", scene.seed);
             for Planned { fault, .. } in late {
                 let spares = match fault.kind {
                     Kind::Delay if 2 * fault.time() <= ROUND_TRIP => true,
-                    _ if fault.cuts.is_empty() => faulty.contains(&fault.place),
+                    _ if fault.cuts.is_empty() => faulty.contains(&fault.node_index),
                     _ => fault.cuts.iter().all(|(from, to)| is_faulty(from) || is_faulty(to)),
                 };
                 assert!(spares, "seed {}: {fault}", scene.seed);

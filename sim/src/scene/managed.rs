@@ -89,7 +89,7 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
     let mut rng = Rng::named(scene.seed, "managed/plan");
     let (servers, nodes) = (scene.servers() as u64, scene.nodes() as u64);
     scene.setup.latecomer = (nodes > 1).then(|| rng.between(1, nodes - 1) as usize);
-    let join = scene.setup.latecomer.map(|place| Fault::of(Kind::Join, place));
+    let join = scene.setup.latecomer.map(|node_index| Fault::of(Kind::Join, node_index));
     let mut errands = Vec::from_iter(join);
     for (kind, among) in [(Kind::Revoke, servers), (Kind::Revoke, nodes), (Kind::Rotate, 1), (Kind::Rotate, 1)] {
         errands.push(Fault { size: rng.below(42) as i64, ..Fault::of(kind, rng.below(among) as usize) });
@@ -103,7 +103,7 @@ pub(super) fn plan(scene: &mut Scene, allowed: &BTreeSet<Kind>) {
         plan.push(Planned { at, until: at, fault });
         if rng.chance(500) {
             let fault = Fault::of(Kind::Power, rng.below(nodes) as usize);
-            let away = rng.within(Duration::from_secs(if fault.place < servers as usize { 12 } else { 40 }));
+            let away = rng.within(Duration::from_secs(if fault.node_index < servers as usize { 12 } else { 40 }));
             plan.push(Planned { at: at - Duration::from_secs(1), until: at + away, fault });
         }
     }
@@ -122,7 +122,7 @@ mod tests {
             for Planned { fault, .. } in &scene.draw.plan {
                 assert!(scene.setup.managed || ![Kind::Join, Kind::Revoke, Kind::Rotate].contains(&fault.kind));
                 match fault.kind {
-                    Kind::Revoke => revoked.insert((fault.revoked() as u8, fault.place < scene.servers())),
+                    Kind::Revoke => revoked.insert((fault.revoked() as u8, fault.node_index < scene.servers())),
                     Kind::Rotate => rotated.insert(fault.rotated()),
                     _ => false,
                 };

@@ -33,12 +33,12 @@ pub fn forgotten_votes(scene: &mut Scene) {
     const TERM: Duration = Duration::from_secs(3);
     let mut free = Duration::ZERO;
     for mut voter in std::mem::take(plan) {
-        voter.fault.place %= servers;
+        voter.fault.node_index %= servers;
         let (at, turn) = (voter.at, voter.at + TERM);
         if at < free {
             continue;
         }
-        let others = [1, 2].map(|step| (voter.fault.place + step) % servers);
+        let others = [1, 2].map(|step| (voter.fault.node_index + step) % servers);
         let elected = others[at.subsec_millis() as usize % 2];
         plan.extend([
             Planned { at, until: turn, fault: Fault::leader_alone() },
@@ -54,12 +54,12 @@ pub fn lost_majority(scene: &mut Scene) {
     let (plan, servers) = (&mut scene.draw.plan, scene.initial_servers);
     let mut free = Duration::ZERO;
     for Planned { at, mut fault, .. } in std::mem::take(plan) {
-        fault.place %= servers;
+        fault.node_index %= servers;
         if at < free {
             continue;
         }
         let until = at + limits::LEADER_WAIT + Duration::from_secs(1);
-        let second = Fault { place: (fault.place + 1) % servers, ..fault.clone() };
+        let second = Fault { node_index: (fault.node_index + 1) % servers, ..fault.clone() };
         plan.extend([fault, second].map(|fault| Planned { at, until, fault }));
         free = until + Duration::from_secs(3);
     }
@@ -86,7 +86,7 @@ pub fn old_disks(scene: &mut Scene) {
         if at < free {
             continue;
         }
-        let away = [1, 2].map(|step| (old.fault.place + step) % servers);
+        let away = [1, 2].map(|step| (old.fault.node_index + step) % servers);
         plan.extend([
             Planned { until: turn, ..old },
             // The operator looks first whether all is well.
@@ -151,15 +151,15 @@ pub fn broken_links(scene: &mut Scene) {
 
 /// All faults strike servers. One at a client agent would end the connections of its clients, too.
 pub fn at_servers(scene: &mut Scene) {
-    scene.draw.plan.iter_mut().for_each(|planned| planned.fault.place %= scene.initial_servers);
+    scene.draw.plan.iter_mut().for_each(|planned| planned.fault.node_index %= scene.initial_servers);
 }
 
 /// The nodes are upgraded one by one: the servers first with an odd seed, and the client agents first with an even one.
 pub fn upgrades(scene: &mut Scene) {
     let first = if scene.seed.is_multiple_of(2) { scene.servers() } else { 0 };
-    for (turn, place) in (1..).zip((first..scene.nodes()).chain(0..first)) {
+    for (turn, node_index) in (1..).zip((first..scene.nodes()).chain(0..first)) {
         let at = Duration::from_secs(8) * turn;
-        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, place) });
+        scene.draw.plan.push(Planned { at, until: at, fault: Fault::of(Kind::Upgrade, node_index) });
     }
 }
 
@@ -215,7 +215,7 @@ pub fn boots_with_wrong_clocks(scene: &mut Scene) {
     let kill = |Planned { at, until, fault }: &Planned| Planned {
         at: *at,
         until: *at + (*until - *at) / 4,
-        fault: Fault::of(Kind::Kill, fault.place),
+        fault: Fault::of(Kind::Kill, fault.node_index),
     };
     let kills: Vec<Planned> = jumps.map(kill).collect();
     plan.extend(kills);

@@ -179,11 +179,11 @@ impl Mode {
 
 impl Freshness {
     async fn write(&self, client: &mut Client) -> Result<(), String> {
-        let place = hold(&self.writes).len();
+        let position = hold(&self.writes).len();
         hold(&self.writes).push((trace::now(), None));
-        let instance = json!({"Service": NAME, "Port": place + 1});
+        let instance = json!({"Service": NAME, "Port": position + 1});
         client.put("/v1/catalog/register", json!({"Node": NAME, "Address": "10.9.8.5", "Service": instance})).await?;
-        hold(&self.writes)[place].1 = Some(trace::now());
+        hold(&self.writes)[position].1 = Some(trace::now());
         Ok(())
     }
 
@@ -279,7 +279,7 @@ impl Freshness {
         }
         let writes = hold(&self.writes);
         // A write without a response can be applied at any later time, also after higher ports.
-        if shown.checked_sub(1).and_then(|place| writes.get(place)).is_some_and(|(_, done)| done.is_none()) {
+        if shown.checked_sub(1).and_then(|position| writes.get(position)).is_some_and(|(_, done)| done.is_none()) {
             return;
         }
         let Some(last) = writes.iter().rposition(|(_, done)| done.is_some_and(|done| done < as_of)) else { return };

@@ -38,11 +38,11 @@ const LOAD: usize = 32 << 20;
 /// What the seed drew, and what came of it.
 #[derive(Debug, Default)]
 pub struct Majority {
-    /// The places of the servers that are outside of it.
+    /// The indexes of the servers that are outside of it.
     pub faulty: BTreeSet<usize>,
     /// From when on it is healthy.
     pub from: Duration,
-    /// The places of the nodes that must serve.
+    /// The indexes of the nodes that must serve.
     nodes: Vec<usize>,
     /// The size of the large values, if there are any.
     value_bytes: usize,
@@ -82,7 +82,7 @@ impl Workload for Majority {
     }
 
     fn drawn(&self) -> String {
-        let names: Vec<String> = self.nodes.iter().map(|place| format!("n{}", place + 1)).collect();
+        let names: Vec<String> = self.nodes.iter().map(|node_index| format!("n{}", node_index + 1)).collect();
         format!("for whom {} must serve after {:.1} s", names.join(", "), self.from.as_secs_f64())
     }
 
@@ -184,7 +184,7 @@ impl Majority {
     }
 
     fn is_healthy(&self, shared: &Shared, ip: &str) -> bool {
-        self.nodes.iter().any(|place| shared.hosts[*place].ip.to_string() == ip)
+        self.nodes.iter().any(|node_index| shared.hosts[*node_index].ip.to_string() == ip)
     }
 
     /// Bootstrapping a cluster takes all of its first servers. So a fault can come before the majority has heard of

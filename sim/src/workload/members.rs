@@ -153,12 +153,13 @@ impl Workload for Members {
             return Ok(());
         }
         let mut judge = Judge { client: calm.client(), nodes: Vec::new(), odd: 0 };
-        let place = |address: &SocketAddr| calm.shared.nodes.iter().position(|known| known == address);
-        judge.nodes = calm.nodes.iter().filter_map(|address| Some((name(place(address)?), *address))).collect();
+        let node_index = |address: &SocketAddr| calm.shared.nodes.iter().position(|known| known == address);
+        judge.nodes = calm.nodes.iter().filter_map(|address| Some((name(node_index(address)?), *address))).collect();
         judge.wait(Fate::Lives, false, AGREE).await?;
 
         let listed: Vec<Listed> = judge.ask(0, "/v1/agent/members").await?;
-        let is_server = |place: &usize| listed.iter().any(|one| one.name == judge.nodes[*place].0 && one.is_server());
+        let is_server =
+            |node_index: &usize| listed.iter().any(|one| one.name == judge.nodes[*node_index].0 && one.is_server());
         let (servers, agents): (Vec<usize>, Vec<usize>) = (0..judge.nodes.len()).partition(is_server);
         // The others must be able to agree without it, and must not remove it at once.
         let setup = &calm.shared.setup;
@@ -223,9 +224,9 @@ impl Workload for Members {
     }
 }
 
-/// The name of the node at a place.
-fn name(place: usize) -> String {
-    format!("n{}", place + 1)
+/// The name of the node with an index.
+fn name(node_index: usize) -> String {
+    format!("n{}", node_index + 1)
 }
 
 /// Who looks in calm.
@@ -384,11 +385,11 @@ impl Judge {
     }
 
     async fn look(&mut self, fate: Fate, serves: bool) -> Result<(), String> {
-        let runs = |place: &usize| fate == Fate::Lives || *place != self.odd;
+        let runs = |node_index: &usize| fate == Fate::Lives || *node_index != self.odd;
         for node in (0..self.nodes.len()).filter(runs).collect::<Vec<_>>() {
             let listed: Vec<Listed> = self.ask(node, "/v1/agent/members").await?;
-            for place in 0..self.nodes.len() {
-                let (name, fate) = (&self.nodes[place].0, if place == self.odd { fate } else { Fate::Lives });
+            for node_index in 0..self.nodes.len() {
+                let (name, fate) = (&self.nodes[node_index].0, if node_index == self.odd { fate } else { Fate::Lives });
                 let wanted: &[u8] = match fate {
                     Fate::Lives => &[ALIVE],
                     Fate::Died => &[FAILED],

@@ -67,7 +67,8 @@ impl Workload for Misconfigured {
     }
 
     async fn play(&self, mut client: Client) {
-        let Some(server) = client.shared.setup.misconfigured.map(|place| client.shared.hosts[place].clone()) else {
+        let Some(server) = client.shared.setup.misconfigured.map(|node_index| client.shared.hosts[node_index].clone())
+        else {
             return;
         };
         while client.shared.storms() && hide_secret(&mut client).await.is_err() {
@@ -90,7 +91,8 @@ impl Workload for Misconfigured {
 
     async fn audit(&self, calm: &Calm) -> Result<(), String> {
         let shared = &calm.shared;
-        let drawn = shared.setup.misconfigured.map(|place| &shared.hosts[place]).filter(|host| host.enlisted());
+        let drawn =
+            shared.setup.misconfigured.map(|node_index| &shared.hosts[node_index]).filter(|host| host.enlisted());
         let server = drawn.unwrap_or(&shared.hosts[0]);
         let (mut client, retry) = (calm.client(), calm.retry(SOON));
         while retry.again(hide_secret(&mut client).await).await? {}

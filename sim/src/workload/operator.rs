@@ -77,7 +77,7 @@ struct Operator {
 
 impl Operator {
     async fn carry_out(&mut self, fault: Fault) {
-        let place = fault.place;
+        let node_index = fault.node_index;
         match fault.kind {
             Kind::Transfer => self.transfer(fault).await,
             Kind::Restore => self.turn_back(fault).await,
@@ -91,32 +91,32 @@ impl Operator {
                 self.switch_server();
             }
             Kind::Replace => {
-                let Some(server) = self.expendable(place).await else { return };
-                self.shared.machines.give_up(self.nodes[place].ip);
+                let Some(server) = self.expendable(node_index).await else { return };
+                self.shared.machines.give_up(self.nodes[node_index].ip);
                 if self.rng.chance(400) {
-                    self.http.switch_to(self.nodes[place].http_addr());
+                    self.http.switch_to(self.nodes[node_index].http_addr());
                     self.call(Method::PUT, "/v1/agent/leave").await;
                     self.switch_server();
                 }
                 self.remove(&server).await;
                 self.shared.errands.done(fault);
                 // It still ran after its removal, and may have joined again.
-                if self.joined(place, Some(server.id)).await {
+                if self.joined(node_index, Some(server.id)).await {
                     self.remove(&server).await;
                 }
             }
             Kind::Destroy => {
-                let Some(server) = self.expendable(place).await else { return };
+                let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.errands.done(fault);
-                self.joined(place, Some(server.id)).await;
+                self.joined(node_index, Some(server.id)).await;
                 self.remove(&server).await;
             }
             Kind::Rot | Kind::Misdirect | Kind::Copy | Kind::Rollback => {
-                let Some(server) = self.expendable(place).await else { return };
+                let Some(server) = self.expendable(node_index).await else { return };
                 self.shared.errands.done(fault);
                 // A copy from before the server had data starts as a new server.
-                if self.damaged().await || self.nodes[place].id().is_some_and(|id| id != server.id) {
-                    self.joined(place, Some(server.id)).await;
+                if self.damaged().await || self.nodes[node_index].id().is_some_and(|id| id != server.id) {
+                    self.joined(node_index, Some(server.id)).await;
                     self.remove(&server).await;
                 }
             }
@@ -154,7 +154,7 @@ impl Operator {
             String::new()
         } else {
             let servers = self.configuration().await.unwrap_or_default();
-            let Some(server) = self.at(fault.place, &servers) else { return };
+            let Some(server) = self.at(fault.node_index, &servers) else { return };
             format!("?id={}", server.id)
         };
         let path = format!("/v1/operator/raft/transfer-leader{query}");

@@ -141,12 +141,12 @@ impl Tapes {
     }
 
     fn current(&mut self, client: Player) -> Option<&mut Tape> {
-        self.current.get(&client).map(|place| &mut self.tapes[*place])
+        self.current.get(&client).map(|position| &mut self.tapes[*position])
     }
 
     /// Readers that have not come to an index.
     fn behind(&self, index: u64) -> Vec<&Tape> {
-        let current = self.current.values().map(|place| &self.tapes[*place]);
+        let current = self.current.values().map(|position| &self.tapes[*position]);
         current.filter(|tape| tape.end < index).collect()
     }
 }

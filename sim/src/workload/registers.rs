@@ -273,14 +273,14 @@ impl Clerk {
     }
 
     async fn operate(&mut self, key: &str, call: Call, timeout: Duration) -> Outcome {
-        let place = hold(&self.client.shared.history).begin(self.client.player, key, call);
+        let position = hold(&self.client.shared.history).begin(self.client.player, key, call);
         event!("call", "{key} {call:?}");
         let outcome = match call {
             Call::Get => self.read(key, timeout).await,
             _ => self.write(key, call, timeout).await,
         };
         event!("outcome", "{key} {outcome:?}");
-        hold(&self.client.shared.history).end(place, outcome);
+        hold(&self.client.shared.history).end(position, outcome);
         if matches!(outcome, Outcome::Unknown | Outcome::Failed) {
             self.client.switch_server();
             let pause = Duration::from_millis(self.client.rng.below(100));
@@ -291,14 +291,14 @@ impl Clerk {
 
     /// Lists keys. What it looks at is the index alone, which must never go back, whatever was deleted meanwhile (R4).
     async fn list(&mut self) {
-        let place = hold(&self.client.shared.history).begin(self.client.player, LIST, Call::Get);
+        let position = hold(&self.client.shared.history).begin(self.client.player, LIST, Call::Get);
         let reply = self.client.http.send(Method::GET, "/v1/kv/k?keys", None, String::new(), TIMEOUT).await;
         let outcome = match reply {
             Reply::Response { status: 200 | 404, index, .. } => Outcome::Read { found: None, index },
             _ => Outcome::Failed,
         };
         event!("outcome", "{LIST} {outcome:?}");
-        hold(&self.client.shared.history).end(place, outcome);
+        hold(&self.client.shared.history).end(position, outcome);
         if outcome == Outcome::Failed {
             self.client.switch_server();
         }
@@ -307,14 +307,14 @@ impl Clerk {
     /// Deletes all keys at once. In the history that is a deletion of each.
     pub async fn delete_tree(&mut self) {
         let keys = self.client.shared.registers.iter().filter(|name| Kind::of(name) == Kind::Key);
-        let places: Vec<_> = {
+        let positions: Vec<_> = {
             let mut history = hold(&self.client.shared.history);
             keys.map(|key| history.begin(self.client.player, key, Call::Delete { cas: None })).collect()
         };
         let reply = self.client.http.send(Method::DELETE, "/v1/kv/k?recurse", None, String::new(), TIMEOUT).await;
         let outcome = Kind::Key.written(&reply);
         event!("outcome", "all keys deleted: {outcome:?}");
-        places.into_iter().for_each(|place| hold(&self.client.shared.history).end(place, outcome));
+        positions.into_iter().for_each(|position| hold(&self.client.shared.history).end(position, outcome));
         if matches!(outcome, Outcome::Unknown | Outcome::Failed) {
             self.client.switch_server();
         }

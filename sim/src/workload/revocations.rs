@@ -115,8 +115,8 @@ impl Workload for Revocations {
             }
         }
         // A new machine can take the name of each. So the audits that follow expect all hosts.
-        for place in revoked {
-            let node = &shared.hosts[place];
+        for node_index in revoked {
+            let node = &shared.hosts[node_index];
             if holds(node, "raft/wal", "", secret(node).as_bytes()) {
                 return Err(format!("A8: the log of {} has a key from after its revocation", node.machine.name));
             }
@@ -125,7 +125,7 @@ impl Workload for Revocations {
             [Switch::Off, Switch::Wipe, Switch::On].into_iter().for_each(|it| shared.machines.switch(node.ip, it));
             calm.world.sleep(TIMEOUT).await;
             node.set_revoked(false);
-            let joined = calm.world.timeout(SOON, admin.register(place)).await;
+            let joined = calm.world.timeout(SOON, admin.register(node_index)).await;
             joined.ok_or(format!("after {SOON:?} no new machine has joined as {}", node.machine.name))?;
         }
         Ok(())
@@ -141,9 +141,9 @@ impl Revocations {
     async fn look(&self, client: &mut Client) -> Result<(), String> {
         let shared = client.shared.clone();
         let revoked = hold(&shared.secrets).revoked.clone();
-        for (place, at) in revoked.into_iter().filter(|(_, at)| *at + DEADLINE <= trace::now()) {
-            let node = &shared.hosts[place];
-            if let Some(what) = find(client, node, place).await? {
+        for (node_index, at) in revoked.into_iter().filter(|(_, at)| *at + DEADLINE <= trace::now()) {
+            let node = &shared.hosts[node_index];
+            if let Some(what) = find(client, node, node_index).await? {
                 let (name, at) = (&node.machine.name, at.as_secs_f64());
                 shared.contradict("A8", format!("{name} was revoked at {at:.3} s, but {what}"));
             }
@@ -154,7 +154,7 @@ impl Revocations {
 }
 
 /// What a revoked host still has.
-async fn find(client: &mut Client, node: &Node, place: usize) -> Result<Option<String>, String> {
+async fn find(client: &mut Client, node: &Node, node_index: usize) -> Result<Option<String>, String> {
     let (name, member) = (&node.machine.name, client.http.server());
     let key = format!("/v1/kv/revoked/{name}");
     client.put(&key, secret(node).into()).await?;
@@ -176,7 +176,8 @@ async fn find(client: &mut Client, node: &Node, place: usize) -> Result<Option<S
         }
     }
     let ports = dns::ports(&client.world, member, SERVICE, &mut client.rng).await.ok_or("DNS does not answer")?;
-    Ok((ports.contains(&(place as u16 + 1)) && is_settled(client)).then(|| format!("DNS at {member} has its service")))
+    Ok((ports.contains(&(node_index as u16 + 1)) && is_settled(client))
+        .then(|| format!("DNS at {member} has its service")))
 }
 
 /// Whether the last fault or errand has ended long enough ago.

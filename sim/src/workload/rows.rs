@@ -44,7 +44,7 @@ pub fn compare(what: &str, copy: &[Value], source: &[Value], ignored: &[&str]) -
     let mut missing = Vec::new();
     for row in source {
         match extra.iter().position(|own| *own == row) {
-            Some(place) => drop(extra.remove(place)),
+            Some(position) => drop(extra.remove(position)),
             None => missing.push(row),
         }
     }

@@ -152,18 +152,18 @@ impl Semaphores {
         let ttl = Duration::from_millis(client.rng.between(1_000, 3_000));
         let own = semaphore::Semaphore::new(&client.library(), self.semaphore.prefix, self.semaphore.limit);
         let acquired = own.session("pool", ttl).acquire(Some(TIMEOUT)).await.map_err(|error| error.to_string())?;
-        let Some(place) = acquired else { return Ok(()) };
+        let Some(slot) = acquired else { return Ok(()) };
         let from = client.world.clock.now();
-        let (Some(fence), Some(mut deadline)) = (place.fence(), place.until()) else { return Ok(()) };
+        let (Some(fence), Some(mut deadline)) = (slot.fence(), slot.until()) else { return Ok(()) };
         let stop = from + client.rng.within(Duration::from_secs(4));
-        while let Some(until) = place.until()
+        while let Some(until) = slot.until()
             && client.world.clock.now() < stop
         {
             deadline = until;
             client.pause(20, 100).await;
         }
         self.record(client, fence, from, deadline.min(client.world.clock.now()));
-        place.release().await.map(drop).map_err(|error| error.to_string())
+        slot.release().await.map(drop).map_err(|error| error.to_string())
     }
 
     /// Records that a client has relied on a slot between two moments of its own clock.

@@ -17,7 +17,7 @@ use crate::trace;
 pub struct Sprung {
     pub trap: Trap,
     pub probe: &'static CoverageProbe,
-    pub place: usize,
+    pub node_index: usize,
 }
 
 #[derive(Default)]
@@ -49,10 +49,11 @@ pub fn observe(probe: &'static CoverageProbe) {
     let nth = reached::passed(probe);
     TRAPS.with_borrow_mut(|Traps { nodes, set, sprung }| {
         if let Some(position) = set.iter().position(|trap| trap.springs(probe, nth))
-            && let Some(place) = nodes.iter().position(|node| node.name == *trace::host() && !node.gate.is_paused())
+            && let Some(node_index) =
+                nodes.iter().position(|node| node.name == *trace::host() && !node.gate.is_paused())
         {
-            nodes[place].gate.set_paused(true);
-            sprung.push(Sprung { trap: set.remove(position), probe, place });
+            nodes[node_index].gate.set_paused(true);
+            sprung.push(Sprung { trap: set.remove(position), probe, node_index });
         }
     });
 }
@@ -60,7 +61,7 @@ pub fn observe(probe: &'static CoverageProbe) {
 /// The traps that have sprung since the last call. Their nodes are no longer paused.
 pub fn take_sprung() -> Vec<Sprung> {
     TRAPS.with_borrow_mut(|Traps { nodes, sprung, .. }| {
-        sprung.iter().for_each(|sprung| nodes[sprung.place].gate.set_paused(false));
+        sprung.iter().for_each(|sprung| nodes[sprung.node_index].gate.set_paused(false));
         std::mem::take(sprung)
     })
 }
@@ -83,7 +84,7 @@ mod tests {
             observe(probe);
         }
         assert_eq!([nodes[0].gate.is_paused(), nodes[1].gate.is_paused()], [false, true]);
-        assert_eq!(Vec::from_iter(take_sprung().iter().map(|sprung| (sprung.place, sprung.probe))), [(1, wanted)]);
+        assert_eq!(Vec::from_iter(take_sprung().iter().map(|sprung| (sprung.node_index, sprung.probe))), [(1, wanted)]);
         assert!(!nodes[1].gate.is_paused());
     }
 }

@@ -147,7 +147,7 @@ impl Wires {
         let mut hosts = hold(&self.hosts);
         let Host { trouble, wires } = hosts.entry(host).or_default();
         trouble[which.sides()].iter_mut().for_each(|trouble| trouble.held = false);
-        let times = (0..).map(|place| now + apart * place);
+        let times = (0..).map(|position| now + apart * position);
         let mut held: Vec<_> = wires[which.sides()].iter().flatten().cloned().collect();
         if order > 0 {
             let mut rng = Rng::new(order);

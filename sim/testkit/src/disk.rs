@@ -255,18 +255,18 @@ impl SimDisk {
     /// Returns where, if there is anything to damage.
     pub fn damage(&self, damage: Damage) -> Option<String> {
         let Platter { kept_names, contents, rng, .. } = &mut *self.platter();
-        let mut places = Vec::new();
+        let mut locations = Vec::new();
         for (path, node) in kept_names.iter() {
             let Inode::File(id) = *node else { continue };
             let Contents { kept, dirty, newest, .. } = &contents[id];
             let old = kept.written_sectors().filter(|sector| !newest.contains(sector) && !dirty.contains(sector));
-            places.extend(old.map(|sector| (path, id, sector)));
+            locations.extend(old.map(|sector| (path, id, sector)));
         }
-        if places.is_empty() {
+        if locations.is_empty() {
             return None;
         }
-        let (path, id, sector) = *rng.pick(&places);
-        let place = format!("{} sector {sector}", path.display());
+        let (path, id, sector) = *rng.pick(&locations);
+        let location = format!("{} sector {sector}", path.display());
         match damage {
             Damage::Rot => {
                 let (byte, bit) = (rng.below(SECTOR) as usize, rng.below(8));
@@ -274,14 +274,14 @@ impl SimDisk {
                     let byte = byte % bytes.len();
                     bytes[byte] ^= 1 << bit;
                 });
-                Some(place)
+                Some(location)
             }
             Damage::Misdirected => {
-                let (other_path, other, over) = *rng.pick(&places);
+                let (other_path, other, over) = *rng.pick(&locations);
                 let written = contents[id].kept.read(sector * SECTOR, SECTOR as usize);
                 contents[id].alter(sector, |bytes| bytes.fill(0));
                 contents[other].alter(over, |bytes| bytes.iter_mut().zip(written).for_each(|(to, from)| *to = from));
-                Some(format!("{place} over {} sector {over}", other_path.display()))
+                Some(format!("{location} over {} sector {over}", other_path.display()))
             }
         }
     }

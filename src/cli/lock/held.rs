@@ -51,21 +51,21 @@ impl Held {
     pub fn key(&self) -> String {
         match self {
             Held::One(guard) => guard.key().to_string(),
-            Held::Several(place) => place.key(),
+            Held::Several(slot) => slot.key(),
         }
     }
 
     pub fn fence(&self) -> Option<u64> {
         match self {
             Held::One(guard) => guard.fence(),
-            Held::Several(place) => place.fence(),
+            Held::Several(slot) => slot.fence(),
         }
     }
 
     pub fn keeper(&self) -> &Keeper {
         match self {
             Held::One(guard) => guard.keeper(),
-            Held::Several(place) => place.keeper(),
+            Held::Several(slot) => slot.keeper(),
         }
     }
 
@@ -76,21 +76,21 @@ impl Held {
     pub async fn lost(&self) -> Loss {
         match self {
             Held::One(guard) => guard.lost().await,
-            Held::Several(place) => place.lost().await,
+            Held::Several(slot) => slot.lost().await,
         }
     }
 
     pub async fn is_held(&self) -> Result<bool> {
         match self {
             Held::One(guard) => guard.is_held().await,
-            Held::Several(place) => place.is_held().await,
+            Held::Several(slot) => slot.is_held().await,
         }
     }
 
     pub async fn release(self) -> Result<bool> {
         match self {
             Held::One(guard) => guard.release().await,
-            Held::Several(place) => place.release().await,
+            Held::Several(slot) => slot.release().await,
         }
     }
 }

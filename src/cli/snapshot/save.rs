@@ -62,7 +62,7 @@ pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     };
     check_plain(save.file.extension().is_some_and(|ending| ending == "age"), "the name ends in .age")?;
     let client = save.http.client(cx).await?;
-    let path = place(&save, &client).await?;
+    let path = destination(&save, &client).await?;
     check_replaceable(cx, &path).await?;
     let download = client.snapshot_download(save.http.stale, save.http.datacenter.as_deref());
     let download = super::waiting(cx, "The server measures the backup", None, download).await??;
@@ -78,7 +78,7 @@ pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
 }
 
 /// The path of the file.
-async fn place(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
+async fn destination(save: &Save, client: &Http) -> anyhow::Result<PathBuf> {
     if save.file.file_name().is_none() {
         bail!("{} is not a file name", save.file.display());
     }

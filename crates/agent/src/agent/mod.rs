@@ -8,13 +8,13 @@
 
 mod aliased_nodes;
 mod calls;
+mod coordinate;
 mod distant;
 mod events;
 pub mod exec;
 mod files;
 mod judge;
 pub mod local;
-mod place;
 pub mod probe;
 mod refusals;
 mod resync;
@@ -242,7 +242,7 @@ impl Agent {
         ];
         if let Some(gossip) = gossip {
             tasks.push(world.spawn(events::hear(inner.clone(), gossip.events().follow())));
-            tasks.push(world.spawn(place::tell(inner.clone(), gossip)));
+            tasks.push(world.spawn(coordinate::tell(inner.clone(), gossip)));
         }
         Ok(Agent { inner, tasks: Arc::new(tasks), guard: None })
     }

@@ -133,7 +133,7 @@ impl SyncService {
     /// Handles `UpdateCoordinate`.
     pub async fn handle_update_coordinate(&self, body: &[u8]) -> Result<Bytes> {
         let request = self.decode::<UpdateCoordinate>(body)?;
-        UpdateCoordinate::encode_response(&Response::new(self.place(request).await)?)
+        UpdateCoordinate::encode_response(&Response::new(self.record_coordinate(request).await)?)
     }
 
     /// Looks at the size first, because a decoded request takes several times the memory. The exact limit comes later,
@@ -176,7 +176,7 @@ impl SyncService {
         self.audited(&caller, "PUT", path, pin!(writing)).await
     }
 
-    async fn place(&self, request: UpdateCoordinateRequest) -> Result<(), SyncError> {
+    async fn record_coordinate(&self, request: UpdateCoordinateRequest) -> Result<(), SyncError> {
         let UpdateCoordinateRequest { sender, node, coordinate } = request;
         let caller = self.admit(sender).await?;
         let updating = async {
@@ -371,7 +371,12 @@ impl Servers for SyncService {
         match self.remote() {
             Some(remote) => remote.update_coordinate(node, coordinate, token).await,
             None => {
-                self.place(UpdateCoordinateRequest { sender: self.own(token), node: node.into(), coordinate }).await
+                self.record_coordinate(UpdateCoordinateRequest {
+                    sender: self.own(token),
+                    node: node.into(),
+                    coordinate,
+                })
+                .await
             }
         }
     }

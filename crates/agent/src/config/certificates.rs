@@ -81,13 +81,13 @@ pub(super) fn extra_names(read: &SettingReader) -> Result<AutoEncrypt> {
 
 pub(super) fn kind(read: &SettingReader, kind: &str) -> Result<Certificates> {
     // The key that has the value: that of this kind, or the default.
-    let place = |name: &str| {
+    let key_path = |name: &str| {
         let own = format!("tls.{kind}.{name}");
         let said = keys::find(&own).is_some() && read.value(&own).is_some_and(|value| value.as_str() != Some(""));
         if said { own } else { format!("tls.defaults.{name}") }
     };
-    let file = |name: &str| read.text(&place(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
-    let flag = |name: &str| read.flag(&place(name), false);
+    let file = |name: &str| read.text(&key_path(name)).filter(|path| !path.is_empty()).map(PathBuf::from);
+    let flag = |name: &str| read.flag(&key_path(name), false);
     let certificates = Certificates {
         ca_file: file("ca_file"),
         ca_path: file("ca_path"),
@@ -96,22 +96,29 @@ pub(super) fn kind(read: &SettingReader, kind: &str) -> Result<Certificates> {
         verify_incoming: flag("verify_incoming"),
         verify_outgoing: flag("verify_outgoing"),
         verify_server_hostname: flag("verify_server_hostname"),
-        newest: read.parsed(&place("tls_min_version"), newest)?.unwrap_or(false),
+        newest: read.parsed(&key_path("tls_min_version"), newest)?.unwrap_or(false),
     };
     let Certificates { ca_file, ca_path, cert_file, key_file, verify_incoming, verify_outgoing, .. } = &certificates;
     let believes = ca_file.is_some() || ca_path.is_some();
     match (cert_file, key_file) {
-        (Some(_), None) => return Err(read.wrong(&place("cert_file"), "a certificate needs its key: set key_file too")),
-        (None, Some(_)) => return Err(read.wrong(&place("key_file"), "a key needs its certificate: set cert_file too")),
+        (Some(_), None) => {
+            return Err(read.wrong(&key_path("cert_file"), "a certificate needs its key: set key_file too"));
+        }
+        (None, Some(_)) => {
+            return Err(read.wrong(&key_path("key_file"), "a key needs its certificate: set cert_file too"));
+        }
         _ => {}
     }
-    let checks = |name| Err(read.wrong(&place(name), "say whose certificates to believe: set ca_file or ca_path too"));
+    let checks =
+        |name| Err(read.wrong(&key_path(name), "say whose certificates to believe: set ca_file or ca_path too"));
     match (believes, cert_file) {
         (false, _) if *verify_incoming => checks("verify_incoming"),
         (false, _) if *verify_outgoing => checks("verify_outgoing"),
         (_, None) if *verify_incoming && (read.flag("server", false) || !read.flag("auto_encrypt.tls", false)) => {
-            Err(read
-                .wrong(&place("verify_incoming"), "this node must show a certificate too: set cert_file and key_file"))
+            Err(read.wrong(
+                &key_path("verify_incoming"),
+                "this node must show a certificate too: set cert_file and key_file",
+            ))
         }
         _ => Ok(certificates),
     }

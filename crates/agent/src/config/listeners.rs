@@ -78,10 +78,10 @@ impl Config {
         let all = Vec::from_iter(listeners.iter().flat_map(|(name, addrs)| addrs.iter().map(move |addr| (name, addr))));
         // `::` takes the addresses of IPv4, too.
         let covers = |a: IpAddr, b: IpAddr| a == b || (a.is_unspecified() && (a.is_ipv6() || b.is_ipv4()));
-        for (place, (name, addr)) in all.iter().enumerate().filter(|(_, (_, addr))| addr.port() != 0) {
+        for (position, (name, addr)) in all.iter().enumerate().filter(|(_, (_, addr))| addr.port() != 0) {
             let overlaps = |other: &SocketAddr| covers(addr.ip(), other.ip()) || covers(other.ip(), addr.ip());
             if let Some((other, at)) =
-                all[..place].iter().find(|(_, other)| other.port() == addr.port() && overlaps(other))
+                all[..position].iter().find(|(_, other)| other.port() == addr.port() && overlaps(other))
             {
                 return Err(Error::Operator(format!(
                     "ports.{name} at {addr} collides with ports.{other} at {at}: change one"

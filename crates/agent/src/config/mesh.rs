@@ -83,7 +83,7 @@ fn wrong_authority(read: &SettingReader, reason: &str) -> Error {
 
 fn checked(read: &SettingReader, connect: ConnectSection, warnings: &mut Vec<String>) -> Result<Mesh> {
     if connect.enable_mesh_gateway_wan_federation {
-        warnings.push(format!("{}: there are no gateways, so servers talk to each other", read.place("connect")));
+        warnings.push(format!("{}: there are no gateways, so servers talk to each other", read.source_of("connect")));
     }
     let enabled = connect.enabled.unwrap_or(true);
     let mut authority = Configuration::of(connect.ca_config);
@@ -125,14 +125,14 @@ fn bootstrap(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Vec<Con
                     // 0.5.0 runs the mesh with it, and no such entry denies anything.
                     Err(reason) => warnings.push(format!(
                         "{}: an entry is left out: {} {:?}: {reason}",
-                        read.place(KEY),
+                        read.source_of(KEY),
                         entry.kind,
                         entry.name
                     )),
                 },
                 // Without a gateway or a peering, less is possible and not more.
                 Err(Invalid::Unsupported(reason)) if !written.values().any(|value| value == SERVICE_INTENTIONS) => {
-                    warnings.push(format!("{}: an entry is left out: {reason}", read.place(KEY)));
+                    warnings.push(format!("{}: an entry is left out: {reason}", read.source_of(KEY)));
                 }
                 Err(invalid) => return Err(read.wrong(KEY, invalid)),
             }

@@ -55,12 +55,12 @@ pub fn config(merged: &MergedLayers, dev: bool, net: &dyn Network, mut warnings:
         warnings.extend(super::server_only::warnings(&read));
     }
     if read.text("acl.default_policy") == Some("") {
-        let place = read.place("acl.default_policy");
-        warnings.push(format!("{place}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
+        let source = read.source_of("acl.default_policy");
+        warnings.push(format!("{source}: is empty, so everything is allowed: write \"deny\" or \"allow\""));
     }
     // Only a warning, because 0.5.0 starts with it.
     if let Err(reason) = check_meta_keys(&read.labels("node_meta")) {
-        warnings.push(format!("{}: {reason}, or Consul refuses it", read.place("node_meta")));
+        warnings.push(format!("{}: {reason}, or Consul refuses it", read.source_of("node_meta")));
     }
     let client_addr = read.addrs("client_addr")?;
     let ports = ports(&read, &mut warnings)?;
@@ -188,7 +188,7 @@ pub fn services(
     let all = definitions::<Value>(&read, "services")?.into_iter();
     let all = all.map(|service| Registration::read_from_file(service, &mut tolerated));
     let all = all.collect::<Result<Vec<_>, _>>().map_err(|reason| read.wrong("services", reason))?;
-    warnings.extend(tolerated.iter().map(|reason| format!("{}: {reason}", read.place("services"))));
+    warnings.extend(tolerated.iter().map(|reason| format!("{}: {reason}", read.source_of("services"))));
     Ok(all.into_iter().flat_map(Registration::definitions).collect())
 }
 
@@ -300,7 +300,8 @@ fn bootstrap(
             return Err(read.wrong("read_replica", "a cluster cannot begin with a server that has no vote"));
         }
         if expect > 0 {
-            warnings.push(format!("{} has no effect: a read replica joins a cluster", read.place("bootstrap_expect")));
+            warnings
+                .push(format!("{} has no effect: a read replica joins a cluster", read.source_of("bootstrap_expect")));
         }
         return Ok((false, 0));
     }
@@ -340,7 +341,7 @@ fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
     let mut unserved = |key, what| -> Result<Option<u16>> {
         let port = read.port(key, None)?;
         if port.is_some() {
-            warnings.push(format!("{} has no effect: {what} is not served yet", read.place(key)));
+            warnings.push(format!("{} has no effect: {what} is not served yet", read.source_of(key)));
         }
         Ok(port)
     };
@@ -350,9 +351,9 @@ fn ports(read: &SettingReader, warnings: &mut Vec<String>) -> Result<Ports> {
         || (read.flag("auto_encrypt.tls", false) && !read.flag("server", false));
     let https = read.port("ports.https", None)?;
     if https.is_some() && !certified {
-        let place = read.place("ports.https");
+        let source = read.source_of("ports.https");
         warnings.push(format!(
-            "{place} has no effect: HTTPS needs a certificate (tls.https.cert_file, tls.https.key_file)"
+            "{source} has no effect: HTTPS needs a certificate (tls.https.cert_file, tls.https.key_file)"
         ));
     }
     Ok(Ports {
@@ -376,8 +377,8 @@ fn client_limits(read: &SettingReader, server: bool, warnings: &mut Vec<String>)
     const PER_CLIENT: &str = "limits.http_max_conns_per_client";
     let per_client = read.limit(PER_CLIENT, most(limits::HTTP_CONNECTIONS_PER_CLIENT), i64::MAX)?;
     if per_client > most(limits::HTTP_CONNECTIONS) {
-        let (place, all) = (read.place(PER_CLIENT), limits::HTTP_CONNECTIONS);
-        warnings.push(format!("{place}: an agent takes at most {all} HTTP connections from all clients together"));
+        let (source, all) = (read.source_of(PER_CLIENT), limits::HTTP_CONNECTIONS);
+        warnings.push(format!("{source}: an agent takes at most {all} HTTP connections from all clients together"));
     }
     let per_client = per_client.min(most(limits::HTTP_CONNECTIONS));
     let sessions = read.number("limits.sessions_per_client", 0, 0, u32::MAX.into())?;
@@ -543,18 +544,18 @@ impl<'a> SettingReader<'a> {
     }
 
     /// The source of a key: `base.json: ports.http`.
-    pub fn place(&self, key: &str) -> String {
+    pub fn source_of(&self, key: &str) -> String {
         let written = self.merged.get(key).map(|MergedSetting { source, written, .. }| format!("{source}: {written}"));
         written.unwrap_or_else(|| key.into())
     }
 
     pub fn wrong(&self, key: &str, reason: impl Display) -> Error {
-        Error::Operator(format!("{}: {reason}", self.place(key)))
+        Error::Operator(format!("{}: {reason}", self.source_of(key)))
     }
 
     /// For a setting that can begin to work without a change, such as an address template before the network is up.
     pub fn not_yet(&self, key: &str, reason: impl Display) -> Error {
-        Error::Retry(format!("{}: {reason}", self.place(key)))
+        Error::Retry(format!("{}: {reason}", self.source_of(key)))
     }
 
     pub fn value(&self, key: &str) -> Option<&Value> {

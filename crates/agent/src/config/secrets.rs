@@ -124,10 +124,10 @@ pub(super) fn check(read: &SettingReader, stage: HostStage) -> Result<Vec<String
     let mut warnings = Vec::new();
     for (key, setting) in read.merged.settings() {
         let Some(purpose) = purpose(key) else { continue };
-        let (place, mut value) = (read.place(key.path), setting.value.clone());
+        let (source, mut value) = (read.source_of(key.path), setting.value.clone());
         // Unlike a token, a password can have such characters on purpose.
         if fields(&mut value, "password").iter().filter_map(|it| it.as_str()).any(|text| text != text.trim()) {
-            warnings.push(format!("{place}: a password begins or ends with white space, which clients must send too"));
+            warnings.push(format!("{source}: a password begins or ends with white space, which clients must send too"));
         }
         let is_empty = texts(key, &mut value).iter().any(|text| text.as_str() == Some(""));
         let Some(risk) = risk(read, purpose, stage).filter(|_| is_empty) else { continue };
@@ -135,7 +135,7 @@ pub(super) fn check(read: &SettingReader, stage: HostStage) -> Result<Vec<String
         if stage == HostStage::New && is_mistake(read, purpose, setting) {
             return Err(read.wrong(key.path, message));
         }
-        warnings.push(format!("{place}: {message}"));
+        warnings.push(format!("{source}: {message}"));
     }
     Ok(warnings)
 }

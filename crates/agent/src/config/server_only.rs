@@ -19,7 +19,8 @@ const KEYS: [&str; 12] = [
 
 /// They are not errors, because servers and client agents often share a file.
 pub(super) fn warnings(read: &SettingReader) -> Vec<String> {
-    let warning =
-        |key| format!("{}: the servers' value counts for the requests that they answer: set it there", read.place(key));
+    let warning = |key| {
+        format!("{}: the servers' value counts for the requests that they answer: set it there", read.source_of(key))
+    };
     KEYS.into_iter().filter(|key| read.value(key).is_some()).map(warning).collect()
 }

@@ -89,13 +89,15 @@ pub(super) fn metrics(read: &SettingReader, warnings: &mut Vec<String>) -> Telem
             Err(_) if asks_for_nothing(value) => return false,
             Err(_) => "metrics go to Prometheus, statsd and DogStatsD".into(),
         };
-        warnings.push(format!("{}.{key} has no effect: {reason}", read.place("telemetry")));
+        warnings.push(format!("{}.{key} has no effect: {reason}", read.source_of("telemetry")));
         false
     });
     let mut telemetry: Telemetry = decode::from_value(section.into(), Unknown::Ignored).unwrap_or_default();
     for rule in telemetry.prefix_filter.extract_if(.., |rule| !rule.starts_with(['+', '-'])) {
-        warnings
-            .push(format!("{}.prefix_filter: {rule:?} has no effect: begin it with + or -", read.place("telemetry")));
+        warnings.push(format!(
+            "{}.prefix_filter: {rule:?} has no effect: begin it with + or -",
+            read.source_of("telemetry")
+        ));
     }
     telemetry
 }

@@ -75,7 +75,8 @@ pub(super) fn read(read: &SettingReader, takes_part: bool, warnings: &mut Vec<St
     );
     for key in ["retry_join_wan", "start_join_wan"].into_iter().filter(|key| !takes_part && !read.texts(key).is_empty())
     {
-        warnings.push(format!("{} has no effect: only servers with ports.serf_wan join datacenters", read.place(key)));
+        warnings
+            .push(format!("{} has no effect: only servers with ports.serf_wan join datacenters", read.source_of(key)));
     }
     Ok(Wan {
         open: OPENING.iter().any(|key| read.value(key).is_some()),

@@ -381,8 +381,8 @@ impl Inner {
     /// nodes, and remains it.
     fn known(&self) -> Vec<Server> {
         let mut servers = self.members.list();
-        let place = |id: &Uuid| XxHash3_128::oneshot(&[self.identity.node.into_bytes(), id.into_bytes()].concat());
-        servers.sort_by_cached_key(|(_, id)| place(id));
+        let order = |id: &Uuid| XxHash3_128::oneshot(&[self.identity.node.into_bytes(), id.into_bytes()].concat());
+        servers.sort_by_cached_key(|(_, id)| order(id));
         servers
     }
 

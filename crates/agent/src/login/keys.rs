@@ -31,12 +31,12 @@ impl KeySet {
             return Err("JWTValidationPubKeys has only keys on P-521, and ES512 is refused: use another kind".into());
         }
         let readers = [DecodingKey::from_rsa_pem, DecodingKey::from_ec_pem, DecodingKey::from_ed_pem];
-        let key = |(place, text): (usize, &String)| {
+        let key = |(position, text): (usize, &String)| {
             let key = readers
                 .iter()
                 .filter(|_| !text.contains("PRIVATE KEY"))
                 .find_map(|read| read(text.as_bytes()).ok().filter(is_whole));
-            let wrong = || format!("JWTValidationPubKeys[{place}] is no public key of RSA, ECDSA or Ed25519 in PEM");
+            let wrong = || format!("JWTValidationPubKeys[{position}] is no public key of RSA, ECDSA or Ed25519 in PEM");
             Ok(Key { id: None, algorithm: None, public: key.ok_or_else(wrong)? })
         };
         Ok(KeySet { keys: texts.iter().enumerate().map(key).collect::<Result<_, String>>()?, ..KeySet::default() })

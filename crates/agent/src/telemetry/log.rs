@@ -185,8 +185,8 @@ impl Lines {
         // The next line reports the counts of the senders that are forgotten.
         let mut inherited = 0;
         if repeated.len() >= limits::LOG_SENDERS && !repeated.contains_key(&key) {
-            repeated.retain(|(place, _), repeats| {
-                let is_idle = *place == meta.name() && repeats.empty_at <= now;
+            repeated.retain(|(location, _), repeats| {
+                let is_idle = *location == meta.name() && repeats.empty_at <= now;
                 inherited += if is_idle { repeats.left_out } else { 0 };
                 !is_idle
             });

@@ -18,8 +18,8 @@ fn order(failover: &Failover, mut nearest: Vec<String>) -> Vec<String> {
     let named = failover.datacenters.iter().flatten().chain(targets.map(|target| &target.datacenter));
     let mut others = nearest.split_off(usize::try_from(failover.nearest_n).unwrap_or(0).min(nearest.len()));
     for name in named {
-        let place = others.iter().position(|other| other.eq_ignore_ascii_case(name));
-        nearest.extend(place.map(|place| others.remove(place)));
+        let position = others.iter().position(|other| other.eq_ignore_ascii_case(name));
+        nearest.extend(position.map(|position| others.remove(position)));
     }
     nearest
 }

@@ -440,9 +440,9 @@ impl<'de> SeqAccess<'de> for ListAccess {
     type Error = DecodeError;
 
     fn next_element_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<Option<T::Value>> {
-        let Some((place, value)) = self.list.next() else { return Ok(None) };
+        let Some((position, value)) = self.list.next() else { return Ok(None) };
         let reader = ValueDeserializer { value, mode: self.mode };
-        seed.deserialize(reader).map(Some).map_err(|error| error.within(&format!("[{place}]")))
+        seed.deserialize(reader).map(Some).map_err(|error| error.within(&format!("[{position}]")))
     }
 }
 

@@ -237,14 +237,14 @@ impl Proxy {
     pub fn checked_upstreams(&self) -> Result<Vec<(Fields, Upstream)>, String> {
         let mut bound = BTreeSet::new();
         let check = |(number, written): (usize, &Map<String, Value>)| {
-            let place = format!("Proxy.Upstreams[{number}]");
-            let normal = schema::normalize(written.clone().into(), &[schema::UPSTREAM], &format!("{place}."));
+            let path = format!("Proxy.Upstreams[{number}]");
+            let normal = schema::normalize(written.clone().into(), &[schema::UPSTREAM], &format!("{path}."));
             let mut normal = normal.map_err(|error| error.to_string())?;
             normal.entry("DestinationType").or_insert("service".into());
             normal.entry("Datacenter").or_insert("".into());
             let upstream: Upstream = decode::from_value(normal.clone().into(), Unknown::Ignored)
-                .map_err(|reason| format!("{place}: {reason}"))?;
-            let wrong = |reason: &str| Err(format!("{place}: {reason}"));
+                .map_err(|reason| format!("{path}: {reason}"))?;
+            let wrong = |reason: &str| Err(format!("{path}: {reason}"));
             let has_path = !upstream.local_bind_socket_path.is_empty();
             match upstream.destination_type.as_str() {
                 _ if upstream.destination_name.is_empty() => wrong("DestinationName is missing"),

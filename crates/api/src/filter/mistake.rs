@@ -30,10 +30,10 @@ impl FilterSyntaxError {
     pub fn to_error(&self, text: &str) -> Error {
         let (before, rest) = text.split_at_checked(self.at).unwrap_or((text, ""));
         let quoted: String = rest.chars().take(Self::QUOTED).collect();
-        let place = match quoted.as_str() {
+        let location = match quoted.as_str() {
             "" => "at its end".to_string(),
             quoted => format!("at character {}, `{quoted}`", before.chars().count() + 1),
         };
-        Error(format!("Invalid filter {place}: {}", self.said))
+        Error(format!("Invalid filter {location}: {}", self.said))
     }
 }

@@ -381,11 +381,11 @@ fn a_semaphore_has_room_for_so_many_and_takes_out_the_dead() {
             let pair = http.kv_get("p/.lock", &ReadOptions::default()).await.unwrap().data.unwrap();
             (pair.flags, String::from_utf8(pair.value.to_vec()).unwrap())
         };
-        let place = Semaphore::new(&http, "p/", 2).acquire(None).await.unwrap().unwrap();
-        assert_eq!(place.key(), format!("p/{ID}"));
+        let slot = Semaphore::new(&http, "p/", 2).acquire(None).await.unwrap().unwrap();
+        assert_eq!(slot.key(), format!("p/{ID}"));
         let both = json!({ "Limit": 2, "Holders": { ID: true, OTHER: true } });
         assert_eq!(value().await, (SEMAPHORE_FLAGS, both.to_string()));
-        assert!(place.release().await.unwrap());
+        assert!(slot.release().await.unwrap());
         let refused = Semaphore::new(&http, "p", 3).acquire(None).await.err().unwrap().to_string();
         assert!(refused.contains("held by up to 2, not 3"), "{refused}");
         assert_eq!(value().await.1, json!({ "Limit": 2, "Holders": { OTHER: true } }).to_string());
@@ -397,9 +397,9 @@ fn a_semaphore_has_room_for_so_many_and_takes_out_the_dead() {
         http.kv_put("p/.lock", one.into(), &plain).await.unwrap();
         assert!(Semaphore::new(&http, "p", 1).acquire(Some(Duration::ZERO)).await.unwrap().is_none());
         http.kv_delete("p/.lock", &Delete::Key, None, None).await.unwrap();
-        let place = Semaphore::new(&http, "p", 1).acquire(None).await.unwrap().unwrap();
+        let slot = Semaphore::new(&http, "p", 1).acquire(None).await.unwrap().unwrap();
         http.kv_delete("p/.lock", &Delete::Key, None, None).await.unwrap();
-        assert!(matches!(place.lost().await, Loss::Taken(_)));
+        assert!(matches!(slot.lost().await, Loss::Taken(_)));
     });
 }
 

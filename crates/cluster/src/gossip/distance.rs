@@ -32,7 +32,7 @@ struct PingMessage {
 }
 
 /// The coordinate of this node, and the open request.
-pub(super) struct Place {
+pub(super) struct LocalCoordinate {
     vivaldi: VivaldiState,
     /// The number of measurements.
     learned: u64,
@@ -44,9 +44,15 @@ pub(super) struct Place {
     open: Option<(u64, oneshot::Sender<(Instant, Coordinate)>)>,
 }
 
-impl Place {
-    pub(super) fn new(seed: u64) -> Place {
-        Place { vivaldi: VivaldiState::new(seed), learned: 0, pause: limits::PROBE_PERIOD, is_alone: false, open: None }
+impl LocalCoordinate {
+    pub(super) fn new(seed: u64) -> LocalCoordinate {
+        LocalCoordinate {
+            vivaldi: VivaldiState::new(seed),
+            learned: 0,
+            pause: limits::PROBE_PERIOD,
+            is_alone: false,
+            open: None,
+        }
     }
 
     /// The coordinate. `None` before the first measurement, unless the server is alone.
@@ -70,12 +76,12 @@ impl Place {
 /// Measures the distance to a random node, again and again.
 pub(super) async fn measure(inner: Opaque<GossipInner>) {
     loop {
-        let pause = inner.place().pause;
+        let pause = inner.local_coordinate().pause;
         // Nodes that started together should not measure at the same moment.
         let jitter = Duration::from_nanos(inner.world.entropy.below(pause.as_nanos() as u64 / 4));
         inner.world.sleep(pause - jitter).await;
         let (own, members) = (inner.id(), inner.members.borrow().clone());
-        inner.place().is_alone = inner.server && members.iter().all(|one| one.id == own);
+        inner.local_coordinate().is_alone = inner.server && members.iter().all(|one| one.id == own);
         let others: Vec<SocketAddr> = members
             .iter()
             .filter(|one| one.life == MemberStatus::Alive && one.id != own)
@@ -89,7 +95,7 @@ pub(super) async fn measure(inner: Opaque<GossipInner>) {
             fastest = fastest.into_iter().chain(response).min_by_key(|(took, _)| *took);
         }
         if let Some((took, at)) = fastest {
-            inner.place().learn(&at, took);
+            inner.local_coordinate().learn(&at, took);
         }
     }
 }
@@ -99,9 +105,9 @@ impl GossipInner {
     async fn ask(&self, other: SocketAddr) -> Option<(Duration, Coordinate)> {
         let (number, (sender, response)) = (self.world.entropy.u64(), oneshot::channel());
         let at = {
-            let mut place = self.place();
-            place.open = Some((number, sender));
-            place.vivaldi.own()
+            let mut local = self.local_coordinate();
+            local.open = Some((number, sender));
+            local.vivaldi.own()
         };
         let asked = self.world.clock.now();
         let run_id = swim::run_id(&self.core().swim, other)?;
@@ -119,13 +125,13 @@ impl GossipInner {
             return;
         };
         if is_response {
-            let open = self.place().open.take_if(|(asked, _)| *asked == number);
+            let open = self.local_coordinate().open.take_if(|(asked, _)| *asked == number);
             if let Some((_, waiting)) = open {
                 // The request may have timed out.
                 let _ = waiting.send((now, at));
             }
         } else if self.settings.coordinates {
-            let at = self.place().vivaldi.own();
+            let at = self.local_coordinate().vivaldi.own();
             self.say(&PingMessage { is_response: true, number, at, run_id: self.run_id() }, from, run_id).await;
         }
     }
@@ -143,10 +149,10 @@ mod tests {
 
     /// The seconds between the measurements of a new node, if they take these times.
     fn pauses(micros: impl IntoIterator<Item = u64>) -> Vec<u64> {
-        let mut place = Place::new(1);
+        let mut local = LocalCoordinate::new(1);
         let measure = |micros| {
-            place.learn(&Coordinate::default(), Duration::from_micros(micros));
-            place.pause.as_secs()
+            local.learn(&Coordinate::default(), Duration::from_micros(micros));
+            local.pause.as_secs()
         };
         micros.into_iter().map(measure).collect()
     }

@@ -335,8 +335,10 @@ impl rpc::RpcService for GossipService {
                 Ok(write(&inner.keyring.told().ok_or_else(|| Error::Request(OPEN.into()))?))
             }
             DESCRIBE => {
-                let description =
-                    DescribeResponse { cluster: inner.identity.cluster(), coordinate: inner.place().known() };
+                let description = DescribeResponse {
+                    cluster: inner.identity.cluster(),
+                    coordinate: inner.local_coordinate().known(),
+                };
                 Ok(write(&(description, inner.identity.guard.hosts().and_then(|hosts| hosts.recovered_at()))))
             }
             LOCATE_WAN => {

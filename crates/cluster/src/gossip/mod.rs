@@ -66,7 +66,7 @@ use crate::{limits, rpc};
 use area::GossipPool;
 use conflict::ClaimRank;
 use detector::FailureDetector;
-use distance::Place;
+use distance::LocalCoordinate;
 use encryption::Encryption;
 use member_info::{LeaveStatus, MemberInfo};
 use successor::RememberedServers;
@@ -240,7 +240,7 @@ struct GossipInner {
     socket: Arc<dyn Socket>,
     core: Mutex<SwimCore>,
     heard: ReceivedUserEvents,
-    place: Mutex<Place>,
+    local_coordinate: Mutex<LocalCoordinate>,
     comparisons: digest::DigestComparisons,
     /// Wakes the task of the timers, because there is an earlier one.
     planned: Notify,
@@ -379,7 +379,7 @@ impl Gossip {
             settings,
             socket,
             heard,
-            place: Mutex::new(Place::new(world.entropy.u64())),
+            local_coordinate: Mutex::new(LocalCoordinate::new(world.entropy.u64())),
             comparisons: digest::DigestComparisons::default(),
             planned: Notify::new(),
             suspected: Notify::new(),
@@ -434,7 +434,7 @@ impl Gossip {
 
     /// The coordinate of this node. `None` before the first measurement.
     pub fn coordinate(&self) -> Option<Coordinate> {
-        self.inner.place().known()
+        self.inner.local_coordinate().known()
     }
 
     /// Joins the nodes at these addresses, and returns the number of those that responded.
@@ -598,8 +598,8 @@ impl GossipInner {
         output.members_changed = true;
     }
 
-    fn place(&self) -> MutexGuard<'_, Place> {
-        self.place.locked()
+    fn local_coordinate(&self) -> MutexGuard<'_, LocalCoordinate> {
+        self.local_coordinate.locked()
     }
 
     /// Changes the state of the protocol, and executes what the protocol asks for.
@@ -627,8 +627,8 @@ impl GossipInner {
         let next = core.timers.first_key_value().map(|((at, _), _)| *at);
         for (after, timer) in output.timers {
             core.count += 1;
-            let place = (now + after, core.count);
-            core.timers.insert(place, timer);
+            let order = (now + after, core.count);
+            core.timers.insert(order, timer);
         }
         if core.timers.first_key_value().map(|((at, _), _)| *at) != next {
             self.planned.notify_one();

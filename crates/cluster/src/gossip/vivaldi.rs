@@ -77,8 +77,8 @@ impl VivaldiState {
             away = std::array::from_fn(|_| self.luck.random_range(-1.0..1.0));
             length = away.iter().map(|step| step * step).sum::<f64>().sqrt().max(ONE_POINT);
         }
-        for (place, step) in own.point.iter_mut().zip(away) {
-            *place += by * step / length;
+        for (component, step) in own.point.iter_mut().zip(away) {
+            *component += by * step / length;
         }
         own
     }

@@ -30,7 +30,7 @@ pub enum LeaderRequest {
     /// How healthy are the servers? [`ServerHealthResponse`](super::Report).
     Health,
     /// The coordinate of a node, which the leader writes soon. [`Ack`].
-    Place(String, Coordinate),
+    Coordinate(String, Coordinate),
     /// Renews a lease of etcd's API, by its timer. [`RenewResponse`](super::lessor::Renewed).
     RenewEtcd(Uuid),
     /// How long does such a lease live without another renewal? [`LeasesResponse`].
@@ -93,9 +93,9 @@ impl LeaderDutiesInner {
                 self.lessors.zookeeper.renew_all(&self.raft, &timers).await?,
             )),
             LeaderRequest::Health => respond::<requests::ServerHealth>(&self.reported.get()?),
-            LeaderRequest::Place(node, at) => {
+            LeaderRequest::Coordinate(node, at) => {
                 at.check().map_err(Error::Request)?;
-                self.places.hear(node, at);
+                self.coordinates.hear(node, at);
                 respond::<requests::UpdateCoordinate>(&Ack)
             }
         }

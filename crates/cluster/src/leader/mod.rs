@@ -11,12 +11,12 @@ pub mod authority;
 mod autopilot;
 mod changed_nodes;
 mod contact;
+mod coordinates;
 pub(crate) mod guarded;
 mod hosts;
 pub mod leases;
 mod lessor;
 mod messages;
-mod places;
 mod queues;
 mod registrar;
 pub(crate) mod requests;
@@ -41,8 +41,8 @@ use crate::world::{Task, World};
 
 use changed_nodes::ChangedNodes;
 use contact::QuorumContact;
+use coordinates::PendingCoordinates;
 use lessor::SessionLessor;
-use places::Places;
 use registrar::ServerRegistrar;
 
 pub use autopilot::{Condition, ServerHealthResponse};
@@ -136,7 +136,7 @@ struct LeaderDutiesInner {
     raft: Raft,
     lessors: ProtocolLessors,
     changed_nodes: Arc<ChangedNodes>,
-    places: Places,
+    coordinates: PendingCoordinates,
     /// The tasks, which run until the node stops.
     tasks: OnceLock<[Task<()>; 5]>,
 }
@@ -164,7 +164,7 @@ impl LeaderDuties {
             raft,
             lessors: updates.lessors.clone(),
             changed_nodes: updates.nodes.clone(),
-            places: Places::default(),
+            coordinates: PendingCoordinates::default(),
             tasks: OnceLock::new(),
         });
         let world = &inner.world;
@@ -173,8 +173,8 @@ impl LeaderDuties {
         let leases = world.spawn(inner.lessors.clone().run(inner.raft.clone()));
         let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), updates.locks.clone()));
         let autopilot = world.spawn(autopilot::run(inner.clone()));
-        let places = world.spawn(write_places(inner.clone()));
-        let _ = inner.tasks.set([leases, queues, autopilot, places, world.spawn(upkeep(inner.clone()))]);
+        let coordinates = world.spawn(write_coordinates(inner.clone()));
+        let _ = inner.tasks.set([leases, queues, autopilot, coordinates, world.spawn(upkeep(inner.clone()))]);
         LeaderDuties { inner }
     }
 
@@ -189,8 +189,8 @@ impl LeaderDuties {
     }
 }
 
-async fn write_places(inner: Arc<LeaderDutiesInner>) {
-    inner.places.write(&inner.world, &inner.raft).await;
+async fn write_coordinates(inner: Arc<LeaderDutiesInner>) {
+    inner.coordinates.write(&inner.world, &inner.raft).await;
 }
 
 /// Keeps the catalog, the settings, the root certificate and the first tokens in place while this server leads. Runs

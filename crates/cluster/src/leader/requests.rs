@@ -49,7 +49,7 @@ requests! {
     RenewSession(session: Uuid) as Renew => RenewResponse;
     SessionLeases(sessions: Vec<Uuid>) as Leases => LeasesResponse;
     ServerHealth as Health => ServerHealthResponse;
-    UpdateCoordinate(node: String, coordinate: Coordinate) as Place => Ack;
+    UpdateCoordinate(node: String, coordinate: Coordinate) as Coordinate => Ack;
     RenewEtcd(timer: Uuid) as RenewEtcd => RenewResponse<etcd::Lease>;
     EtcdLease(timer: Uuid) as EtcdLease => LeasesResponse;
     RenewZooKeeper(timers: Vec<Uuid>) as RenewZooKeeper => RenewZooKeeperResponse;

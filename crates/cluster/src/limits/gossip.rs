@@ -97,8 +97,8 @@ pub const MEASURED_IN_A_ROW: usize = 3;
 /// Timeout of a round-trip measurement. No gossip network is that slow.
 pub const ROUND_TRIP_WAIT: Duration = Duration::from_secs(1);
 /// How long the leader collects coordinates before it writes them.
-pub const PLACES_PERIOD: Duration = Duration::from_secs(3);
-/// Coordinates in one log entry. So the leader can write more than `PLACES_TOLD` in a second.
-pub const PLACES_AT_ONCE: usize = 256;
+pub const COORDINATES_PERIOD: Duration = Duration::from_secs(3);
+/// Coordinates in one log entry. So the leader can write more than `COORDINATES_PER_SECOND` in a second.
+pub const COORDINATES_AT_ONCE: usize = 256;
 /// Coordinates that wait to be written. Further ones are dropped, and their agents send them again later.
-pub const PLACES_WAITING: usize = 20_000;
+pub const COORDINATES_WAITING: usize = 20_000;

@@ -115,7 +115,7 @@ struct AdmissionWaiter {
     admitted: oneshot::Sender<()>,
 }
 
-/// A write's place in its queue, and then its part of the lane. Dropping it gives up either.
+/// A write's position in its queue, and then its part of the lane. Dropping it gives up either.
 pub(super) struct AdmissionPermit {
     lane: Arc<AdmissionLane>,
     client: ProposalClient,

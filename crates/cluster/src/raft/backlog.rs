@@ -37,10 +37,10 @@ impl WriteBacklog {
         if waiting.first_key_value().is_some_and(|(_, oldest)| now.since(*oldest) >= limits::BACKLOG_AGE) {
             return None;
         }
-        let place = waiting.last_key_value().map_or(0, |(last, _)| last + 1);
-        debug_assert!(!waiting.contains_key(&place), "two writes have one position in the backlog");
-        waiting.insert(place, now);
-        Some(WriteBacklogGuard(self, place))
+        let position = waiting.last_key_value().map_or(0, |(last, _)| last + 1);
+        debug_assert!(!waiting.contains_key(&position), "two writes have one position in the backlog");
+        waiting.insert(position, now);
+        Some(WriteBacklogGuard(self, position))
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Instant>> {

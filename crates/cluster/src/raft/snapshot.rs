@@ -87,14 +87,14 @@ pub(super) async fn send(
 struct SnapshotWindow {
     chunks: Vec<Bytes>,
     /// The last row. `None` if no more follow.
-    end: Option<Place>,
+    end: Option<RowPosition>,
 }
 
 /// The table and the key of a row.
-type Place = (u8, Vec<u8>);
+type RowPosition = (u8, Vec<u8>);
 
 /// The next rows, up to [`limits::SNAPSHOT_WINDOW`].
-fn window(state: &State, after: Option<Place>, mut filling: SnapshotWindowBuilder) -> Result<SnapshotWindow> {
+fn window(state: &State, after: Option<RowPosition>, mut filling: SnapshotWindowBuilder) -> Result<SnapshotWindow> {
     let mut end = None;
     for row in state.rows_after(after.as_ref().map(|(table, key)| (*table, &key[..]))) {
         let size = row.key.len() + row.row.as_ref().map_or(0, Vec::len);

@@ -25,7 +25,7 @@ use crate::limits;
 /// The limits for all peers of a node.
 pub(super) struct PeerLimits {
     service: Arc<dyn RpcService>,
-    counts: Mutex<BTreeMap<Place, usize>>,
+    counts: Mutex<BTreeMap<ConnectionGroup, usize>>,
     members: RunningCalls,
     strangers: RunningCalls,
     /// Bytes of received frames from strangers that no handler has taken yet.
@@ -88,18 +88,18 @@ impl PeerLimits {
         strangers.saturating_sub(self.before_pressure.fetch_min(strangers, Ordering::Relaxed)) < self.late_connections
     }
 
-    fn most(&self, place: Place) -> usize {
-        match place {
-            Place::Member(_) | Place::Stranger(_) => limits::RPC_CONNECTIONS_PER_PEER,
-            Place::StrangersAt(_) => limits::RPC_CONNECTIONS_PER_ADDRESS.min(self.connections / 2),
-            Place::Strangers => self.connections,
+    fn most(&self, group: ConnectionGroup) -> usize {
+        match group {
+            ConnectionGroup::Member(_) | ConnectionGroup::Stranger(_) => limits::RPC_CONNECTIONS_PER_PEER,
+            ConnectionGroup::StrangersAt(_) => limits::RPC_CONNECTIONS_PER_ADDRESS.min(self.connections / 2),
+            ConnectionGroup::Strangers => self.connections,
         }
     }
 }
 
 /// The groups in which connections are counted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
+enum ConnectionGroup {
     Member(Uuid),
     Stranger(Uuid),
     /// By address, because a stranger can choose its id, but not its address.
@@ -107,11 +107,15 @@ enum Place {
     Strangers,
 }
 
-impl Place {
-    fn of(peer: &RpcPeer, member: bool) -> Vec<Place> {
+impl ConnectionGroup {
+    fn of(peer: &RpcPeer, member: bool) -> Vec<ConnectionGroup> {
         match member {
-            true => vec![Place::Member(peer.node)],
-            false => vec![Place::Stranger(peer.node), Place::StrangersAt(peer.address.ip()), Place::Strangers],
+            true => vec![ConnectionGroup::Member(peer.node)],
+            false => vec![
+                ConnectionGroup::Stranger(peer.node),
+                ConnectionGroup::StrangersAt(peer.address.ip()),
+                ConnectionGroup::Strangers,
+            ],
         }
     }
 }
@@ -120,27 +124,28 @@ impl Place {
 pub(super) struct PeerPermit {
     pub(super) peer: RpcPeer,
     shares: Arc<PeerLimits>,
-    places: Vec<Place>,
+    groups: Vec<ConnectionGroup>,
     member: AtomicBool,
 }
 
 impl PeerPermit {
     pub(super) fn take(shares: &Arc<PeerLimits>, peer: RpcPeer) -> Result<Arc<PeerPermit>, ConnectionRefusal> {
         let member = shares.service.is_member(&peer);
-        let places = Place::of(&peer, member);
+        let groups = ConnectionGroup::of(&peer, member);
         let mut counts = hold(&shares.counts);
-        if places.iter().any(|place| counts.get(place).is_some_and(|taken| *taken >= shares.most(*place)))
-            || (!member && !shares.has_memory_for_stranger(counts.get(&Place::Strangers).copied().unwrap_or(0)))
+        if groups.iter().any(|group| counts.get(group).is_some_and(|taken| *taken >= shares.most(*group)))
+            || (!member
+                && !shares.has_memory_for_stranger(counts.get(&ConnectionGroup::Strangers).copied().unwrap_or(0)))
         {
             return Err(ConnectionRefusal::TooManyConnections);
         }
-        places.iter().for_each(|place| *counts.entry(*place).or_default() += 1);
+        groups.iter().for_each(|group| *counts.entry(*group).or_default() += 1);
         debug_assert!(
-            places.iter().all(|place| counts[place] <= shares.most(*place).max(1)),
+            groups.iter().all(|group| counts[group] <= shares.most(*group).max(1)),
             "a peer has too many connections"
         );
         drop(counts);
-        Ok(Arc::new(PeerPermit { peer, shares: shares.clone(), places, member: AtomicBool::new(member) }))
+        Ok(Arc::new(PeerPermit { peer, shares: shares.clone(), groups, member: AtomicBool::new(member) }))
     }
 
     /// Whether the peer is a member, or was one earlier on this connection.
@@ -175,11 +180,11 @@ impl PeerPermit {
 impl Drop for PeerPermit {
     fn drop(&mut self) {
         let mut counts = hold(&self.shares.counts);
-        for place in &self.places {
-            debug_assert!(counts.get(place).is_some_and(|taken| *taken > 0), "an open connection is not counted");
-            match counts.get_mut(place) {
+        for group in &self.groups {
+            debug_assert!(counts.get(group).is_some_and(|taken| *taken > 0), "an open connection is not counted");
+            match counts.get_mut(group) {
                 Some(taken) if *taken > 1 => *taken -= 1,
-                _ => drop(counts.remove(place)),
+                _ => drop(counts.remove(group)),
             }
         }
     }

@@ -23,8 +23,8 @@ impl Store {
     /// wait is over. The wait is in log time, which stands still without a leader. Without `wait` it is as long as that
     /// of a blocking query, and zero asks only once.
     ///
-    /// A session has one place in the queue. If it asks again, on any server, it keeps its place. If this future is
-    /// dropped, the session leaves the queue. If `stopping` is ready first, or this server lags, the session
+    /// A session has one position in the queue. If it asks again, on any server, it keeps its position. If this future
+    /// is dropped, the session leaves the queue. If `stopping` is ready first, or this server lags, the session
     /// stays in the queue.
     ///
     /// # Errors
@@ -39,7 +39,7 @@ impl Store {
     ) -> Result<Option<u64>, WriteError<Error>> {
         let settings = &self.inner.settings;
         let wait = wait.unwrap_or(settings.default_query_time).min(settings.max_query_time).min(limits::MAX_LOCK_WAIT);
-        // This task continues if the request is dropped, because the place can be given up only when its number is
+        // This task continues if the request is dropped, because the position can be given up only when its number is
         // known.
         let (store, origin) = (self.clone(), origin.into());
         let asked = self.inner.world.spawn(async move { store.join(origin, lock, session, wait).await }).await;
@@ -79,11 +79,11 @@ impl Store {
         match asked.reply.map_err(WriteError::Refused)? {
             Reply::Granted { fence } => Ok(Asked::Held(fence)),
             Reply::Done(_) => Ok(Asked::Refused),
-            Reply::Queued { place } => Ok(Asked::Waits(LockQueueGuard {
+            Reply::Queued { position } => Ok(Asked::Waits(LockQueueGuard {
                 store: self,
                 lock,
                 session,
-                place,
+                position,
                 asked: asked.revision,
                 over: false,
             })),
@@ -101,19 +101,19 @@ enum Asked {
     Waits(LockQueueGuard),
 }
 
-/// A place in a queue. Dropping it before the session's turn leaves the queue.
+/// A position in a queue. Dropping it before the session's turn leaves the queue.
 struct LockQueueGuard {
     store: Store,
     lock: Key,
     session: Uuid,
-    place: u64,
-    /// The revision of the request that got the place.
+    position: u64,
+    /// The revision of the request that got the position.
     asked: u64,
     over: bool,
 }
 
 impl LockQueueGuard {
-    /// Waits until the session has the lock, or has lost its place.
+    /// Waits until the session has the lock, or has lost its position.
     async fn wait_for_grant(&self) -> Result<Option<u64>, WriteError<Error>> {
         let inner = &self.store.inner;
         // Registers the wait before it looks at the state, so that it misses no change.
@@ -124,7 +124,7 @@ impl LockQueueGuard {
             // This server may be behind the leader.
             let there = state.revision() >= self.asked;
             probe!(!there, "a wait for a lock begins before its server has the entry");
-            if there && state.queues().place_of(&self.lock, self.session) != Some(self.place) {
+            if there && state.queues().position_of(&self.lock, self.session) != Some(self.position) {
                 let holder = state.kv().get(self.lock.as_bytes()).and_then(|row| row.holder);
                 if let Some(holder) = holder.filter(|holder| holder.session == self.session) {
                     return Ok(Some(holder.fence));
@@ -150,7 +150,7 @@ impl Drop for LockQueueGuard {
         let command = Command::LockCallOff { lock: self.lock.clone(), session: self.session, asked: self.asked };
         let store = self.store.clone();
         self.store.inner.world.spawn(async move {
-            // If this fails, the place ends with its time.
+            // If this fails, the position ends with its time.
             if let Err(error) = store.submit(None, command).await {
                 tracing::debug!(%error, "a wait for a lock was not called off");
             }

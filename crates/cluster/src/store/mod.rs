@@ -127,7 +127,7 @@ impl Store {
     ///
     /// # Errors
     /// `Request` if the coordinate is invalid, `Retry` if there is no leader.
-    pub async fn place(&self, node: String, at: Coordinate) -> Result<()> {
+    pub async fn update_coordinate(&self, node: String, at: Coordinate) -> Result<()> {
         requests::send(&self.inner.raft, requests::UpdateCoordinate(node, at)).await.map(|Ack| ())
     }
 

@@ -120,7 +120,7 @@ struct Search<'a> {
 }
 
 /// The address of a node or a service.
-enum Place {
+enum Endpoint {
     At(IpAddr),
     /// An alias for another name.
     Alias(Name),
@@ -169,8 +169,8 @@ impl<'a> Search<'a> {
         let ttl = self.context.settings.dns.node_ttl;
         let mut answer = ours(OptRcode::NOERROR);
         if matches!(kind, Rtype::A | Rtype::AAAA | Rtype::ANY | Rtype::CNAME) {
-            let place = place_of_node(node, kind, self.context.translate);
-            answer.records = self.reach(name, kind, place, ttl).into_iter().map(AnswerRecord::from).collect();
+            let endpoint = endpoint_of_node(node, kind, self.context.translate);
+            answer.records = self.reach(name, kind, endpoint, ttl).into_iter().map(AnswerRecord::from).collect();
         }
         match kind {
             Rtype::TXT | Rtype::ANY => answer.records.extend(notes(name, node, ttl).map(AnswerRecord::from)),
@@ -258,13 +258,13 @@ impl<'a> Search<'a> {
         let most = if limit == 0 { self.most } else { self.most.min(limit) };
         let (mut seen, mut records, mut alias) = (BTreeSet::new(), Vec::new(), None);
         for instance in instances {
-            match place_of(&instance, name, kind, self.context.translate) {
-                Some(Place::At(address)) => {
+            match endpoint_of(&instance, name, kind, self.context.translate) {
+                Some(Endpoint::At(address)) => {
                     if let Some(record) = address_record(name, kind, address, ttl).filter(|_| seen.insert(address)) {
                         records.push(record);
                     }
                 }
-                Some(Place::Alias(to)) => alias = alias.or(Some(to)),
+                Some(Endpoint::Alias(to)) => alias = alias.or(Some(to)),
                 None => {}
             }
             if records.len() == most {
@@ -272,7 +272,7 @@ impl<'a> Search<'a> {
             }
         }
         match alias {
-            Some(to) if records.is_empty() => self.reach(name, kind, Some(Place::Alias(to)), ttl),
+            Some(to) if records.is_empty() => self.reach(name, kind, Some(Endpoint::Alias(to)), ttl),
             _ => records,
         }
     }
@@ -294,19 +294,19 @@ impl<'a> Search<'a> {
             let port = wan.map(|wan| wan.port).filter(|port| *port > 0).unwrap_or(service.port);
             let has_address = own_address(row, name, Rtype::SRV, self.context.translate).is_some();
             let host = names::within(zone.as_slice(), &[&node.name, "node", datacenter]);
-            let place = place_of(&Instance { row, node, weight }, name, Rtype::SRV, self.context.translate);
-            let target = match &place {
+            let endpoint = endpoint_of(&Instance { row, node, weight }, name, Rtype::SRV, self.context.translate);
+            let target = match &endpoint {
                 // If the node's name is invalid in DNS, its address becomes the name.
-                Some(Place::At(address)) => host
+                Some(Endpoint::At(address)) => host
                     .clone()
                     .filter(|_| !has_address)
                     .or_else(|| names::within(zone.as_slice(), &[&names::hexadecimal(*address), "addr", datacenter])),
-                Some(Place::Alias(to)) => Some(to.clone()),
+                Some(Endpoint::Alias(to)) => Some(to.clone()),
                 None => None,
             };
             let Some(target) = target.filter(|target| seen.insert((target.clone(), port))) else { continue };
-            let addresses = match place {
-                Some(Place::At(address)) => address_record(&target, Rtype::ANY, address, ttl).into_iter().collect(),
+            let addresses = match endpoint {
+                Some(Endpoint::At(address)) => address_record(&target, Rtype::ANY, address, ttl).into_iter().collect(),
                 _ => self.follow(&target),
             };
             let weight = u16::try_from(weight).unwrap_or(u16::MAX);
@@ -373,7 +373,7 @@ impl<'a> Search<'a> {
         for row in servers.into_iter().take(limits::DNS_NAME_SERVERS) {
             let server = names::within(zone.as_slice(), &[&row.node_name, "node", &settings.datacenter]);
             let (Some(server), Some(node)) = (server, catalog.node(&row.node_name)) else { continue };
-            if let Some(Place::At(address)) = place_of_node(&node.node, Rtype::ANY, self.context.translate) {
+            if let Some(Endpoint::At(address)) = endpoint_of_node(&node.node, Rtype::ANY, self.context.translate) {
                 addresses.extend(address_record(&server, Rtype::ANY, address, ttl));
             }
             names.push(record(zone, ttl, Ns::new(server).into()));
@@ -396,10 +396,10 @@ impl<'a> Search<'a> {
     }
 
     /// The records that lead from a name to an address.
-    fn reach(&mut self, name: &Name, kind: Rtype, place: Option<Place>, ttl: u32) -> Vec<Record> {
-        match place {
-            Some(Place::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
-            Some(Place::Alias(to)) => {
+    fn reach(&mut self, name: &Name, kind: Rtype, endpoint: Option<Endpoint>, ttl: u32) -> Vec<Record> {
+        match endpoint {
+            Some(Endpoint::At(address)) => address_record(name, kind, address, ttl).into_iter().collect(),
+            Some(Endpoint::Alias(to)) => {
                 let mut records = vec![record(name, ttl, Cname::new(to.clone()).into())];
                 records.extend(if kind == Rtype::CNAME { Vec::new() } else { self.follow(&to) });
                 records
@@ -469,8 +469,9 @@ fn instance<'a>(catalog: &'a Catalog, row: &'a ServiceRow, worst: Status) -> Opt
 }
 
 /// The address of an instance, or else of its node.
-fn place_of(instance: &Instance<'_>, name: &Name, kind: Rtype, wan: bool) -> Option<Place> {
-    own_address(instance.row, name, kind, wan).map_or_else(|| place_of_node(instance.node, kind, wan), place)
+fn endpoint_of(instance: &Instance<'_>, name: &Name, kind: Rtype, wan: bool) -> Option<Endpoint> {
+    own_address(instance.row, name, kind, wan)
+        .map_or_else(|| endpoint_of_node(instance.node, kind, wan), parse_endpoint)
 }
 
 /// As in Consul, an address that is the `name` in the question counts as none. It would be an alias for itself.
@@ -478,12 +479,12 @@ fn own_address<'a>(row: &'a ServiceRow, name: &Name, kind: Rtype, wan: bool) -> 
     let service = &row.service;
     let address =
         tagged(kind, wan, |tag| Some(&service.tagged_addresses.get(tag)?.address)).unwrap_or(&service.address);
-    let is_loop = matches!(place(address), Some(Place::Alias(to)) if to == *name);
+    let is_loop = matches!(parse_endpoint(address), Some(Endpoint::Alias(to)) if to == *name);
     (!address.is_empty() && !is_loop).then_some(address)
 }
 
-fn place_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<Place> {
-    place(tagged(kind, wan, |tag| node.tagged_addresses.get(tag)).unwrap_or(&node.address))
+fn endpoint_of_node(node: &Node, kind: Rtype, wan: bool) -> Option<Endpoint> {
+    parse_endpoint(tagged(kind, wan, |tag| node.tagged_addresses.get(tag)).unwrap_or(&node.address))
 }
 
 /// The tagged address that replaces the usual one: that for the WAN, or that of the type which the client asks for.
@@ -501,8 +502,8 @@ fn tagged<'a>(kind: Rtype, wan: bool, get: impl Fn(&str) -> Option<&'a String>) 
     get("wan").filter(fits).or_else(|| of_wan.and_then(get)).or_else(|| get("wan")).or_else(|| of_lan.and_then(get))
 }
 
-fn place(text: &str) -> Option<Place> {
-    text.parse().ok().map(Place::At).or_else(|| names::absolute(text).map(Place::Alias))
+fn parse_endpoint(text: &str) -> Option<Endpoint> {
+    text.parse().ok().map(Endpoint::At).or_else(|| names::absolute(text).map(Endpoint::Alias))
 }
 
 /// The metadata of a node as `TXT` records: `key=value` (RFC 1464). If the key begins with `rfc1035-`, only the value.

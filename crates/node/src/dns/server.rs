@@ -352,7 +352,7 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
             Poll::Ready(reply) => send(&socket, reply, from).await,
             Poll::Pending => {
                 // If too many answers are waiting, the question counts as lost, and the client asks again.
-                let Ok(place) = edge.pending.clone().try_acquire_owned() else { continue };
+                let Ok(permit) = edge.pending.clone().try_acquire_owned() else { continue };
                 let (socket, mut stopping) = (socket.clone(), stopping.clone());
                 edge.world.spawn(async move {
                     let answered = async { send(&socket, reply.await, from).await };
@@ -360,7 +360,7 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
                         _ = stopping.wait_for(|stopping| *stopping) => {}
                         () = answered => {}
                     }
-                    drop(place);
+                    drop(permit);
                 });
             }
         }

@@ -166,8 +166,8 @@ impl goldenscript::Runner for Runner {
                     at.point[0] = distance.parse::<f64>().ok()? / 1000.0;
                     Some((node.to_owned(), at))
                 };
-                let places = args.rest_key().into_iter().map(at).collect::<Option<_>>();
-                self.apply(Command::Places(places.ok_or("where?")?))
+                let coordinates = args.rest_key().into_iter().map(at).collect::<Option<_>>();
+                self.apply(Command::Coordinates(coordinates.ok_or("where?")?))
             }
             "deregister" => self.apply(Command::Deregister { node: next("node")?, service: None, check: None }),
             "alias" => {

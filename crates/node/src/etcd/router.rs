@@ -226,7 +226,7 @@ pub fn etcd_calls() -> impl Iterator<Item = &'static str> {
 
 /// The name of the call with this path, of gRPC or of the gateway.
 pub fn etcd_call(path: &str) -> Option<&'static str> {
-    find(Format::Json, path).or_else(|| find(Format::Grpc, path)).map(|place| ROUTES[place].name)
+    find(Format::Json, path).or_else(|| find(Format::Grpc, path)).map(|route_index| ROUTES[route_index].name)
 }
 
 /// Handles the calls of a connection.
@@ -290,7 +290,7 @@ impl RequestHandler for Router {
         }
         let is_grpc = head.headers.get(CONTENT_TYPE).is_some_and(|kind| kind.as_bytes().starts_with(GRPC.as_bytes()));
         let format = if is_grpc { Format::Grpc } else { Format::Json };
-        let Some(place) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
+        let Some(route_index) = find(format, head.uri.path()).filter(|_| head.method == Method::POST) else {
             return match call.account.acquire_now(BudgetResource::Streams, 1) {
                 Ok(open) => holding(Box::pin(self.other(format, &head, &call)).await, open).map(Body::new),
                 Err(busy) => charged_refusal(&call, format.refuse(&busy.into())),
@@ -299,25 +299,25 @@ impl RequestHandler for Router {
         let call = match requests::timeout(&head.headers) {
             Ok(timeout) => Call {
                 deadline: timeout.map(|timeout| service.world.clock.now() + timeout),
-                awaits_changes: ROUTES[place].awaits_changes(),
+                awaits_changes: ROUTES[route_index].awaits_changes(),
                 ..call
             },
             Err(status) => return charged_refusal(&call, format.refuse(&status)),
         };
         // The record of a stream is written when it begins.
         let audited = service.context.audit(&call.caller, head.method.as_str(), || head.uri.path().into());
-        let requests = Requests::new(format, ROUTES[place].decoded_size, &head.headers, body);
+        let requests = Requests::new(format, ROUTES[route_index].decoded_size, &head.headers, body);
         let must_close = format == Format::Json && Self::is_silent(&head.uri);
         // A watch would keep the buffer that they are in.
         drop(head);
         let began = service.world.clock.now();
         let reply = tokio::select! {
             biased;
-            reply = serve(&call, &ROUTES[place], requests) => reply,
+            reply = serve(&call, &ROUTES[route_index], requests) => reply,
             status = call.expired() => Err(status),
         };
         let failure = reply.as_ref().err().map(|status| status.code);
-        service.counters.count(place, failure, service.world.clock.now().since(began));
+        service.counters.count(route_index, failure, service.world.clock.now().since(began));
         if let Err(status) = &reply {
             call.report_denial(status);
         }

@@ -137,8 +137,8 @@ fn number(text: &str) -> Option<u64> {
 pub struct Query {
     /// All names and values, decoded, one after the other.
     decoded: Vec<u8>,
-    /// The places of each name and its value in `decoded`.
-    places: Vec<(Range<usize>, Range<usize>)>,
+    /// The ranges of each name and its value in `decoded`.
+    ranges: Vec<(Range<usize>, Range<usize>)>,
     /// The parameters that the route declares.
     declared: &'static [&'static [Parameter]],
     /// See [`Query::honour_false`].
@@ -148,15 +148,15 @@ pub struct Query {
 impl Query {
     /// Parses what follows the `?`.
     pub fn parse(raw: &str, declared: &'static [&'static [Parameter]]) -> Result<Self, Failure> {
-        let mut query = Query { decoded: Vec::new(), places: Vec::new(), declared, honours_false: false };
+        let mut query = Query { decoded: Vec::new(), ranges: Vec::new(), declared, honours_false: false };
         for part in raw.split('&').filter(|part| !part.is_empty()) {
-            if query.places.len() == limits::MAX_PARAMETERS {
+            if query.ranges.len() == limits::MAX_PARAMETERS {
                 let text = format!("Too many query parameters: the limit is {}", limits::MAX_PARAMETERS);
                 return Err(Failure::bad_request(text));
             }
             let (name, value) = part.split_once('=').unwrap_or((part, ""));
-            let place = (query.push(name)?, query.push(value)?);
-            query.places.push(place);
+            let ranges = (query.push(name)?, query.push(value)?);
+            query.ranges.push(ranges);
         }
         Ok(query)
     }
@@ -179,12 +179,12 @@ impl Query {
 
     /// The names and values of all parameters.
     pub(super) fn pairs(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
-        self.places.iter().map(|(name, value)| (&self.decoded[name.clone()], &self.decoded[value.clone()]))
+        self.ranges.iter().map(|(name, value)| (&self.decoded[name.clone()], &self.decoded[value.clone()]))
     }
 
     /// The values of a parameter, even if the route does not declare it.
     pub(super) fn sent(&self, name: &str) -> impl Iterator<Item = &[u8]> {
-        let named = self.places.iter().filter(move |(own, _)| self.decoded[own.clone()] == *name.as_bytes());
+        let named = self.ranges.iter().filter(move |(own, _)| self.decoded[own.clone()] == *name.as_bytes());
         named.map(|(_, value)| &self.decoded[value.clone()])
     }
 

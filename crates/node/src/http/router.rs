@@ -230,7 +230,7 @@ pub(super) fn prefix(path: &'static str) -> Option<&'static str> {
 /// All methods of one path.
 struct Endpoint {
     edge: Opaque<Edge>,
-    /// The routes, with their places in the table.
+    /// The routes, with their positions in the table.
     routes: Vec<(usize, &'static Route)>,
     /// `OPTIONS,GET,…`
     allow: HeaderValue,
@@ -253,25 +253,25 @@ impl Endpoint {
             None => (None, extensions.remove().unwrap_or_else(|| self.edge.budgets.forwarded()), HostCheck::Nobody),
         };
         let source = Source { peer, connection, is_charged: false };
-        let Some(&(place, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
+        let Some(&(route_index, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
             return ready(self.other_method(&head.method)).boxed();
         };
         let body = if route.body == Content::Nothing { Body::empty() } else { body };
         let checked = |incoming| gate::check_page(&self.edge, &incoming, host_check).map(|()| incoming);
         let incoming = match Incoming::parse(route, head, source).and_then(checked) {
             Ok(incoming) => incoming,
-            Err(refused) => return refuse(&self.edge, place, refused),
+            Err(refused) => return refuse(&self.edge, route_index, refused),
         };
         if !datacenter::may_leave(&self.edge, &incoming) {
-            return serve_locally(&self.edge, place, incoming, body);
+            return serve_locally(&self.edge, route_index, incoming, body);
         }
         // A response of this datacenter counts itself.
-        let (edge, count) = (self.edge.clone(), counter(&self.edge, place, true));
+        let (edge, count) = (self.edge.clone(), counter(&self.edge, route_index, true));
         async move {
             let mut is_local = false;
             let serve_local = Box::new(|incoming, body| {
                 is_local = true;
-                serve_locally(&edge, place, incoming, body)
+                serve_locally(&edge, route_index, incoming, body)
             });
             let response = datacenter::serve(&edge, incoming, body, serve_local).await;
             let response = response.unwrap_or_else(reply::Failure::into_response);
@@ -294,24 +294,29 @@ impl Endpoint {
     }
 }
 
-/// Serves a request in this datacenter. `place` is that of the route in the table.
+/// Serves a request in this datacenter. `route_index` is that of the route in the table.
 pub(super) fn serve_locally(
     edge: &Opaque<Edge>,
-    place: usize,
+    route_index: usize,
     incoming: Incoming,
     body: Body,
 ) -> BoxFuture<'static, Response> {
     match gate::relayable_wait(edge, &incoming) {
-        None => start(edge, place, incoming, body),
-        Some(wait) => wait_or_relay(edge.clone(), place, incoming, wait),
+        None => start(edge, route_index, incoming, body),
+        Some(wait) => wait_or_relay(edge.clone(), route_index, incoming, wait),
     }
 }
 
 /// Serves a blocking query here, until this server lags and another one must do it.
-fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Duration) -> BoxFuture<'static, Response> {
+fn wait_or_relay(
+    edge: Opaque<Edge>,
+    route_index: usize,
+    incoming: Incoming,
+    wait: Duration,
+) -> BoxFuture<'static, Response> {
     let (route, source, until) = (incoming.route, incoming.source.clone(), edge.world.clock.now() + wait);
     let head = on_its_own(incoming.head.clone());
-    let serve_local = start(&edge, place, incoming, Body::empty());
+    let serve_local = start(&edge, route_index, incoming, Body::empty());
     async move {
         let Some(relay) = &edge.relay else { return serve_local.await };
         let head = tokio::select! {
@@ -320,36 +325,38 @@ fn wait_or_relay(edge: Opaque<Edge>, place: usize, incoming: Incoming, wait: Dur
             head = relay.take_over(&head, until) => head,
         };
         let elsewhere = match Incoming::parse(route, head, source) {
-            Ok(incoming) => serve_locally(&edge, place, incoming, Body::empty()),
-            Err(refused) => refuse(&edge, place, refused),
+            Ok(incoming) => serve_locally(&edge, route_index, incoming, Body::empty()),
+            Err(refused) => refuse(&edge, route_index, refused),
         };
         elsewhere.await
     }
     .boxed()
 }
 
-fn start(edge: &Opaque<Edge>, place: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
+fn start(edge: &Opaque<Edge>, route_index: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
     match gate::admit(edge, incoming) {
         Ok(Admitted::Local(call, handler)) => {
-            let count = counter(edge, place, call.waits);
+            let count = counter(edge, route_index, call.waits);
             run_handler(call, handler, body).inspect(count).boxed()
         }
         Ok(Admitted::Elsewhere(carrier, incoming)) => {
-            let (count, edge, carrier) = (counter(edge, place, true), edge.clone(), carrier.clone());
+            let (count, edge, carrier) = (counter(edge, route_index, true), edge.clone(), carrier.clone());
             async move { gate::carry(&edge, &carrier, incoming, body).await }.inspect(count).boxed()
         }
-        Err(refused) => refuse(edge, place, refused),
+        Err(refused) => refuse(edge, route_index, refused),
     }
 }
 
-fn refuse(edge: &Opaque<Edge>, place: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
-    ready(refused.into_response()).inspect(counter(edge, place, false)).boxed()
+fn refuse(edge: &Opaque<Edge>, route_index: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
+    ready(refused.into_response()).inspect(counter(edge, route_index, false)).boxed()
 }
 
 /// Counts the response to a request that begins now, and its time unless it `waits`.
-fn counter(edge: &Opaque<Edge>, place: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
+fn counter(edge: &Opaque<Edge>, route_index: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
     let (edge, begun) = (edge.clone(), edge.world.clock.now());
-    move |response| edge.traffic.of(place).add(response.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
+    move |response| {
+        edge.traffic.of(route_index).add(response.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
+    }
 }
 
 /// Calls the handler if the client has the declared permissions. A header says if something was left out of the

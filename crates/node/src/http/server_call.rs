@@ -190,7 +190,7 @@ impl ServerCall {
         let (state, authorizer) = &**seen;
         let audience = match (list, subject) {
             (Some(list), _) => Audience::Catalog(list.table.visibility(authorizer.permissions())),
-            (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Place) => {
+            (None, Subject::Node | Subject::NodeServices | Subject::Service | Subject::Check | Subject::Coordinate) => {
                 Audience::Catalog(CatalogVisibility::new(authorizer.permissions(), None))
             }
             _ => Audience::of(authorizer),
@@ -198,8 +198,8 @@ impl ServerCall {
         let origin = self.route.declares("near").then(|| self.near().origin()).flatten();
         // What changes the body, but ends no wait.
         let others: &[Subject] = match subject {
-            _ if origin.is_some() => &[Subject::Node, Subject::Place],
-            Subject::Check | Subject::Place => &[Subject::Node],
+            _ if origin.is_some() => &[Subject::Node, Subject::Coordinate],
+            Subject::Check | Subject::Coordinate => &[Subject::Node],
             _ => &[],
         };
         let others = others.iter().map(|other| state.index_of(*other)).max().unwrap_or(0);
@@ -261,7 +261,7 @@ impl ServerCall {
                 | Subject::Root
                 | Subject::Lock
                 | Subject::Acl
-                | Subject::Place
+                | Subject::Coordinate
                 | Subject::Config
         );
         let options = if discovery && subject != Subject::Query {
@@ -299,7 +299,7 @@ fn rows_in(state: &State, scope: &WatchScope) -> usize {
         (Subject::Service, _) => catalog.instance_count(name),
         (Subject::ServiceNames, _) => catalog.names_and_tags(),
         (Subject::FailingCheck, _) => catalog.failing_count(),
-        (Subject::Node | Subject::Place, _) => catalog.counts().nodes,
+        (Subject::Node | Subject::Coordinate, _) => catalog.counts().nodes,
         (Subject::Check, true) => catalog.counts().checks,
         (Subject::Check, false) => catalog.checks_on(name).take(enough).count(),
         (Subject::NodeServices, true) => catalog.counts().instances,

@@ -26,14 +26,14 @@ impl Call {
         let path = target.split_once('?').map_or(target, |(path, _)| path);
         let is_for = |own: &str| own.split_once("{*").map_or(own == path, |(start, _)| path.starts_with(start));
         let route = routes::all().enumerate().find(|(_, route)| is_for(route.path) && route.method == method);
-        let (place, route) = route.ok_or_else(|| Failure::internal("bug: a subrequest has no route"))?;
+        let (route_index, route) = route.ok_or_else(|| Failure::internal("bug: a subrequest has no route"))?;
         let request = Request::builder().method(method).uri(target).body(());
         let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
         let token = HeaderValue::from_bytes(self.caller.token().as_bytes());
         head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
         let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
         let incoming = Incoming::parse(route, head, source)?;
-        let serve_local = Box::new(|incoming, body| router::serve_locally(&self.edge, place, incoming, body));
+        let serve_local = Box::new(|incoming, body| router::serve_locally(&self.edge, route_index, incoming, body));
         let response = match datacenter::may_leave(&self.edge, &incoming) {
             true => Box::pin(datacenter::serve(&self.edge, incoming, body.into(), serve_local)).await?,
             false => serve_local(incoming, body.into()).await,

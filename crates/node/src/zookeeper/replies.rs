@@ -48,9 +48,9 @@ impl ReplyTo {
                 end(out)
             }),
             (MULTI, Err(Failure { operation, code })) => self.with(out, *zxid, |out| {
-                for place in (0..).take(self.parts.len()) {
+                for position in (0..).take(self.parts.len()) {
                     let errors = [0, *code as i32, RUNTIME_INCONSISTENCY];
-                    failed(out, errors[usize::from(place >= *operation) + usize::from(place > *operation)]);
+                    failed(out, errors[usize::from(position >= *operation) + usize::from(position > *operation)]);
                 }
                 end(out)
             }),

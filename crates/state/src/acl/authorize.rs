@@ -101,7 +101,7 @@ pub(super) fn on_command(
         | Command::Annotated(_)
         | Command::ZooKeeper(_)
         | Command::Migration(_)
-        | Command::Places(_)
+        | Command::Coordinates(_)
         | Command::Replica { .. }
         | Command::Restore { .. }
         | Command::SessionExpire { .. }

@@ -70,13 +70,13 @@ struct TemplateVariables<'a> {
 }
 
 impl<'a> TemplateVariables<'a> {
-    /// Fills in all texts in a value. `place` is its path, for errors.
-    fn fill(&self, value: &mut Value, place: &str) -> Result<(), String> {
+    /// Fills in all texts in a value. `path` is its path, for errors.
+    fn fill(&self, value: &mut Value, path: &str) -> Result<(), String> {
         match value {
-            Value::String(text) => *text = self.text(text).map_err(|wrong| format!("{place}: {wrong}"))?,
-            Value::Array(list) => list.iter_mut().try_for_each(|value| self.fill(value, place))?,
+            Value::String(text) => *text = self.text(text).map_err(|wrong| format!("{path}: {wrong}"))?,
+            Value::Array(list) => list.iter_mut().try_for_each(|value| self.fill(value, path))?,
             Value::Object(fields) => {
-                fields.iter_mut().try_for_each(|(name, value)| self.fill(value, &format!("{place}.{name}")))?;
+                fields.iter_mut().try_for_each(|(name, value)| self.fill(value, &format!("{path}.{name}")))?;
             }
             _ => {}
         }

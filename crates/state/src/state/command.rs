@@ -165,7 +165,7 @@ pub enum Command {
     },
     /// Stores the root certificate if there is none yet.
     KeepRoot(Box<Root>),
-    /// Writes or deletes a key if a lock is held with a certain fence at this place in the log (G3).
+    /// Writes or deletes a key if a lock is held with a certain fence at this position in the log (G3).
     KvFenced {
         lock: Key,
         fence: u64,
@@ -174,11 +174,11 @@ pub enum Command {
         /// A verb that writes and takes no lock.
         verb: KvVerb,
     },
-    /// Gives a session a lock, or a place in the lock's queue (G6).
+    /// Gives a session a lock, or a position in the lock's queue (G6).
     LockQueue {
         lock: Key,
         session: Uuid,
-        /// The longest wait in log time. With zero, the session gets no place in the queue.
+        /// The longest wait in log time. With zero, the session gets no position in the queue.
         wait: Duration,
     },
     /// Removes a session from a queue, because its client closed the connection.
@@ -224,7 +224,8 @@ pub enum Command {
         cas: Option<u64>,
     },
     /// Stores the coordinates of these nodes.
-    Places(Vec<(String, Coordinate)>),
+    #[serde(rename = "Places")]
+    Coordinates(Vec<(String, Coordinate)>),
     /// Creates a session that counts against a quota. The response is `false` if the quota is used up.
     SessionCreateWithin { id: Uuid, session: Box<Session>, quota: Quota },
     /// Changes the version or the settings of the cluster.
@@ -251,7 +252,7 @@ pub enum Command {
     Users(Box<super::users::Change>),
     /// Begins, continues or ends an import from etcd or ZooKeeper.
     Migration(Box<super::migration::Change>),
-    /// Another command with its author, if a lock is held with a certain fence at this place in the log (G3).
+    /// Another command with its author, if a lock is held with a certain fence at this position in the log (G3).
     Fenced { fence: Fence, inner: Box<Annotated> },
     /// Another command with its author, if the objects of this kind still have this index. Otherwise the reply is
     /// [`Reply::PermissionsChanged`], so its server checks it again.
@@ -329,7 +330,7 @@ pub enum Reply {
     /// The session waits in the lock's queue.
     Queued {
         /// The revision at which the session joined the queue. It decides the order.
-        place: u64,
+        position: u64,
     },
     /// The prepared query was stored.
     Query(Uuid),

@@ -49,7 +49,7 @@ impl State {
             is_foreign: true,
         });
         let mut count = 0;
-        for table in TABLES.iter().filter(|table| ![id::PLACES, id::LINEAGES].contains(&table.id())) {
+        for table in TABLES.iter().filter(|table| ![id::COORDINATES, id::LINEAGES].contains(&table.id())) {
             count += table.compare(&expected, &actual, &mut |key, mismatch| {
                 if !self.is_upkeep(backup, table.id(), key.as_bytes(), mismatch) {
                     visit(Difference { mismatch, kind: table.kind(), name: name(key.as_bytes()) });

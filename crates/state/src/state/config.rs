@@ -336,17 +336,17 @@ impl ConfigTable {
         let fields = self.get(SERVICE_INTENTIONS, destination).map(|own| own.entry.fields.clone()).unwrap_or_default();
         let mut entry = ConfigEntry { kind: SERVICE_INTENTIONS.into(), name: destination.into(), fields };
         let mut sources = entry.sources();
-        let place = sources.iter().position(|source| match old {
+        let position = sources.iter().position(|source| match old {
             Some(Selector::Source(name)) => source.name == *name,
             Some(Selector::Id(id)) => source.legacy_id == *id,
             None => false,
         });
-        if place.is_none() && matches!(old, Some(Selector::Id(_))) {
+        if position.is_none() && matches!(old, Some(Selector::Id(_))) {
             return Ok(false);
         }
         let new = new.map(serde_json::from_str::<Source>).transpose();
         let new = new.map_err(|_| Refusal::MalformedIntention)?;
-        sources.splice(place.map_or(sources.len()..sources.len(), |place| place..place + 1), new);
+        sources.splice(position.map_or(sources.len()..sources.len(), |position| position..position + 1), new);
         if sources.is_empty() {
             self.remove(SERVICE_INTENTIONS, destination, step);
         } else {

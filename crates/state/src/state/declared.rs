@@ -244,7 +244,7 @@ pub(super) struct Changes<R: 'static> {
     pub name: &'static str,
     pub kind: &'static str,
     pub of: fn(&State) -> &History<R>,
-    pub loaded: fn(&mut Loader) -> &mut BTreeMap<history::Place, Replaced<R>>,
+    pub loaded: fn(&mut Loader) -> &mut BTreeMap<history::Position, Replaced<R>>,
     pub lifecycle: Lifecycle<R>,
 }
 
@@ -286,9 +286,9 @@ impl<R: Recorded> Declared for Changes<R> {
     }
 
     fn load(&self, loader: &mut Loader, key: Key, bytes: &[u8]) -> Result<()> {
-        let place = history::place(&key);
+        let position = history::position(&key);
         let damaged = || Error::Operator(format!("the stored state is damaged: {key:?} is not a place in the history"));
-        (self.loaded)(loader).insert(place.ok_or_else(damaged)?, decode(bytes)?);
+        (self.loaded)(loader).insert(position.ok_or_else(damaged)?, decode(bytes)?);
         Ok(())
     }
 

@@ -1,4 +1,4 @@
-//! Fenced writes: a command takes effect only if a lock is held with a certain fence at its place in the log (G3).
+//! Fenced writes: a command takes effect only if a lock is held with a certain fence at its position in the log (G3).
 
 use serde::{Deserialize, Serialize};
 

@@ -69,7 +69,7 @@ impl State {
             | Command::KeepHistory(_)
             | Command::AutopilotSet { .. }
             | Command::Cluster(_)
-            | Command::Places(_) => false,
+            | Command::Coordinates(_) => false,
         }
     }
 

@@ -306,7 +306,7 @@ impl<R: Recorded> History<R> {
         let revision = key.and_then(<[u8]>::first_chunk).map_or(0, |revision| u64::from_be_bytes(*revision));
         let changes = self.after(revision.saturating_sub(1));
         changes
-            .skip_while(move |change| key.is_some_and(|key| change.place()[..] <= *key))
+            .skip_while(move |change| key.is_some_and(|key| change.position()[..] <= *key))
             .map(|change| change.stored(true))
     }
 
@@ -319,7 +319,7 @@ impl<R: Recorded> History<R> {
     }
 
     /// Builds the history from its stored rows and the current keys.
-    pub(super) fn load(frame: Frame, stored: BTreeMap<Place, Replaced<R>>, rows: &Table<R>) -> Self {
+    pub(super) fn load(frame: Frame, stored: BTreeMap<Position, Replaced<R>>, rows: &Table<R>) -> Self {
         let mut history = History { frame, ..History::default() };
         // Goes from the newest change to the oldest. The old row of a change is the new row of the change before.
         let mut since: BTreeMap<Key, Option<Arc<R>>> = BTreeMap::new();
@@ -334,10 +334,10 @@ impl<R: Recorded> History<R> {
 }
 
 /// The revision and the ordinal of a change.
-pub(super) type Place = (u64, u32);
+pub(super) type Position = (u64, u32);
 
-/// Reads a place from the key of a stored row.
-pub(super) fn place(key: &Key) -> Option<Place> {
+/// Reads a position from the key of a stored row.
+pub(super) fn position(key: &Key) -> Option<Position> {
     let (revision, ordinal) = key.as_bytes().split_first_chunk()?;
     Some((u64::from_be_bytes(*revision), u32::from_be_bytes(ordinal.try_into().ok()?)))
 }
@@ -361,15 +361,15 @@ impl<R: Recorded> Change<R> {
     }
 
     /// Big-endian, so that the order of the keys is the order of the changes.
-    fn place(&self) -> [u8; 12] {
-        let mut place = [0; 12];
-        place[..8].copy_from_slice(&self.revision.to_be_bytes());
-        place[8..].copy_from_slice(&self.ordinal.to_be_bytes());
-        place
+    fn position(&self) -> [u8; 12] {
+        let mut position = [0; 12];
+        position[..8].copy_from_slice(&self.revision.to_be_bytes());
+        position[8..].copy_from_slice(&self.ordinal.to_be_bytes());
+        position
     }
 
     fn hash(&self) -> Digest {
-        let mut hash = RowHash::new(R::HISTORY, &self.place());
+        let mut hash = RowHash::new(R::HISTORY, &self.position());
         hash.bytes(self.key.as_bytes());
         hash.option(self.before.as_ref().map(|_| &b""[..]));
         if let Some(row) = &self.before {
@@ -380,23 +380,23 @@ impl<R: Recorded> Change<R> {
 
     fn stored(&self, kept: bool) -> StoredRow {
         let row = kept.then(|| encode(&Replaced { key: self.key.clone(), before: self.before.clone() }));
-        StoredRow { table: R::HISTORY, key: self.place().to_vec(), row }
+        StoredRow { table: R::HISTORY, key: self.position().to_vec(), row }
     }
 }
 
 /// Combines the changes of one revision: each key comes once, with its first old row and its last new row. A key that
 /// was created and deleted in the same revision is left out.
 pub fn net<'a>(changes: impl IntoIterator<Item = &'a Arc<Change>>) -> Vec<Arc<Change>> {
-    let mut places: BTreeMap<&Key, usize> = BTreeMap::new();
+    let mut positions: BTreeMap<&Key, usize> = BTreeMap::new();
     let mut net: Vec<Arc<Change>> = Vec::new();
     for change in changes {
-        match places.get(&change.key) {
-            Some(place) => {
-                let first = &mut net[*place];
+        match positions.get(&change.key) {
+            Some(position) => {
+                let first = &mut net[*position];
                 *first = Arc::new(Change { after: change.after.clone(), ..Change::clone(first) });
             }
             None => {
-                places.insert(&change.key, net.len());
+                positions.insert(&change.key, net.len());
                 net.push(change.clone());
             }
         }

@@ -80,7 +80,7 @@ impl State {
                 assert!(self.sessions.get(holder.session).is_some(), "L8: an ended session holds {key:?}");
                 assert!(self.revoked_hold(key).is_none(), "G1.11: {key:?} is held during a revoked hold");
                 assert!(holder.fence <= modified, "the fence of {key:?} is newer than its row");
-                assert!(self.queues.place_of(key, holder.session).is_none(), "the holder of {key:?} waits for it");
+                assert!(self.queues.position_of(key, holder.session).is_none(), "the holder of {key:?} waits for it");
             }
             None => assert!(
                 first.is_none() || self.is_taken(key) || self.delays.until(key).is_some(),
@@ -216,8 +216,8 @@ impl State {
             return;
         }
         assert!(!before.delays.holds(lock, self.log_time), "L10: {lock:?} is granted during its delay");
-        let place = before.queues.place_of(lock, holder.session).unwrap_or(u64::MAX);
-        assert!(self.queues.of(lock).all(|(other, _)| other > place), "L11: a waiter for {lock:?} was overtaken");
+        let position = before.queues.position_of(lock, holder.session).unwrap_or(u64::MAX);
+        assert!(self.queues.of(lock).all(|(other, _)| other > position), "L11: a waiter for {lock:?} was overtaken");
     }
 
     fn assert_session_end(&self, before: &State, id: Uuid) {

@@ -95,7 +95,7 @@ impl LeaseEnds {
             | Command::Acl(_)
             | Command::Users(_)
             | Command::AutopilotSet { .. }
-            | Command::Places(_)
+            | Command::Coordinates(_)
             | Command::Replica { .. }
             | Command::Config(_)
             | Command::Folder(_)

@@ -90,7 +90,7 @@ use crate::limits::MAX_REVISION;
 
 use delays::Delays;
 use refusal::{Refusal, Result};
-use requests::{Admission, Place, Requests};
+use requests::{Admission, EntryPosition, Requests};
 use subject::Indexes;
 
 pub use acl::Acl;
@@ -274,9 +274,9 @@ impl State {
         self.requests.forget_due(self.log_time);
         self.staging.drop_due(self.log_time);
 
-        let place = Place { entry: self.entries, time: self.log_time };
+        let position = EntryPosition { entry: self.entries, time: self.log_time };
         let caller = entry.guard.unwrap_or_default();
-        let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, place)));
+        let admission = entry.request.as_ref().map(|id| (id, self.requests.judge(id, caller, position)));
         let first = matches!(admission, None | Some((_, Admission::First)));
         if first && self.is_outdated(entry) {
             probe!("a change of permissions overtakes a write");
@@ -287,7 +287,7 @@ impl State {
         let Some((id, admission)) = admission else { return self.execute(term, &entry.command, touched) };
         probe!(matches!(admission, Admission::Repeat(_)), "a repeated write gets its first response");
         probe!(admission == Admission::Forgotten, "a write arrives after its request id is forgotten");
-        self.requests.admit(id, place, &admission);
+        self.requests.admit(id, position, &admission);
         let reply = match admission {
             Admission::First => {
                 let response = self.execute(term, &entry.command, touched);
@@ -421,7 +421,7 @@ impl State {
                 return self.all_or_nothing(step, change);
             }
             Command::AutopilotSet { config, cas } => self.autopilot.set(*config, *cas, step),
-            Command::Places(places) => self.place_nodes(places, step),
+            Command::Coordinates(coordinates) => self.update_coordinates(coordinates, step),
             Command::Cluster(change) => self.change_cluster(*change, step)?,
             Command::Replica { dataset, change } => {
                 return self

@@ -22,7 +22,7 @@ use super::{Key, LogTime, Reply, State, Step, Subject};
 use crate::codec::stored;
 use crate::limits::{DUE_WAITERS, MAX_LOCK_WAIT, MAX_WAITERS, RECOVERY_TICK};
 
-/// A session that waits. The key of the row contains its place, which is the revision at which it came.
+/// A session that waits. The key of the row contains its position, which is the revision at which it came.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Waiter {
     pub session: Uuid,
@@ -68,16 +68,16 @@ impl Queues {
         self.waits_of(session).map(lock_of)
     }
 
-    /// The waiters for a lock in their order, with their places.
+    /// The waiters for a lock in their order, with their positions.
     pub fn of(&self, lock: &Key) -> impl Iterator<Item = (u64, &Arc<Waiter>)> {
-        self.rows.under(prefix(lock)).map(|(key, waiter)| (place(key), waiter))
+        self.rows.under(prefix(lock)).map(|(key, waiter)| (position(key), waiter))
     }
 
-    /// The place of a session in a lock's queue.
-    pub fn place_of(&self, lock: &Key, session: Uuid) -> Option<u64> {
+    /// The position of a session in a lock's queue.
+    pub fn position_of(&self, lock: &Key, session: Uuid) -> Option<u64> {
         let prefix = prefix(lock);
         let (of, key) = self.by_session.range((session, prefix.clone())..).next()?;
-        (*of == session && key.as_bytes().starts_with(prefix.as_bytes())).then(|| place(key))
+        (*of == session && key.as_bytes().starts_with(prefix.as_bytes())).then(|| position(key))
     }
 
     pub fn waited_for(&self, lock: &Key) -> bool {
@@ -133,11 +133,11 @@ fn prefix(lock: &Key) -> Key {
     Key::from(&[&len.to_be_bytes()[..], bytes].concat()[..])
 }
 
-fn row_key(lock: &Key, place: u64) -> Key {
-    Key::from(&[prefix(lock).as_bytes(), &place.to_be_bytes()].concat()[..])
+fn row_key(lock: &Key, position: u64) -> Key {
+    Key::from(&[prefix(lock).as_bytes(), &position.to_be_bytes()].concat()[..])
 }
 
-fn place(key: &Key) -> u64 {
+fn position(key: &Key) -> u64 {
     let tail = key.as_bytes().last_chunk().copied().unwrap_or_default();
     u64::from_be_bytes(tail)
 }
@@ -148,8 +148,8 @@ fn lock_of(key: &Key) -> Key {
 }
 
 impl State {
-    /// Gives a session the lock, or a place in its queue. A session that asks again keeps its place. Without a wait the
-    /// session gets no place.
+    /// Gives a session the lock, or a position in its queue. A session that asks again keeps its position. Without a
+    /// wait the session gets no position.
     pub(super) fn queue_for(
         &mut self,
         lock: &Key,
@@ -167,7 +167,7 @@ impl State {
         if let Some(holder) = holder.filter(|holder| holder.session == session) {
             return Ok(Reply::Granted { fence: holder.fence });
         }
-        if self.queues.place_of(lock, session).is_none() {
+        if self.queues.position_of(lock, session).is_none() {
             self.check_twins(lock, session)?;
         }
         if holder.is_none() && self.may_take(lock, session, step) {
@@ -176,24 +176,26 @@ impl State {
         if wait.is_zero() {
             return Ok(Reply::Done(false));
         }
-        probe!(self.queues.place_of(lock, session).is_some(), "a waiter for a lock asks again, and keeps its place");
-        let place = match self.queues.place_of(lock, session) {
-            Some(place) => place,
+        probe!(self.queues.position_of(lock, session).is_some(), "a waiter for a lock asks again, and keeps its place");
+        let position = match self.queues.position_of(lock, session) {
+            Some(position) => position,
             None if self.queues.len() >= MAX_WAITERS => {
                 return Err(Refusal::TooManyWaiters);
             }
             None => self.check_name_fits(&self.queues.rows, lock).map(|()| step.revision)?,
         };
-        self.queues.put(row_key(lock, place), Waiter { session, until: step.time + wait, asked: step.revision });
+        self.queues.put(row_key(lock, position), Waiter { session, until: step.time + wait, asked: step.revision });
         step.touch(Subject::Lock, lock.clone());
         // The lock may be free by now, for a session that came earlier. Or only its delay runs.
         self.hand_over(lock, step)?;
-        Ok(Reply::Queued { place })
+        Ok(Reply::Queued { position })
     }
 
     /// Removes a session from a queue. Returns `false` if it does not wait, or has asked again since.
     pub(super) fn call_off(&mut self, lock: &Key, session: Uuid, asked: u64, step: &mut Step<'_>) -> bool {
-        let Some(key) = self.queues.place_of(lock, session).map(|place| row_key(lock, place)) else { return false };
+        let Some(key) = self.queues.position_of(lock, session).map(|position| row_key(lock, position)) else {
+            return false;
+        };
         let latest = self.queues.rows.get(key.as_bytes()).is_some_and(|waiter| waiter.asked == asked);
         if latest {
             probe!("the wait for a lock is cancelled");
@@ -216,8 +218,8 @@ impl State {
         if self.semantics().grant_ends_lock_delay() {
             self.delays.end(lock, step.time);
         }
-        if let Some(place) = self.queues.place_of(lock, holder) {
-            self.leave(&row_key(lock, place), step);
+        if let Some(position) = self.queues.position_of(lock, holder) {
+            self.leave(&row_key(lock, position), step);
         }
     }
 
@@ -277,7 +279,7 @@ impl State {
             return Ok(());
         }
         if self.kv.get(lock.as_bytes()).is_none() && self.checks_creation(lock) {
-            let waiters = Vec::from_iter(self.queues.of(lock).map(|(place, _)| row_key(lock, place)));
+            let waiters = Vec::from_iter(self.queues.of(lock).map(|(position, _)| row_key(lock, position)));
             waiters.iter().for_each(|key| self.leave(key, step));
             return Ok(());
         }
@@ -347,9 +349,9 @@ impl Queues {
         for (key, waiter) in self.rows.prefix(b"", None) {
             let lock = lock_of(key);
             debug_assert!(state.sessions.get(waiter.session).is_some(), "L8: an ended session waits for {lock:?}");
-            debug_assert_eq!(self.place_of(&lock, waiter.session), Some(place(key)), "G6: a session waits twice");
+            debug_assert_eq!(self.position_of(&lock, waiter.session), Some(position(key)), "G6: a session waits twice");
             debug_assert!(
-                (place(key)..=state.revision).contains(&waiter.asked),
+                (position(key)..=state.revision).contains(&waiter.asked),
                 "the revisions of a waiter are out of order"
             );
             debug_assert!(

@@ -97,7 +97,7 @@ pub(super) enum Admission {
 
 /// The entry that is being applied.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place {
+pub(super) struct EntryPosition {
     pub entry: u64,
     pub time: LogTime,
 }
@@ -122,18 +122,18 @@ impl State {
 
 impl Requests {
     /// Decides about a request, and changes nothing.
-    pub fn judge(&self, id: &RequestId, guard: Guard, place: Place) -> Admission {
+    pub fn judge(&self, id: &RequestId, guard: Guard, position: EntryPosition) -> Admission {
         if id.sequence == 0 {
             return Admission::Refused(Refusal::SequenceZero);
         }
-        if id.born >= place.entry {
+        if id.born >= position.entry {
             return Admission::Refused(Refusal::IncarnationFromFuture);
         }
         let known = self.incarnations.get(id.incarnation.as_bytes());
         let incarnation = id.incarnation.as_bytes();
         // Servers always know when their own incarnations were born.
         let is_client = guard.fingerprint.is_some();
-        if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, guard.token, place.time) {
+        if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, guard.token, position.time) {
             return Admission::Forgotten;
         }
         if known.is_none() && id.born < self.forgotten_before {
@@ -147,7 +147,7 @@ impl Requests {
             return Admission::Refused(Refusal::TooManyOpenRequests);
         }
         match self.responses.get(id) {
-            None if is_client && self.evicted.has_id(incarnation, id.sequence, place.time) => Admission::Forgotten,
+            None if is_client && self.evicted.has_id(incarnation, id.sequence, position.time) => Admission::Forgotten,
             None => Admission::First,
             Some((first, _)) if differ(first.fingerprint, guard.fingerprint) => {
                 Admission::Refused(Refusal::RequestIdReused)
@@ -162,11 +162,11 @@ impl Requests {
     /// Notes a request after [`Requests::judge`]. Only [`Admission::First`] and [`Admission::Repeat`] change anything:
     /// the incarnation counts as used, and the results that its writer has acknowledged are dropped, at most
     /// [`OPEN_REQUESTS`].
-    pub fn admit(&mut self, id: &RequestId, place: Place, admission: &Admission) {
+    pub fn admit(&mut self, id: &RequestId, position: EntryPosition, admission: &Admission) {
         if matches!(admission, Admission::First | Admission::Repeat(_)) {
             let known = self.incarnations.get(id.incarnation.as_bytes());
             let watermark = id.acknowledged_below.max(known.map_or(1, |known| known.watermark));
-            self.use_incarnation(id, watermark, place);
+            self.use_incarnation(id, watermark, position);
             self.update_share(id.incarnation.as_bytes());
         }
     }
@@ -256,10 +256,10 @@ impl Requests {
         self.forgotten_before
     }
 
-    fn use_incarnation(&mut self, id: &RequestId, watermark: u64, place: Place) {
+    fn use_incarnation(&mut self, id: &RequestId, watermark: u64, position: EntryPosition) {
         let key = Key::from(&id.incarnation.as_bytes()[..]);
-        let row = Incarnation { watermark, used: place.entry, time: place.time };
-        self.by_use.insert(place.entry, key.clone());
+        let row = Incarnation { watermark, used: position.entry, time: position.time };
+        self.by_use.insert(position.entry, key.clone());
         let Some(old) = self.incarnations.insert(key, row) else { return };
         self.by_use.remove(&old.used);
         if old.watermark < watermark {
@@ -349,9 +349,9 @@ mod tests {
 
     /// Judges a request and takes note of it.
     fn admit(requests: &mut Requests, id: RequestId, entry: u64) -> Admission {
-        let place = Place { entry, time: LogTime(0) };
-        let admission = requests.judge(&id, Guard::default(), place);
-        requests.admit(&id, place, &admission);
+        let position = EntryPosition { entry, time: LogTime(0) };
+        let admission = requests.judge(&id, Guard::default(), position);
+        requests.admit(&id, position, &admission);
         admission
     }
 
@@ -378,10 +378,10 @@ mod tests {
             let id = id(incarnation, self.entries, sequence);
             let guard = Guard { token: Some(Uuid::from_u128(token)), fingerprint: Some(1) };
             self.entries += 1;
-            let place = Place { entry: self.entries, time: self.time };
+            let position = EntryPosition { entry: self.entries, time: self.time };
             self.requests.forget_due(self.time);
-            let admission = self.requests.judge(&id, guard, place);
-            self.requests.admit(&id, place, &admission);
+            let admission = self.requests.judge(&id, guard, position);
+            self.requests.admit(&id, position, &admission);
             if admission == Admission::First {
                 self.requests.remember(&id, guard, response, Semantics::of(self.version));
             }

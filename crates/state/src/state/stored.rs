@@ -163,8 +163,8 @@ pub struct Loader {
     header: Option<Header>,
     pub(super) state: State,
     /// The changes are linked with the keys when all keys are loaded.
-    pub(super) history: BTreeMap<history::Place, Replaced>,
-    pub(super) etcd_history: BTreeMap<history::Place, Replaced<etcd::KeyRow>>,
+    pub(super) history: BTreeMap<history::Position, Replaced>,
+    pub(super) etcd_history: BTreeMap<history::Position, Replaced<etcd::KeyRow>>,
     /// The difference between this version's digest and that of the version that stored the rows, and the digest of the
     /// rows that were taken out.
     pub(super) since: Digest,

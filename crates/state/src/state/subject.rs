@@ -37,7 +37,7 @@ pub enum Subject {
     /// The settings of autopilot.
     Autopilot,
     /// Coordinates of nodes, by name in lower case.
-    Place,
+    Coordinate,
     /// Changes that can take permissions away, by the id of the token, policy or role. The rules of folders count, too,
     /// by `rule:` and their prefix. The empty key concerns everybody.
     Revoked,
@@ -101,7 +101,7 @@ const ALL: [Subject; 21] = [
     Subject::Acl,
     Subject::Bootstrap,
     Subject::Autopilot,
-    Subject::Place,
+    Subject::Coordinate,
     Subject::Revoked,
     Subject::Config,
     Subject::Etcd,
@@ -171,6 +171,6 @@ mod tests {
 
     #[test]
     fn a_subjects_number_is_its_place_in_the_list() {
-        assert!(ALL.iter().enumerate().all(|(place, subject)| *subject as usize == place));
+        assert!(ALL.iter().enumerate().all(|(position, subject)| *subject as usize == position));
     }
 }

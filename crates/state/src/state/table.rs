@@ -49,7 +49,7 @@ pub(super) mod id {
     /// The settings of autopilot.
     pub const AUTOPILOT: u8 = 18;
     /// Coordinates of nodes.
-    pub const PLACES: u8 = 19;
+    pub const COORDINATES: u8 = 19;
     /// The clients of the sessions that count against a quota.
     pub const OWNERS: u8 = 20;
     /// Copies of data of other datacenters.

@@ -329,8 +329,8 @@ pub(super) static TABLES: &[&dyn Declared] = &[
     &Rows {
         name: "coordinates",
         kind: "Coordinate",
-        of: |state| &state.catalog.places,
-        load: |state, key, row| drop(state.catalog.places.insert(key, row)),
+        of: |state| &state.catalog.coordinates,
+        load: |state, key, row| drop(state.catalog.coordinates.insert(key, row)),
         lifecycle: Lifecycle {
             backup: Backup::Saved,
             restore: Restore::Replace(|row, _| Some(*row)),

@@ -44,17 +44,17 @@ struct Branch<V> {
     /// A bit for each step that has a child.
     steps: u32,
     /// The number of steps that all keys in this branch share.
-    place: u32,
+    position: u32,
 }
 
 /// The first step of a byte is its upper three bits, the second one its lower five. Most bytes in texts share their
 /// upper bits, so paths are half as long as with two equal steps. No branch has more than 32 children.
 const LOWER: u32 = 5;
 
-/// The place at which equal keys differ.
+/// The position at which equal keys differ.
 const NOWHERE: u32 = u32::MAX;
 
-/// The first place at which two keys differ.
+/// The first position at which two keys differ.
 fn parting(a: &[u8], b: &[u8]) -> u32 {
     let same = a.iter().zip(b).take_while(|(a, b)| a == b).count();
     let lower = match (a.get(same), b.get(same)) {
@@ -62,29 +62,29 @@ fn parting(a: &[u8], b: &[u8]) -> u32 {
         (Some(a), Some(b)) => a >> LOWER == b >> LOWER,
         _ => false,
     };
-    place_of(same) + u32::from(lower)
+    position_of(same) + u32::from(lower)
 }
 
-/// The place of a byte's first step.
-fn place_of(byte: usize) -> u32 {
+/// The position of a byte's first step.
+fn position_of(byte: usize) -> u32 {
     2 * byte as u32
 }
 
-/// The step of a key at a place. 0 is the end of the key.
-fn step(key: &[u8], place: u32) -> u32 {
-    match key.get(place as usize / 2) {
+/// The step of a key at a position. 0 is the end of the key.
+fn step(key: &[u8], position: u32) -> u32 {
+    match key.get(position as usize / 2) {
         None => 0,
-        Some(byte) if place.is_multiple_of(2) => 1 + u32::from(byte >> LOWER),
+        Some(byte) if position.is_multiple_of(2) => 1 + u32::from(byte >> LOWER),
         Some(byte) => u32::from(byte & ((1 << LOWER) - 1)),
     }
 }
 
 impl<V: Dated> Node<V> {
-    /// The place at which the keys in this node differ.
-    fn place(&self) -> u32 {
+    /// The position at which the keys in this node differ.
+    fn position(&self) -> u32 {
         match self {
             Node::Leaf(..) => NOWHERE,
-            Node::Branch(branch) => branch.place,
+            Node::Branch(branch) => branch.position,
         }
     }
 
@@ -121,7 +121,7 @@ impl<V: Dated> Node<V> {
             Node::Branch(branch) => {
                 branch.newest = branch.newest.max(changed);
                 branch.len += usize::from(is_new);
-                let at = branch.rank(step(key, branch.place));
+                let at = branch.rank(step(key, branch.position));
                 &mut Arc::make_mut(&mut branch.children)[at]
             }
             leaf => leaf,
@@ -136,19 +136,19 @@ impl<V: Dated> Node<V> {
     /// An iterator over the keys above `key`.
     fn above(&self, key: &[u8]) -> Vec<Rest<'_, V>> {
         let near = self.nearest(key).0.as_bytes();
-        let place = parting(near, key);
+        let position = parting(near, key);
         let (mut rest, mut node) = (Vec::new(), self);
         while let Node::Branch(branch) = node
-            && branch.place <= place
+            && branch.position <= position
         {
-            let step = step(key, branch.place);
-            rest.push((branch.place, branch.children[branch.rank(step) + usize::from(branch.has(step))..].iter()));
+            let step = step(key, branch.position);
+            rest.push((branch.position, branch.children[branch.rank(step) + usize::from(branch.has(step))..].iter()));
             match branch.child(step) {
                 Some(child) => node = child,
                 None => return rest,
             }
         }
-        // All remaining keys differ from `key` at the same place.
+        // All remaining keys differ from `key` at the same position.
         if near > key {
             rest.push(node.all());
         }
@@ -162,7 +162,7 @@ impl<V: Dated> Node<V> {
             match node {
                 Node::Leaf(key, value) => return (key, value),
                 Node::Branch(branch) => {
-                    let step = step(key, branch.place);
+                    let step = step(key, branch.position);
                     let at = if branch.has(step) { branch.rank(step) } else { 0 };
                     node = &branch.children[at];
                 }
@@ -173,18 +173,18 @@ impl<V: Dated> Node<V> {
 
 impl<V: Dated> Branch<V> {
     /// A branch with two children, given with their steps.
-    fn of(place: u32, [(a_step, a), (b_step, b)]: [(u32, Node<V>); 2]) -> Branch<V> {
-        Branch::new(place, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
+    fn of(position: u32, [(a_step, a), (b_step, b)]: [(u32, Node<V>); 2]) -> Branch<V> {
+        Branch::new(position, 1 << a_step | 1 << b_step, Arc::new(if a_step < b_step { [a, b] } else { [b, a] }))
     }
 
-    fn new(place: u32, steps: u32, children: Arc<[Node<V>]>) -> Branch<V> {
+    fn new(position: u32, steps: u32, children: Arc<[Node<V>]>) -> Branch<V> {
         let mut newest = 0;
         let mut len = 0;
         for child in &*children {
             newest = child.newest().max(newest);
             len += child.len();
         }
-        Branch { newest, len, children, steps, place }
+        Branch { newest, len, children, steps, position }
     }
 
     fn has(&self, step: u32) -> bool {
@@ -211,7 +211,7 @@ impl<V: Dated> Branch<V> {
             children.push(child);
         }
         children.extend_from_slice(after);
-        Branch::new(self.place, steps, children.into())
+        Branch::new(self.position, steps, children.into())
     }
 }
 
@@ -230,27 +230,27 @@ impl<V: Dated> Tree<V> {
         };
         let bytes = key.as_bytes();
         let (near, old) = root.nearest(bytes);
-        let (place, changed) = (parting(near.as_bytes(), bytes), value.changed());
-        if place == NOWHERE && old.changed() > changed {
+        let (position, changed) = (parting(near.as_bytes(), bytes), value.changed());
+        if position == NOWHERE && old.changed() > changed {
             // The loop below can only raise the newest changes. A lower one needs a new path.
             let old = self.remove(bytes);
             self.insert(key, value);
             return old;
         }
-        let (near_step, own_step) = (step(near.as_bytes(), place), step(bytes, place));
+        let (near_step, own_step) = (step(near.as_bytes(), position), step(bytes, position));
         let mut node = root;
-        while node.place() < place {
-            node = node.towards(bytes, changed, place != NOWHERE);
+        while node.position() < position {
+            node = node.towards(bytes, changed, position != NOWHERE);
         }
         let leaf = Node::Leaf(key, value);
         match node {
-            Node::Leaf(_, old) if place == NOWHERE => {
+            Node::Leaf(_, old) if position == NOWHERE => {
                 let old = old.clone();
                 *node = leaf;
                 return Some(old);
             }
-            Node::Branch(branch) if branch.place == place => *branch = branch.with(own_step, Some(leaf)),
-            _ => *node = Node::Branch(Branch::of(place, [(near_step, node.clone()), (own_step, leaf)])),
+            Node::Branch(branch) if branch.position == position => *branch = branch.with(own_step, Some(leaf)),
+            _ => *node = Node::Branch(Branch::of(position, [(near_step, node.clone()), (own_step, leaf)])),
         }
         None
     }
@@ -259,7 +259,7 @@ impl<V: Dated> Tree<V> {
         let mut path = Vec::new();
         let mut node = self.root.as_ref()?;
         while let Node::Branch(branch) = node {
-            let step = step(key, branch.place);
+            let step = step(key, branch.position);
             path.push((branch, step));
             node = branch.child(step)?;
         }
@@ -283,9 +283,9 @@ impl<V: Dated> Tree<V> {
         let mut path = Vec::new();
         let mut node = self.root.as_ref();
         while let Some(Node::Branch(branch)) = node
-            && branch.place < place_of(prefix.len())
+            && branch.position < position_of(prefix.len())
         {
-            let step = step(prefix, branch.place);
+            let step = step(prefix, branch.position);
             path.push((branch, step));
             node = branch.child(step);
         }
@@ -387,9 +387,9 @@ impl<V: Dated> Tree<V> {
     fn under(&self, prefix: &[u8]) -> Option<&Node<V>> {
         let mut node = self.root.as_ref()?;
         while let Node::Branch(branch) = node
-            && branch.place < place_of(prefix.len())
+            && branch.position < position_of(prefix.len())
         {
-            node = branch.child(step(prefix, branch.place))?;
+            node = branch.child(step(prefix, branch.position))?;
         }
         node.nearest(prefix).0.as_bytes().starts_with(prefix).then_some(node)
     }
@@ -410,7 +410,7 @@ impl<V: Dated> Tree<V> {
                     continue;
                 }
                 // If both parts begin with the same key, take the larger one apart first.
-                (Some(a), Some(b)) => a.first().cmp(b.first()).then(a.place().cmp(&b.place())),
+                (Some(a), Some(b)) => a.first().cmp(b.first()).then(a.position().cmp(&b.position())),
             };
             let written = if order.is_le() { take_apart(&mut new) } else { None };
             let removed = if order.is_ge() { take_apart(&mut old) } else { None };
@@ -442,13 +442,13 @@ pub struct Iter<'a, V> {
     rest: Vec<Rest<'a, V>>,
 }
 
-/// The place of a branch, and its remaining children.
+/// The position of a branch, and its remaining children.
 type Rest<'a, V> = (u32, slice::Iter<'a, Node<V>>);
 
 impl<V> Iter<'_, V> {
     /// Skips all keys that share their first `length` bytes with the last returned key.
     pub fn skip_alike(&mut self, length: usize) {
-        while self.rest.last().is_some_and(|(place, _)| *place >= place_of(length)) {
+        while self.rest.last().is_some_and(|(position, _)| *position >= position_of(length)) {
             self.rest.pop();
         }
     }
@@ -464,7 +464,7 @@ impl<'a, V> Iterator for Iter<'a, V> {
             match nodes.next() {
                 None => drop(self.rest.pop()),
                 Some(Node::Leaf(key, value)) => return Some((key, value)),
-                Some(Node::Branch(branch)) => self.rest.push((branch.place, branch.children.iter())),
+                Some(Node::Branch(branch)) => self.rest.push((branch.position, branch.children.iter())),
             }
         }
     }

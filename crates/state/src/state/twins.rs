@@ -19,7 +19,7 @@ pub(super) fn of(lock: &Key) -> impl Iterator<Item = Key> + use<> {
 }
 
 impl State {
-    /// Refuses a place in the queue of a lock whose twin others use, or whose key lists the holders of a semaphore.
+    /// Refuses a position in the queue of a lock whose twin others use, or whose key lists the holders of a semaphore.
     pub(super) fn check_twins(&self, lock: &Key, session: Uuid) -> Result<()> {
         if !self.semantics().refuses_twin_locks() {
             return Ok(());

@@ -76,7 +76,7 @@ impl Estimate<'_> {
             Command::Deregister { node, service: Some(id), check: None } => self.remove_service(node, id),
             Command::Deregister { node, check: Some(id), .. } => self.remove_check(node, id),
             Command::Deregister { node, .. } => self.whole_node(node),
-            Command::Places(places) => places.len(),
+            Command::Coordinates(coordinates) => coordinates.len(),
             Command::Etcd(change) => self.etcd(change),
             Command::Migration(change) => change.work().unwrap_or(self.uncounted()),
             Command::ZooKeeper(change) => self.zookeeper(change),

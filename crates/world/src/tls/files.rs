@@ -12,7 +12,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use super::explain::MAKE_ANOTHER;
-use super::normalize::{Place, normalized};
+use super::normalize::{ChainPosition, normalized};
 use super::pem::{self, PemError};
 use super::{Credential, provider};
 use crate::error::{Error, Result};
@@ -106,7 +106,7 @@ impl Files {
         let mut store = RootCertStore::empty();
         for file in &files {
             for certificate in certificates(world, file).await? {
-                let added = store.add(normalized(&certificate, Place::Authority));
+                let added = store.add(normalized(&certificate, ChainPosition::Authority));
                 added.map_err(|error| wrong(file, format!("{error}. Make another with `quorate tls ca create`")))?;
             }
         }
@@ -144,7 +144,7 @@ pub fn authorities_in(text: &str) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
     for certificate in pem::stored_certificates(text) {
         let certificate = certificate.map_err(|error| error.to_string())?;
-        store.add(normalized(&certificate, Place::Authority)).map_err(|error| error.to_string())?;
+        store.add(normalized(&certificate, ChainPosition::Authority)).map_err(|error| error.to_string())?;
     }
     if store.is_empty() { Err(PemError::NoCertificate.to_string()) } else { Ok(store) }
 }
@@ -178,7 +178,7 @@ async fn certified(world: &World, certificate: &Path, key_file: &Path) -> Result
         tracing::warn!(%file, "peers refuse this certificate, because it is signed with SHA-1 or MD5. {MAKE_ANOTHER}");
     }
     let key = provider().key_provider.load_private_key(key).map_err(unknown)?;
-    match CertifiedKey::new(vec![normalized(&chain[0], Place::Leaf).into_owned()], key.clone()).keys_match() {
+    match CertifiedKey::new(vec![normalized(&chain[0], ChainPosition::Leaf).into_owned()], key.clone()).keys_match() {
         Ok(()) => Ok(CertifiedKey::new(chain, key)),
         Err(rustls::Error::InconsistentKeys(_)) => {
             Err(wrong(key_file, format!("is not the key of {}", certificate.display())))

@@ -13,7 +13,7 @@ use rustls::sign::CertifiedKey;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, Error, RootCertStore, ServerConfig, SignatureScheme};
 
-use super::normalize::{Place, normalized};
+use super::normalize::{ChainPosition, normalized};
 use super::verifier::{self, OfServers};
 use super::{Credential, WorldTimeProvider, fast_provider};
 use crate::world::World;
@@ -72,7 +72,8 @@ pub fn is_named(certificate: &CertificateDer<'_>, name: &ServerName<'_>) -> bool
 
 /// Whether a certificate names this authority as its issuer. The handshake has checked the signature.
 pub fn is_issued_by(certificate: &CertificateDer<'_>, authority: &CertificateDer<'_>) -> bool {
-    let (certificate, authority) = (normalized(certificate, Place::Leaf), webpki::anchor_from_trusted_cert(authority));
+    let (certificate, authority) =
+        (normalized(certificate, ChainPosition::Leaf), webpki::anchor_from_trusted_cert(authority));
     let parsed = webpki::EndEntityCert::try_from(&certificate);
     matches!((parsed, authority), (Ok(parsed), Ok(authority)) if parsed.issuer() == &*authority.subject)
 }
@@ -108,7 +109,7 @@ impl Name {
     /// # Errors
     /// The certificate lacks this name.
     pub fn verify(&self, certificate: &CertificateDer<'_>) -> Result<(), Error> {
-        let certificate = &normalized(certificate, Place::Leaf);
+        let certificate = &normalized(certificate, ChainPosition::Leaf);
         let domain = match self {
             Name::Exact(name) => return verify_server_name(&ParsedCertificate::try_from(certificate)?, name),
             Name::AnyDatacenter(domain) => domain,

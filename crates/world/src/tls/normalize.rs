@@ -15,9 +15,9 @@ const BASIC_CONSTRAINTS: [u8; 3] = [0x55, 0x1d, 0x13];
 const POLICIES: [u8; 3] = [0x55, 0x1d, 0x20];
 const TRUE: [u8; 3] = [1, 1, 0xff];
 
-/// The place of a certificate in its chain.
+/// The position of a certificate in its chain.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ChainPosition {
     Leaf,
     Authority,
 }
@@ -26,16 +26,19 @@ pub enum Place {
 type RewrittenTbsCertificate = (Vec<u8>, Vec<u8>);
 
 /// The certificate as the library can read it.
-pub fn normalized<'a>(certificate: &'a CertificateDer<'_>, place: Place) -> CertificateDer<'a> {
-    rewrite(certificate, place).map_or_else(|| CertificateDer::from(&**certificate), |(copy, _)| copy)
+pub fn normalized<'a>(certificate: &'a CertificateDer<'_>, position: ChainPosition) -> CertificateDer<'a> {
+    rewrite(certificate, position).map_or_else(|| CertificateDer::from(&**certificate), |(copy, _)| copy)
 }
 
 /// `None` if nothing has to change, or if it is no certificate.
-fn rewrite(mut certificate: &[u8], place: Place) -> Option<(CertificateDer<'static>, RewrittenTbsCertificate)> {
+fn rewrite(
+    mut certificate: &[u8],
+    position: ChainPosition,
+) -> Option<(CertificateDer<'static>, RewrittenTbsCertificate)> {
     let mut rest = der::expect(&mut certificate, SEQUENCE).filter(|_| certificate.is_empty())?;
     let signed = der::whole(&mut rest)?;
     let (mut fields, mut copy) = (der::expect(&mut &*signed, SEQUENCE)?, Vec::new());
-    if place == Place::Leaf && fields.first() != Some(&VERSION) {
+    if position == ChainPosition::Leaf && fields.first() != Some(&VERSION) {
         copy.extend(VERSION_3);
     }
     let has_version = fields.first() == Some(&VERSION);
@@ -49,7 +52,7 @@ fn rewrite(mut certificate: &[u8], place: Place) -> Option<(CertificateDer<'stat
         let (mut extensions, mut kept) = (der::expect(&mut list, SEQUENCE).filter(|_| list.is_empty())?, Vec::new());
         while !extensions.is_empty() {
             let extension = der::whole(&mut extensions)?;
-            kept.extend(if is_refused(extension, place)? { &[] } else { extension });
+            kept.extend(if is_refused(extension, position)? { &[] } else { extension });
         }
         copy.extend(if kept.is_empty() { kept } else { der::write(EXTENSIONS, &der::write(SEQUENCE, &kept)) });
     }
@@ -57,12 +60,15 @@ fn rewrite(mut certificate: &[u8], place: Place) -> Option<(CertificateDer<'stat
     Some((der::write(SEQUENCE, &[&copy, rest].concat()).into(), (copy, signed.into())))
 }
 
-fn is_refused(mut extension: &[u8], place: Place) -> Option<bool> {
+fn is_refused(mut extension: &[u8], position: ChainPosition) -> Option<bool> {
     let mut parts = der::expect(&mut extension, SEQUENCE)?;
     let (id, is_critical) = (der::expect(&mut parts, OBJECT)?, parts.starts_with(&TRUE));
     let mut value = der::expect(&mut parts.strip_prefix(&TRUE).unwrap_or(parts), OCTETS)?;
     let mut is_authority = || der::expect(&mut value, SEQUENCE).is_some_and(|fields| fields.starts_with(&TRUE));
-    Some((id == POLICIES && is_critical) || (id == BASIC_CONSTRAINTS && place == Place::Leaf && is_authority()))
+    Some(
+        (id == POLICIES && is_critical)
+            || (id == BASIC_CONSTRAINTS && position == ChainPosition::Leaf && is_authority()),
+    )
 }
 
 /// Calls a verification of the library with the copies of a chain, and with algorithms that know their originals.
@@ -72,10 +78,10 @@ pub fn with_chain<T>(
     verify: impl FnOnce(&CertificateDer<'_>, &[CertificateDer<'_>], &[&dyn SignatureVerificationAlgorithm]) -> T,
 ) -> T {
     let (mut chain, mut rewritten) = (Vec::new(), Vec::new());
-    for (certificate, place) in
-        [(leaf, Place::Leaf)].into_iter().chain(between.iter().map(|one| (one, Place::Authority)))
+    for (certificate, position) in
+        [(leaf, ChainPosition::Leaf)].into_iter().chain(between.iter().map(|one| (one, ChainPosition::Authority)))
     {
-        let (copy, parts) = rewrite(certificate, place).unzip();
+        let (copy, parts) = rewrite(certificate, position).unzip();
         chain.push(copy.unwrap_or_else(|| CertificateDer::from(&**certificate)));
         rewritten.extend(parts);
     }

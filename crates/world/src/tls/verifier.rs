@@ -11,7 +11,7 @@ use rustls::{DigitallySignedStruct, DistinguishedName, Error, RootCertStore, Sig
 use sha2::{Digest, Sha256};
 
 use super::mutual::Name;
-use super::normalize::{Place, normalized, with_chain};
+use super::normalize::{ChainPosition, normalized, with_chain};
 use super::{constraints, provider};
 
 /// The methods that both traits of the library have.
@@ -24,7 +24,12 @@ macro_rules! handshake_signatures {
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &provider().signature_verification_algorithms;
-            rustls::crypto::verify_tls12_signature(message, &normalized(peer, Place::Leaf), signature, algorithms)
+            rustls::crypto::verify_tls12_signature(
+                message,
+                &normalized(peer, ChainPosition::Leaf),
+                signature,
+                algorithms,
+            )
         }
 
         fn verify_tls13_signature(
@@ -34,7 +39,12 @@ macro_rules! handshake_signatures {
             signature: &DigitallySignedStruct,
         ) -> Result<HandshakeSignatureValid, Error> {
             let algorithms = &provider().signature_verification_algorithms;
-            rustls::crypto::verify_tls13_signature(message, &normalized(peer, Place::Leaf), signature, algorithms)
+            rustls::crypto::verify_tls13_signature(
+                message,
+                &normalized(peer, ChainPosition::Leaf),
+                signature,
+                algorithms,
+            )
         }
 
         fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {

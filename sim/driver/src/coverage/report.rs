@@ -15,7 +15,7 @@ const AREAS: &[(&str, &[&str])] = &[
             "crates/agent/src/agent/calls.rs",
             "crates/agent/src/agent/distant.rs",
             "crates/agent/src/agent/local/unsent.rs",
-            "crates/agent/src/agent/place.rs",
+            "crates/agent/src/agent/coordinate.rs",
             "crates/agent/src/agent/refusals.rs",
             "crates/agent/src/agent/resync.rs",
             "crates/agent/src/agent/servers.rs",

@@ -2,7 +2,7 @@
 //!
 //! - Log time follows true time. So no key, wait, lock-delay or token ends early (C5).
 //! - Without a fault, what is due ends soon, also in a log that gets no other entry (C5, G6).
-//! - A session loses its place in a queue only after its client has given up (G6).
+//! - A session loses its position in a queue only after its client has given up (G6).
 //! - The leader fails or removes only a node that a fault has affected (N5).
 
 use std::sync::Arc;

@@ -51,7 +51,7 @@ impl Checker<'_> {
             renewals.entry(renewal.lease.clone()).or_default().push(renewal);
         }
         let tenures = self.tenures(&renewals);
-        for (place, tenure) in tenures.iter().enumerate() {
+        for (index, tenure) in tenures.iter().enumerate() {
             let renewals = renewals.get(&tenure.lease).map_or(&[][..], Vec::as_slice);
             if let Err(violation) = self.check_not_late(tenure, renewals) {
                 self.verdict.violations.push(violation);
@@ -60,8 +60,8 @@ impl Checker<'_> {
                 continue;
             }
             // A renewal that overlaps another tenure can belong to that one.
-            let previous = tenures[..place].iter().rfind(|other| other.lease == tenure.lease);
-            let next = tenures[place + 1..].iter().find(|other| other.lease == tenure.lease);
+            let previous = tenures[..index].iter().rfind(|other| other.lease == tenure.lease);
+            let next = tenures[index + 1..].iter().find(|other| other.lease == tenure.lease);
             let own = renewals.iter().filter(|renewal| {
                 previous.is_none_or(|other| self.time_of(other.moments.end) + SLACK < renewal.time.start)
                     && next.is_none_or(|other| renewal.time.end + SLACK < self.time_of(other.moments.start))
@@ -109,8 +109,8 @@ impl Checker<'_> {
         for (position, Moment { model, entry }) in self.moments.iter().enumerate() {
             for (lease, life) in model.leases().chain(entry.zookeeper_sessions.iter().filter_map(with_timeout)) {
                 let is_replaced = matches!(entry.event, Event::Restored(_)) && model.is_condemned(&lease);
-                match latest.get(&lease).filter(|place| tenures[**place].moments.end == position && !is_replaced) {
-                    Some(place) => tenures[*place].moments.end += 1,
+                match latest.get(&lease).filter(|index| tenures[**index].moments.end == position && !is_replaced) {
+                    Some(index) => tenures[*index].moments.end += 1,
                     None => {
                         latest.insert(lease.clone(), tenures.len());
                         tenures.push(Tenure { lease, life, moments: position..position + 1 });

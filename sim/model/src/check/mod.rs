@@ -1,6 +1,6 @@
 //! Replays the log on the model, and judges each response.
 //!
-//! - A write in the log was requested, is executed once, and is allowed by the permissions at its place in the log.
+//! - A write in the log was requested, is executed once, and is allowed by the permissions at its position in the log.
 //! - The response to a write is that of its entry. Without an entry, the model refuses it too, or it does nothing.
 //! - No write fails because the permissions of other tokens change.
 //! - An invalid write is refused, and takes no revision.
@@ -355,7 +355,7 @@ impl<'a> Checker<'a> {
         if response.is_unknown(request) && executions.iter().any(lacks_result) {
             return Ok(());
         }
-        // A wait for a lock keeps its place when its server stops.
+        // A wait for a lock keeps its position when its server stops.
         let is_attributed = self.attempts[tag].len() == 1 && request.route != "/v1/lock/{*key}";
         let has_changed = is_attributed && executions.iter().any(|own| own.has_changed);
         let window = self.models(exchange.sent.entries..=received.entries).filter(|_| !has_changed);

@@ -50,8 +50,8 @@ impl Replay {
 
     /// The changes after one zxid, and up to another.
     fn between(&self, after: i64, last: i64) -> &[(i64, Tree, Duration)] {
-        let place = |zxid| self.trees.partition_point(|(own, ..)| *own <= zxid);
-        &self.trees[place(after)..place(last.max(after))]
+        let index = |zxid| self.trees.partition_point(|(own, ..)| *own <= zxid);
+        &self.trees[index(after)..index(last.max(after))]
     }
 
     fn remove(&mut self, from: &Tree, paths: &[String], (zxid, at): (i64, Duration)) {
@@ -124,19 +124,19 @@ impl Checker<'_> {
         let is_sender = |visit: &Visit| (visit.session, visit.generation) == (write.session, write.generation);
         let number = visits.iter().position(is_sender).ok_or_else(|| wrong("no connection has sent a write"))?;
         let (visit, who) = (&visits[number], self.who(&visits[number], &self.moments[position].model));
-        let is_same = |place: &usize| {
-            let (ops, reply) = (visit.requests[*place].1.ops(), visit.reply(*place));
+        let is_same = |index: &usize| {
+            let (ops, reply) = (visit.requests[*index].1.ops(), visit.reply(*index));
             ops.iter().map(tree::target).eq(write.targets.iter().cloned())
                 && ops.iter().all(|op| who.admit(op).is_ok())
-                && reply.is_none_or(|reply| is_success(&visit.requests[*place].1, reply) == write.is_success)
+                && reply.is_none_or(|reply| is_success(&visit.requests[*index].1, reply) == write.is_success)
         };
         let found = (replay.cursors[number]..visit.requests.len()).find(is_same);
-        replay.cursors[number] = found.map_or(replay.cursors[number], |place| place + 1);
+        replay.cursors[number] = found.map_or(replay.cursors[number], |index| index + 1);
         if !write.is_success {
             return Ok(());
         }
-        let place = found.ok_or_else(|| wrong("a write is executed twice, out of order, or without permission"))?;
-        let request = &visit.requests[place].1;
+        let index = found.ok_or_else(|| wrong("a write is executed twice, out of order, or without permission"))?;
+        let request = &visit.requests[index].1;
         let is_successor =
             |other: &&Visit| other.session == visit.session && other.generation > visit.generation && !other.is_expired;
         if visits.iter().find(is_successor).is_some_and(|next| next.connected.entries <= position) {
@@ -151,14 +151,14 @@ impl Checker<'_> {
             return Err(wrong("a write takes no new zxid"));
         }
         replay.trees.push((write.zxid, tree, self.time_of(position + 1)));
-        replay.executed.insert((number, place), (write.zxid, outcome));
+        replay.executed.insert((number, index), (write.zxid, outcome));
         Ok(())
     }
 }
 
 impl Visit {
-    fn reply(&self, place: usize) -> Option<&Reply> {
-        self.frames.iter().map(|(_, frame)| frame).find(|frame| frame.xid == place as i32)
+    fn reply(&self, index: usize) -> Option<&Reply> {
+        self.frames.iter().map(|(_, frame)| frame).find(|frame| frame.xid == index as i32)
     }
 }
 
@@ -221,8 +221,8 @@ impl<'a> Follower<'a> {
         for (received, frame) in &visit.frames {
             let judged = match frame.xid {
                 EVENT => self.event(*received, frame),
-                xid => match requests.next().filter(|(place, _)| *place as i32 == xid) {
-                    Some((place, (sent, request))) => self.reply(place, request, [*sent, *received], frame),
+                xid => match requests.next().filter(|(index, _)| *index as i32 == xid) {
+                    Some((index, (sent, request))) => self.reply(index, request, [*sent, *received], frame),
                     None => Err(Violation::new("Z1", "replies do not come in the order of their requests")),
                 },
             };
@@ -271,7 +271,7 @@ impl<'a> Follower<'a> {
         }
     }
 
-    fn reply(&mut self, place: usize, request: &'a Request, [sent, received]: [Instant; 2], reply: &Reply) -> Judged {
+    fn reply(&mut self, index: usize, request: &'a Request, [sent, received]: [Instant; 2], reply: &Reply) -> Judged {
         let (moments, zxid) = (&self.checker.moments, reply.zxid.cast_signed());
         // These replies repeat the zxid of the one before.
         let is_stateless = matches!(request, Request::Ping | Request::Auth(_) | Request::SetWatches { .. });
@@ -301,7 +301,7 @@ impl<'a> Follower<'a> {
                 let is_found = has_watch.unwrap_or(reply.error == 0) && who.authorize(path, false).is_ok();
                 Some(if is_found { Ok(Vec::new()) } else { Err(NO_WATCHER) })
             }
-            _ => self.expected(place, request, who, zxid),
+            _ => self.expected(index, request, who, zxid),
         }));
         if expected.iter().any(|outcome| explains(outcome, reply)) {
             if reply.error == 0 {
@@ -325,13 +325,13 @@ impl<'a> Follower<'a> {
     }
 
     /// `None` for a write that would have succeeded, and is not in the log.
-    fn expected(&self, place: usize, request: &Request, who: &Who, zxid: i64) -> Option<Outcome> {
+    fn expected(&self, index: usize, request: &Request, who: &Who, zxid: i64) -> Option<Outcome> {
         let tree = self.replay.at(zxid);
         Some(match request {
             Request::Write(_) | Request::Multi(_) if request.ops().iter().all(|op| op.opcode == opcode::CHECK) => {
                 tree.transact(who, request, zxid).1
             }
-            Request::Write(_) | Request::Multi(_) => match self.replay.executed.get(&(self.number, place)) {
+            Request::Write(_) | Request::Multi(_) => match self.replay.executed.get(&(self.number, index)) {
                 Some((own, outcome)) => (*own == zxid).then(|| outcome.clone())?,
                 None => Some(tree.transact(who, request, zxid)).filter(|(changed, _)| changed.is_none())?.1,
             },
@@ -409,7 +409,7 @@ impl<'a> Follower<'a> {
             let allowed = listeners.iter().filter(|who| who.may_hear(&event)).count();
             let event = (event.zxid, event.kind, event.path);
             match heard.iter().position(|own| *own == event) {
-                Some(place) if allowed > 0 => _ = heard.remove(place),
+                Some(index) if allowed > 0 => _ = heard.remove(index),
                 None if allowed == listeners.len() => return Err(wrong_event("a reply comes before an event", &event)),
                 _ => {}
             }

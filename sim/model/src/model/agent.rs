@@ -75,7 +75,7 @@ impl Agent {
         })
     }
 
-    /// With its place in [`HEALTH`].
+    /// With its position in [`HEALTH`].
     fn health(&self, service: &Value) -> (usize, Value) {
         let rank = |check: &Value| match text(&check["CheckID"]).starts_with(MAINTENANCE) {
             true => HEALTH.len() - 1,

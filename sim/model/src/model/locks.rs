@@ -13,7 +13,7 @@ use crate::request::{Request, list, millis, number, text};
 pub struct Waiter {
     session: String,
     /// The revisions of its first and of its last request.
-    place: u64,
+    position: u64,
     asked: u64,
     /// In log time.
     pub until: u64,
@@ -35,7 +35,7 @@ pub fn read(model: &Model, request: &Request, permissions: &Permissions) -> Refu
         }
         _ => {
             permissions.demand("key", name, Level::Read)?;
-            let queue = model.queue(name).iter().map(|own| json!({"Session": own.session, "Place": own.place}));
+            let queue = model.queue(name).iter().map(|own| json!({"Session": own.session, "Place": own.position}));
             let (holder, fence) = (model.holder(name), model.tables.fences.get(name));
             require(model.users_of(name).next().is_some(), 404)?;
             Ok(ok(json!({
@@ -124,13 +124,13 @@ fn enqueue(model: &mut Model, lock: &str, session: &str, wait: u64) -> Refusable
     let queue = model.tables.queues.entry(lock.into()).or_default();
     match queue.iter_mut().find(|own| own.session == session) {
         Some(own) => (own.asked, own.until) = (asked, until),
-        None => queue.push(Waiter { session: session.into(), place: asked, asked, until }),
+        None => queue.push(Waiter { session: session.into(), position: asked, asked, until }),
     }
     model.freed.insert(lock.into());
     let (lock, session) = (lock.to_owned(), session.to_owned());
-    let place = model.place(&lock, &session);
+    let position = model.position(&lock, &session);
     Ok(Box::new(move |later| match later.holder(&lock) {
-        _ if later.place(&lock, &session) == place => None,
+        _ if later.position(&lock, &session) == position => None,
         Some(holder) if holder == session => Some(granted(later.tables.fences[&lock])),
         _ => Some(status(if later.tables.sessions.contains_key(&session) { 423 } else { 500 })),
     }))
@@ -173,8 +173,8 @@ impl Model {
         self.tables.queues.get(lock).map_or(&[], Vec::as_slice)
     }
 
-    pub(super) fn place(&self, lock: &str, session: &str) -> Option<u64> {
-        self.queue(lock).iter().find(|own| own.session == session).map(|own| own.place)
+    pub(super) fn position(&self, lock: &str, session: &str) -> Option<u64> {
+        self.queue(lock).iter().find(|own| own.session == session).map(|own| own.position)
     }
 
     fn keep_waiters(&mut self, stays: impl Fn(&str, &Waiter) -> bool) {

@@ -109,7 +109,7 @@ impl Model {
 
     /// Whether a session may not queue for `K` because of `K/.lock`, or the other way round.
     pub(super) fn has_twin(&self, lock: &str, session: &str) -> bool {
-        if self.version < SINCE || self.holder(lock) == Some(session) || self.place(lock, session).is_some() {
+        if self.version < SINCE || self.holder(lock) == Some(session) || self.position(lock, session).is_some() {
             return false;
         }
         let is_used = |twin: &String| {

@@ -230,11 +230,11 @@ impl<T: Target> HttpRunner<T> {
 
     /// `#1` for the first id, `#2` for the next one.
     fn number(&mut self, id: &str) -> String {
-        let place = self.ids.iter().position(|known| known == id).unwrap_or_else(|| {
+        let position = self.ids.iter().position(|known| known == id).unwrap_or_else(|| {
             self.ids.push(id.into());
             self.ids.len() - 1
         });
-        format!("#{}", place + 1)
+        format!("#{}", position + 1)
     }
 
     pub(super) fn number_known_ids(&self, text: String) -> String {

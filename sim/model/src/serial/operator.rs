@@ -25,7 +25,7 @@ async fn coordinates(s: &mut Serial) -> Checked {
     let mut nodes: BTreeMap<&str, Option<u64>> = BTreeMap::new();
     for _ in 0..8 {
         let mut told = Vec::new();
-        for (node, places) in NODES.into_iter().zip([[1, 2], [4, 64], [8, 128], [16, 32]]) {
+        for (node, points) in NODES.into_iter().zip([[1, 2], [4, 64], [8, 128], [16, 32]]) {
             if s.chance(60) {
                 let body = json!({"Node": node, "Address": "10.8.0.3", "NodeMeta": {"of": "near"}});
                 s.call("PUT /v1/catalog/register", body).await?;
@@ -34,17 +34,17 @@ async fn coordinates(s: &mut Serial) -> Checked {
                 s.call("PUT /v1/catalog/deregister", json!({"Node": node})).await?;
                 nodes.remove(node);
             }
-            told.extend(s.chance(50).then(|| (node, s.pick(&places))));
+            told.extend(s.chance(50).then(|| (node, s.pick(&points))));
         }
-        for (node, place) in told {
-            let coordinate = json!({"Vec": [place as f64 / 1024.0, 0, 0, 0, 0, 0, 0, 0], "Error": 1, "Height": 0.001});
+        for (node, point) in told {
+            let coordinate = json!({"Vec": [point as f64 / 1024.0, 0, 0, 0, 0, 0, 0, 0], "Error": 1, "Height": 0.001});
             s.call("PUT /v1/coordinate/update", json!({"Node": node, "Coord": coordinate})).await?;
-            nodes.entry(node).and_modify(|old| *old = Some(place));
+            nodes.entry(node).and_modify(|old| *old = Some(point));
         }
         s.world.sleep(WRITTEN).await;
         for node in NODES {
             let own = nodes.get(node).copied().flatten();
-            let to_api = |place: u64| ok(json!([{"Coord": {"Vec": [place as f64 / 1024.0, 0, 0, 0, 0, 0, 0, 0]}}]));
+            let to_api = |point: u64| ok(json!([{"Coord": {"Vec": [point as f64 / 1024.0, 0, 0, 0, 0, 0, 0, 0]}}]));
             s.expect(&format!("GET /v1/coordinate/node/{node}"), Value::Null, own.map_or(status(404), to_api)).await?;
             let mut sorted = Vec::from_iter(&nodes);
             sorted.sort_by_key(|(name, other)| {

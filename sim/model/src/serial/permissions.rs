@@ -78,7 +78,8 @@ pub async fn run(s: &mut Serial) -> Checked {
         let (body, needs) =
             (body.replace('@', r#""Node": "r", "SkipNodeUpdate": true"#), Vec::from_iter(needs.split_terminator(", ")));
         for weaker in 0..=needs.len() {
-            let rules = String::from_iter(needs.iter().enumerate().map(|(place, own)| rule(own, place == weaker)));
+            let rules =
+                String::from_iter(needs.iter().enumerate().map(|(position, own)| rule(own, position == weaker)));
             let mut request: Request = s.request(line, Value::from(&*body));
             if !rules.is_empty() {
                 request.token = s.create_token(rules.clone()).await?;

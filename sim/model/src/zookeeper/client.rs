@@ -135,8 +135,8 @@ impl ZooKeeperClient {
         let mut requests = Vec::from_iter(session.login.secrets().map(|(secret, _)| Request::Auth(secret)));
         if session.generation > 1 {
             let watches = self.generator.draw_resumed_watches(&*self.world.entropy);
-            let place = self.pick(&[0, requests.len()]);
-            requests.insert(place, Request::SetWatches { seen: session.zxid.cast_signed(), watches });
+            let position = self.pick(&[0, requests.len()]);
+            requests.insert(position, Request::SetWatches { seen: session.zxid.cast_signed(), watches });
         }
         requests.push(Request::Sync);
         requests

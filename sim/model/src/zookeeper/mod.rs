@@ -44,7 +44,7 @@ pub struct Visit {
     /// Before and after the handshake.
     pub began: Instant,
     pub connected: Instant,
-    /// The xid of each is its place in this list.
+    /// The xid of each is its position in this list.
     pub requests: Vec<(Instant, Request)>,
     /// Replies and events.
     pub frames: Vec<(Instant, Reply)>,

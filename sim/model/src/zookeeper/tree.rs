@@ -247,9 +247,9 @@ impl Tree {
         let (mut tree, ops) = (self.successor(), request.ops());
         let mut results = Vec::from_iter(ops.iter().map(|op| tree.write(who, op, zxid)));
         let failure = results.iter().position(Result::is_err);
-        let part = |(place, (op, result)): (usize, (&Op, &Outcome))| match (failure, result) {
+        let part = |(position, (op, result)): (usize, (&Op, &Outcome))| match (failure, result) {
             (None, Ok(fields)) => (op.opcode.min(opcode::CREATE_WITH_STAT), 0, fields.clone()),
-            _ if Some(place) > failure => failed(NOT_TRIED),
+            _ if Some(position) > failure => failed(NOT_TRIED),
             _ => failed(result.as_ref().err().copied().unwrap_or(0)),
         };
         let reply = match request {

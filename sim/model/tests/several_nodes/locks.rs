@@ -40,7 +40,7 @@ pub async fn queue_of_a_lock(t: &Testbed) -> Checked {
     let (response, took) = after(0.0, slow, lock(last, 2)).await;
     ensure!(response.status == LOCKED && (2.0..2.4).contains(&took), "a wait of 2 s: {response:?} after {took} s")?;
 
-    // A client that hangs up loses its place, unless it has asked again. One whose server stops keeps it.
+    // A client that hangs up loses its position, unless it has asked again. One whose server stops keeps it.
     let hang_up = async |delay, id| t.world.timeout(Duration::from_secs(1), after(delay, leader, lock(id, 60))).await;
     let waits = join_all(
         [(0.2, slow, repeats), (0.3, follower, stopped), (0.4, leader, ended), (0.5, slow, last)]

@@ -425,8 +425,8 @@ pub async fn agent_without_the_primary(t: &Testbed) -> Checked {
     let (reader, _) = primary(t).await?.create_token(r#"acl = "read""#).await?;
     let (token, _) = t.at("s1").create_token(r#"service_prefix "" { policy = "read" }"#).await?;
     let server = secondary(t, &[&REPLICATION.replace(MANAGEMENT, &reader)]).await?.with(&token);
-    let place = format!(r#"datacenter = "dc2" retry_join = ["{}"] acl {{ token_ttl = "10m" }}"#, ip("t1"));
-    t.join("a1", &[DEFAULT_DENY, PRIMARY, &place]).await?;
+    let location = format!(r#"datacenter = "dc2" retry_join = ["{}"] acl {{ token_ttl = "10m" }}"#, ip("t1"));
+    t.join("a1", &[DEFAULT_DENY, PRIMARY, &location]).await?;
     let (agent, list) = (t.at("a1").with(&token), "GET /v1/agent/services");
     t.cut(&["s1"], &["t1"]);
     t.sleep(5.0).await;

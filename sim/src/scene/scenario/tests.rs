@@ -24,15 +24,15 @@ fn what_goes_wrong_strikes_whom_there_is_while_the_storm_lasts() {
             let options = Options { scenario: Some(scenario), nodes: Some(nodes), ..Options::of_everything() };
             let scene = Scene::draw(seed, &options);
             let is_there = |host: &Host| match *host {
-                Host::Node(place) => place < scene.nodes(),
-                Host::Site(place) => place < scene.sites,
+                Host::Node(node_index) => node_index < scene.nodes(),
+                Host::Site(node_index) => node_index < scene.sites,
             };
             let mut before = Duration::ZERO;
             for planned in &scene.draw.plan {
                 let Planned { at, until, fault } = planned;
                 let struck = match fault.kind {
-                    Kind::Trickle | Kind::Freeze => Host::Site(fault.place),
-                    _ => Host::Node(fault.place),
+                    Kind::Trickle | Kind::Freeze => Host::Site(fault.node_index),
+                    _ => Host::Node(fault.node_index),
                 };
                 assert!(is_there(&struck) && fault.cuts.iter().all(|(a, b)| is_there(a) && is_there(b)), "{planned:?}");
                 assert!(before <= *at && at <= until && *until <= scene.span, "{}: {planned:?}", scenario.name);
@@ -48,7 +48,7 @@ fn two_seeds_in_a_row_upgrade_in_both_orders() {
         let span = Some(Duration::from_secs(50));
         let scene = Scene::draw(seed, &Options { scenario: Some(scenario), span, ..Options::of_everything() });
         let upgrades = scene.draw.plan.iter().filter(|planned| planned.fault.kind == Kind::Upgrade);
-        String::from_iter(upgrades.map(|planned| if planned.fault.place < scene.servers() { 's' } else { 'a' }))
+        String::from_iter(upgrades.map(|planned| if planned.fault.node_index < scene.servers() { 's' } else { 'a' }))
     };
     assert_eq!([1, 2].map(|seed| order(&real::UPGRADES, seed)), ["sssa", "asss"]);
     assert_eq!([1, 2].map(|seed| order(&real::MANAGED_UPGRADES, seed)), ["sssaa", "aasss"]);

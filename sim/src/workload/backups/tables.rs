@@ -75,9 +75,9 @@ impl Table {
         Ok(all.into_iter().filter(|row| row["ExpirationTime"].is_null()).collect())
     }
 
-    /// Sends the write with this place, if the table has one, and waits until it shows.
-    pub async fn write(&self, calm: &Calm, client: &mut Client, place: usize) -> Result<(), String> {
-        let Some((path, body)) = self.writes.get(place) else { return Ok(()) };
+    /// Sends the write with this position, if the table has one, and waits until it shows.
+    pub async fn write(&self, calm: &Calm, client: &mut Client, position: usize) -> Result<(), String> {
+        let Some((path, body)) = self.writes.get(position) else { return Ok(()) };
         let (before, retry) = (self.read(client).await?, calm.retry(SOON));
         client.put(path, serde_json::from_str(body).map_err(|error| error.to_string())?).await?;
         let is_new = |rows| (rows != before).then_some(()).ok_or(format!("{path} with {body} has changed nothing"));

@@ -100,13 +100,13 @@ pub async fn lock(calm: &Calm, datacenter: &str) -> Result<(), String> {
     }
     let mut fences = Vec::new();
     for turn in 0..2 {
-        for (place, (client, session)) in holders.iter_mut().enumerate().skip(turn) {
+        for (position, (client, session)) in holders.iter_mut().enumerate().skip(turn) {
             let path = format!("/v1/lock/wan/lock?dc={datacenter}&session={session}&wait=100ms");
-            match (client.send(Method::PUT, &path, "", TIMEOUT).await, place == turn) {
+            match (client.send(Method::PUT, &path, "", TIMEOUT).await, position == turn) {
                 (Reply::Response { status: 200, fence: Some(fence), .. }, true) => fences.push(fence),
                 (Reply::Response { status: 423, .. }, false) => {}
                 (reply, _) => {
-                    return Err(format!("G1: in turn {turn}, client {place} is answered {reply} by {datacenter}"));
+                    return Err(format!("G1: in turn {turn}, client {position} is answered {reply} by {datacenter}"));
                 }
             }
         }

@@ -47,12 +47,13 @@ impl Admin {
             }
         }
         self.0.http.token.clear();
-        let places = Vec::from_iter((0..shared.hosts.len()).filter(|place| Some(*place) != shared.setup.latecomer));
-        for place in &places[1..] {
-            self.start(*place).await;
+        let node_indexes =
+            Vec::from_iter((0..shared.hosts.len()).filter(|node_index| Some(*node_index) != shared.setup.latecomer));
+        for node_index in &node_indexes[1..] {
+            self.start(*node_index).await;
         }
-        for place in places {
-            self.register(place).await;
+        for node_index in node_indexes {
+            self.register(node_index).await;
         }
     }
 
@@ -63,8 +64,8 @@ impl Admin {
                 while hold(&self.0.shared.secrets).rotated == Some(true) && self.rotation_has_ended().await.is_err() {
                     self.go_on().await;
                 }
-                self.start(fault.place).await;
-                self.register(fault.place).await;
+                self.start(fault.node_index).await;
+                self.register(fault.node_index).await;
             }
             Kind::Revoke => self.revoke(fault).await,
             _ => {
@@ -77,10 +78,10 @@ impl Admin {
         }
     }
 
-    async fn start(&mut self, place: usize) {
+    async fn start(&mut self, node_index: usize) {
         let shared = self.0.shared.clone();
-        self.give_join_token(&shared.hosts[place]).await;
-        shared.errands.done(Fault::of(Kind::Join, place));
+        self.give_join_token(&shared.hosts[node_index]).await;
+        shared.errands.done(Fault::of(Kind::Join, node_index));
     }
 
     /// Writes a new join token into the configuration of a host.
@@ -91,10 +92,10 @@ impl Admin {
     }
 
     /// Waits until a host has joined, and gives it its service.
-    pub async fn register(&mut self, place: usize) {
-        let service = json!({"Name": SERVICE, "Port": place + 1});
+    pub async fn register(&mut self, node_index: usize) {
+        let service = json!({"Name": SERVICE, "Port": node_index + 1});
         loop {
-            self.0.http.switch_to(self.0.shared.nodes[place]);
+            self.0.http.switch_to(self.0.shared.nodes[node_index]);
             if self.0.put("/v1/agent/service/register", service.clone()).await.is_ok() {
                 return;
             }
@@ -105,7 +106,7 @@ impl Admin {
     /// Two servers stay. Whether the cluster can do without the third at this moment is for the product to say.
     async fn revoke(&mut self, fault: Fault) {
         let shared = self.0.shared.clone();
-        let node = &shared.hosts[fault.place];
+        let node = &shared.hosts[fault.node_index];
         let servers = shared.hosts.iter().filter(|node| node.is_server() && node.is_member()).count();
         if !node.is_member() || (node.is_server() && servers < 3) {
             return;
@@ -130,7 +131,7 @@ impl Admin {
         probe!(node.is_server(), "a server is revoked");
         probe!(!node.is_server(), "a client agent is revoked");
         let mut secrets = hold(&shared.secrets);
-        secrets.revoked.insert(fault.place, trace::now());
+        secrets.revoked.insert(fault.node_index, trace::now());
         secrets.retired.extend(token);
         shared.errands.done(fault);
     }

@@ -32,7 +32,7 @@ const GIVEN: std::ops::RangeInclusive<u16> = 49_152..=65_535;
 /// What is under way, and what becomes of it.
 pub(super) struct Post {
     rng: Rng,
-    inboxes: BTreeMap<Place, Arc<Mutex<Inbox>>>,
+    inboxes: BTreeMap<Endpoint, Arc<Mutex<Inbox>>>,
     /// Who no longer reaches whom.
     cuts: BTreeSet<(IpAddr, IpAddr)>,
     links: BTreeMap<(IpAddr, IpAddr), Arc<Mutex<Link>>>,
@@ -45,7 +45,7 @@ pub(super) struct Post {
 }
 
 /// A host, and where on it a socket is bound.
-type Place = (IpAddr, SocketAddr);
+type Endpoint = (IpAddr, SocketAddr);
 
 /// What waits at a socket.
 #[derive(Default)]
@@ -100,7 +100,13 @@ impl Post {
     }
 
     /// Sends a datagram; whoever waits for it.
-    fn send(&mut self, (host, bound): Place, bytes: &[u8], to: SocketAddr, now: Duration) -> io::Result<Option<Waker>> {
+    fn send(
+        &mut self,
+        (host, bound): Endpoint,
+        bytes: &[u8],
+        to: SocketAddr,
+        now: Duration,
+    ) -> io::Result<Option<Waker>> {
         if bytes.len() > MAX_DATAGRAM {
             return Err(io::Error::new(ErrorKind::InvalidInput, "the datagram is too long"));
         }
@@ -180,7 +186,7 @@ impl Wires {
     pub fn bind(self: &Arc<Self>, host: IpAddr, addr: SocketAddr, time: &Arc<dyn Time>) -> io::Result<Arc<dyn Socket>> {
         let (bound, inbox) = hold(&self.post).bind(host, addr)?;
         let (wires, time) = (self.clone(), time.clone());
-        Ok(Arc::new(Bound { wires, time, place: (host, bound), inbox, nap: Mutex::default() }))
+        Ok(Arc::new(Bound { wires, time, endpoint: (host, bound), inbox, nap: Mutex::default() }))
     }
 
     /// Closes the sockets of a host whose process has ended.
@@ -226,7 +232,7 @@ impl Wires {
 struct Bound {
     wires: Arc<Wires>,
     time: Arc<dyn Time>,
-    place: Place,
+    endpoint: Endpoint,
     inbox: Arc<Mutex<Inbox>>,
     /// Until the next datagram comes.
     nap: Mutex<Option<Sleep>>,
@@ -235,16 +241,16 @@ struct Bound {
 impl Bound {
     /// The datagram that comes first, of those that are not held up, and when.
     fn first(&self, inbox: &Inbox) -> Option<(usize, Duration)> {
-        let free = |letter: &Letter| !self.wires.is_held(self.place.0, letter.from.ip());
+        let free = |letter: &Letter| !self.wires.is_held(self.endpoint.0, letter.from.ip());
         let letters = inbox.letters.iter().enumerate().filter(|(_, letter)| free(letter));
-        letters.min_by_key(|(_, letter)| letter.due).map(|(place, letter)| (place, letter.due.0))
+        letters.min_by_key(|(_, letter)| letter.due).map(|(position, letter)| (position, letter.due.0))
     }
 }
 
 #[async_trait]
 impl Socket for Bound {
     async fn send_to(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
-        let waiting = hold(&self.wires.post).send(self.place, datagram, to, self.time.elapsed())?;
+        let waiting = hold(&self.wires.post).send(self.endpoint, datagram, to, self.time.elapsed())?;
         waiting.into_iter().for_each(Waker::wake);
         Ok(())
     }
@@ -254,8 +260,8 @@ impl Socket for Bound {
         loop {
             let now = self.time.elapsed();
             let nap = match self.first(&inbox) {
-                Some((place, due)) if due <= now => {
-                    let Letter { from, bytes, .. } = inbox.letters.remove(place);
+                Some((position, due)) if due <= now => {
+                    let Letter { from, bytes, .. } = inbox.letters.remove(position);
                     let len = bytes.len().min(buffer.len());
                     buffer[..len].copy_from_slice(&bytes[..len]);
                     return Poll::Ready(Ok((len, from)));
@@ -276,7 +282,7 @@ impl Socket for Bound {
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
-        Ok(self.place.1)
+        Ok(self.endpoint.1)
     }
 }
 
@@ -284,8 +290,8 @@ impl Socket for Bound {
 impl Drop for Bound {
     fn drop(&mut self) {
         let inboxes = &mut hold(&self.wires.post).inboxes;
-        if inboxes.get(&self.place).is_some_and(|inbox| Arc::ptr_eq(inbox, &self.inbox)) {
-            inboxes.remove(&self.place);
+        if inboxes.get(&self.endpoint).is_some_and(|inbox| Arc::ptr_eq(inbox, &self.inbox)) {
+            inboxes.remove(&self.endpoint);
         }
     }
 }

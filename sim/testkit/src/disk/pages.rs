@@ -38,8 +38,8 @@ impl Pages {
         for (number, page) in self.pages.range(offset / PAGE..end.div_ceil(PAGE)) {
             let start = number * PAGE;
             let (from, to) = (start.max(offset), (start + PAGE).min(end));
-            let place = (from - offset) as usize..(to - offset) as usize;
-            bytes[place].copy_from_slice(&page[(from - start) as usize..(to - start) as usize]);
+            let range = (from - offset) as usize..(to - offset) as usize;
+            bytes[range].copy_from_slice(&page[(from - start) as usize..(to - start) as usize]);
         }
         bytes
     }

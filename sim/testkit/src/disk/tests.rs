@@ -107,11 +107,11 @@ fn a_name_that_was_not_synced_may_be_gone_and_a_renamed_file_has_one_name() {
 fn damage_strikes_one_old_sector_and_never_what_the_last_sync_kept() {
     for seed in 0..100 {
         let disk = disk(seed, 4);
-        let place = disk.damage(Damage::Rot).expect("there is something to damage");
+        let location = disk.damage(Damage::Rot).expect("there is something to damage");
         let after = sectors(&disk);
         let turned: Vec<usize> = (0..4).filter(|sector| after[*sector].is_none()).collect();
-        assert_eq!(turned.len(), 1, "seed {seed}: {place}");
-        assert_eq!(place, format!("/a sector {}", turned[0]));
+        assert_eq!(turned.len(), 1, "seed {seed}: {location}");
+        assert_eq!(location, format!("/a sector {}", turned[0]));
         assert_ne!(turned, [3], "seed {seed}");
     }
     assert_eq!(disk(1, 1).damage(Damage::Rot), None);
@@ -121,15 +121,15 @@ fn damage_strikes_one_old_sector_and_never_what_the_last_sync_kept() {
 fn a_misdirected_write_is_missing_here_and_stands_there() {
     for seed in 0..100 {
         let disk = disk(seed, 3);
-        let place = disk.damage(Damage::Misdirected).expect("there is something to damage");
+        let location = disk.damage(Damage::Misdirected).expect("there is something to damage");
         let after = sectors(&disk);
-        assert_eq!(after[2], Some(1), "seed {seed}: {place}");
+        assert_eq!(after[2], Some(1), "seed {seed}: {location}");
         // Over itself, it is as it was.
         let zeros = after.iter().filter(|sector| **sector == Some(0)).count();
         assert_eq!(
             zeros,
-            usize::from(!place.ends_with(&format!("over {}", place.split(" over").next().unwrap()))),
-            "{place}"
+            usize::from(!location.ends_with(&format!("over {}", location.split(" over").next().unwrap()))),
+            "{location}"
         );
     }
 }

@@ -63,8 +63,8 @@ pub fn read(definitions: &[WatchDefinition]) -> Result<Vec<Watch>> {
             limits::WATCHES
         )));
     }
-    let read = |(place, definition)| {
-        Watch::of(definition).map_err(|reason| Error::Operator(format!("watches[{place}]: {reason:#}")))
+    let read = |(position, definition)| {
+        Watch::of(definition).map_err(|reason| Error::Operator(format!("watches[{position}]: {reason:#}")))
     };
     definitions.iter().enumerate().map(read).collect()
 }

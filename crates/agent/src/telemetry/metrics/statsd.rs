@@ -78,9 +78,9 @@ impl Sink {
         let to = *addresses.first().ok_or_else(|| Error::Operator("the name has no address".into()))?;
         let any: IpAddr = if to.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
         let (socket, mut datagram) = (world.net.bind((any, 0).into()).await.map_err(failed)?, String::new());
-        for (place, line) in lines.iter().enumerate() {
+        for (position, line) in lines.iter().enumerate() {
             datagram += line;
-            if lines.get(place + 1).is_none_or(|next| datagram.len() + next.len() > limits::STATSD_DATAGRAM) {
+            if lines.get(position + 1).is_none_or(|next| datagram.len() + next.len() > limits::STATSD_DATAGRAM) {
                 socket.send_to(std::mem::take(&mut datagram).as_bytes(), to).await.map_err(failed)?;
             }
         }

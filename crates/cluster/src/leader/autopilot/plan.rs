@@ -226,8 +226,8 @@ mod tests {
     fn no_step_costs_the_cluster_its_majority() {
         let words = ["V+", "V?", "Vx", "L+", "L~", "Lx", "W+"];
         for number in 0..words.len().pow(5) {
-            let place = |place: u32| words[number / words.len().pow(place) % words.len()];
-            let line = ["V+", place(0), place(1), place(2), place(3), place(4)].join(" ");
+            let word = |digit: u32| words[number / words.len().pow(digit) % words.len()];
+            let line = ["V+", word(0), word(1), word(2), word(3), word(4)].join(" ");
             let before = servers(&line);
             let Some(AutopilotStep::Change { promote, remove }) = next(&config(0), &before) else { continue };
             let spare = |after: bool| {

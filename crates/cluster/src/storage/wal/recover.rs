@@ -47,7 +47,7 @@ pub(super) struct RecoveredFiles {
     pub(super) spares: Vec<u64>,
 }
 
-/// A log, and the place where the writer continues.
+/// A log, and the position where the writer continues.
 pub(super) struct RecoveredLog {
     pub(super) tail: InMemoryLog,
     pub(super) ledger: SegmentLedger,

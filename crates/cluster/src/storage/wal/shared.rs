@@ -86,7 +86,7 @@ impl SharedWalState {
     }
 
     /// Changes the log in memory and queues the changes. Calls `done` when the last one is on disk, or at once if the
-    /// log has failed. Without changes, `done` still keeps its place in the order.
+    /// log has failed. Without changes, `done` still keeps its position in the order.
     pub(super) fn change(&self, records: impl IntoIterator<Item = WalRecord>, done: WalWriteCallback) {
         if let Err((error, done)) = self.try_change(records, done) {
             done(Err(error));

@@ -73,7 +73,7 @@ impl AuthorizedStore {
     /// Tells the leader the coordinate of a node.
     ///
     /// # Errors
-    /// The caller may not write the node, or as [`Store::place`](crate::store::Store::place).
+    /// The caller may not write the node, or as [`Store::update_coordinate`](crate::store::Store::update_coordinate).
     pub async fn update_coordinate(&self, caller: &Caller, node: String, at: Coordinate) -> Result<(), AccessError> {
         if self.0.access.may_be_on() {
             self.wait_for_token(caller).await?;
@@ -86,7 +86,7 @@ impl AuthorizedStore {
             };
             self.decide(caller, true, &authorize).await?;
         }
-        Ok(self.0.store.place(node, at).await?)
+        Ok(self.0.store.update_coordinate(node, at).await?)
     }
 
     /// Warns if an agent may read this node only because it is exempt. Agents read their own nodes, and those that

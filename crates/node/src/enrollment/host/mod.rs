@@ -190,8 +190,8 @@ impl Host {
         self.datacenters =
             Some(OtherDatacenters::start(store, wan, keyring, &self.guards, config.other_primary.clone()));
         if self.credentials.signer().is_some() || self.is_in_place() {
-            let place = (self.domain.clone(), self.credentials.primary.clone());
-            self.issuer = Some(Issuer::start(store, gossip, keyring, &self.guards, place));
+            let location = (self.domain.clone(), self.credentials.primary.clone());
+            self.issuer = Some(Issuer::start(store, gossip, keyring, &self.guards, location));
         }
     }
 

@@ -41,9 +41,9 @@ impl Traffic {
         Traffic(routes::all().map(|_| RouteTraffic::default()).collect())
     }
 
-    /// The counters of the route at this place in the table.
-    pub fn of(&self, place: usize) -> &RouteTraffic {
-        &self.0[place]
+    /// The counters of the route at this position in the table.
+    pub fn of(&self, route_index: usize) -> &RouteTraffic {
+        &self.0[route_index]
     }
 
     /// The number of served reads.

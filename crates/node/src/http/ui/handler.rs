@@ -44,8 +44,8 @@ pub async fn get(ui: &Ui, head: &Parts) -> Option<Response> {
 
 /// Redirects to another place. The redirect is temporary, because a browser remembers a permanent one, and another
 /// agent may have this address later.
-pub fn to(place: &str) -> Response {
-    let location = HeaderValue::from_bytes(place.as_bytes()).into_iter().map(|place| (LOCATION, place));
+pub fn to(target: &str) -> Response {
+    let location = HeaderValue::from_bytes(target.as_bytes()).into_iter().map(|target| (LOCATION, target));
     reply::empty(StatusCode::TEMPORARY_REDIRECT, location.collect())
 }
 

@@ -54,8 +54,8 @@ fn every_text_is_there_in_every_language_and_is_used() {
     let languages = texts.split("LANGUAGES = [").nth(1).unwrap().split("];").next().unwrap().matches("['").count();
     let names = |text: &str| -> BTreeSet<String> {
         // The choice between two words, such as `{n|key|keys}`, can differ between languages.
-        let places = text.split('{').skip(1).map(|rest| rest.split('}').next().unwrap());
-        places.filter(|place| !place.contains('|')).map(String::from).collect()
+        let placeholders = text.split('{').skip(1).map(|rest| rest.split('}').next().unwrap());
+        placeholders.filter(|placeholder| !placeholder.contains('|')).map(String::from).collect()
     };
     for (key, all) in &table {
         assert_eq!(all.len(), languages, "{key}");

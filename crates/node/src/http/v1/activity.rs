@@ -36,10 +36,10 @@ impl Activity {
         let mut moments = self.0.locked();
         moments.push(moment);
         if moments.len() > ACTIVITY_MOMENTS {
-            let mut place = 0;
+            let mut position = 0;
             moments.retain(|_| {
-                place += 1;
-                place > ACTIVITY_MOMENTS / 2 || place % 2 == 1
+                position += 1;
+                position > ACTIVITY_MOMENTS / 2 || position % 2 == 1
             });
         }
     }

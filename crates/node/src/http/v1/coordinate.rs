@@ -80,12 +80,12 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
         }
         // There is only one datacenter, so distances within it are right.
         let catalog = state.catalog();
-        let place = |node: &str| {
-            let at = catalog.place(node).map_or_else(Coordinate::default, |at| **at);
+        let coordinate_of = |node: &str| {
+            let at = catalog.coordinate(node).map_or_else(Coordinate::default, |at| **at);
             to_api(node, &at)
         };
         let servers = catalog.instances(SERVERS).filter(|row| authorizer.node(&row.node_name));
-        let coordinates = servers.map(|row| place(&row.node_name)).collect();
+        let coordinates = servers.map(|row| coordinate_of(&row.node_name)).collect();
         Ok(vec![Datacenter { datacenter: call.edge.identity.datacenter.clone(), area_id: "wan".into(), coordinates }])
     };
     let all = call.read_once(&call.query.freshness()?, look).await?.value;
@@ -97,9 +97,10 @@ fn of_wan(pool: &Gossip, authorizer: &Authorizer) -> Vec<Datacenter> {
     let mut datacenters: BTreeMap<String, Vec<Place>> = BTreeMap::new();
     for member in pool.members().iter().filter(|member| member.life != MemberStatus::Left) {
         let name = super::members::node_name(member);
-        let place = pool.coordinate_of(member.id).or((member.life == MemberStatus::Alive).then(Coordinate::default));
-        let places = datacenters.entry(member.datacenter.clone()).or_default();
-        places.extend(place.filter(|_| authorizer.node(name)).map(|at| to_api(name, &at)));
+        let coordinate =
+            pool.coordinate_of(member.id).or((member.life == MemberStatus::Alive).then(Coordinate::default));
+        let nodes = datacenters.entry(member.datacenter.clone()).or_default();
+        nodes.extend(coordinate.filter(|_| authorizer.node(name)).map(|at| to_api(name, &at)));
     }
     let to_api = |(datacenter, coordinates)| Datacenter { datacenter, area_id: "wan".into(), coordinates };
     datacenters.into_iter().map(to_api).collect()
@@ -110,12 +111,12 @@ pub async fn nodes(call: ServerCall) -> Outcome {
     check_on(&call)?;
     let in_segment = is_of_this_segment(&call);
     let nodes = move |state: &State, authorizer: &Authorizer| {
-        let all = state.catalog().places().filter(|(node, _)| in_segment && authorizer.node(node));
+        let all = state.catalog().coordinates().filter(|(node, _)| in_segment && authorizer.node(node));
         let all = Vec::from_iter(all.map(|(node, at)| (node.to_owned(), at.clone())));
         let names = all.iter().map(|(node, _)| node.len()).sum();
         Document::list(all, |(node, at)| to_api(node, at)).holding(names)
     };
-    call.respond_with_subject(WatchScope::Prefix(Subject::Place, "".into()), Reuse::Watchers, nodes).await
+    call.respond_with_subject(WatchScope::Prefix(Subject::Coordinate, "".into()), Reuse::Watchers, nodes).await
 }
 
 /// `GET /v1/coordinate/node/:node`
@@ -129,10 +130,10 @@ pub async fn node(call: ServerCall) -> Outcome {
         let at = catalog
             .node(&name)
             .filter(|row| in_segment && authorizer.node(&row.node.name))
-            .and_then(|row| Some((&row.node.name, catalog.place(&name)?)));
-        Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Place) })
+            .and_then(|row| Some((&row.node.name, catalog.coordinate(&name)?)));
+        Ok(ReadResult { value: at.map(|(node, at)| [to_api(node, at)]), index: state.index_of(Subject::Coordinate) })
     };
-    let scope = WatchScope::Key(Subject::Place, Key::from(&*name.to_ascii_lowercase()));
+    let scope = WatchScope::Key(Subject::Coordinate, Key::from(&*name.to_ascii_lowercase()));
     let response = call.read(&call.query.read_options()?, scope, look).await?;
     let unknown = || Failure::new(StatusCode::NOT_FOUND, format!("The node {name:?} has no coordinate"));
     let found = response.value.as_ref().ok_or_else(unknown)?;

@@ -108,7 +108,7 @@ pub async fn list(call: Call) -> Outcome {
     }
 }
 
-/// Go's `IDToIndex`, with which its clients find their place in the list.
+/// Go's `IDToIndex`, with which its clients find their position in the list.
 fn index_of(id: uuid::Uuid) -> u64 {
     let (high, low) = id.as_u64_pair();
     high ^ low

@@ -102,9 +102,9 @@ fn counted(datacenter: &str, wan: bool, members: &ListKeysResponse) -> Keyring {
     let (mut keys, mut primary_keys, mut num_nodes) = (BTreeMap::new(), BTreeMap::new(), 0);
     for held in &members.0 {
         num_nodes += 1;
-        for (place, key) in held.iter().enumerate() {
+        for (position, key) in held.iter().enumerate() {
             let key = STANDARD.encode(key);
-            if place == 0 {
+            if position == 0 {
                 *primary_keys.entry(key.clone()).or_default() += 1;
             }
             *keys.entry(key).or_default() += 1;

@@ -120,7 +120,8 @@ fn not_granted(error: WriteError) -> Failure {
 fn to_api(state: &State, key: &Key) -> Option<Lock> {
     let holder = state.kv().get(key.as_bytes()).and_then(|row| row.holder);
     let waiting = state.queues().of(key).take(limits::MAX_PAGE);
-    let queue: Vec<Waiting> = waiting.map(|(place, waiter)| Waiting { session: waiter.session, place }).collect();
+    let queue: Vec<Waiting> =
+        waiting.map(|(position, waiter)| Waiting { session: waiter.session, place: position }).collect();
     let revoked_session = state.revoked_hold(key).map(|hold| hold.session);
     (holder.is_some() || revoked_session.is_some() || !queue.is_empty()).then(|| Lock {
         key: key.to_string(),

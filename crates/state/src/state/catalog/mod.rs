@@ -1,5 +1,5 @@
 //! The catalog: nodes, the instances of services on them, and their checks. This file has the data and the reads,
-//! `write.rs` has the changes, `places.rs` the distances between nodes.
+//! `write.rs` has the changes, `coordinates.rs` the distances between nodes.
 //!
 //! Names and ids are equal if they differ only in upper and lower case (ASCII). The key of a node is its name in lower
 //! case. The key of an instance or a check is the key of its node, a zero byte, and its id in lower case.
@@ -7,9 +7,9 @@
 //! A read that waits for a service waits for the service's name in lower case and a zero byte. It also wakes up when a
 //! check or a node of an instance changes.
 
+mod coordinates;
 mod node_delta;
 mod parts;
-mod places;
 mod write;
 
 use std::collections::BTreeMap;
@@ -227,7 +227,7 @@ pub struct Catalog {
     pub(super) services: Table<ServiceRow>,
     pub(super) checks: Table<CheckRow>,
     /// The coordinates of nodes, by their names in lower case.
-    pub(super) places: Table<Coordinate>,
+    pub(super) coordinates: Table<Coordinate>,
     removals: node_delta::Removals,
     /// Derived from the rows, like all fields below. They are not stored.
     by_id: OrdMap<Uuid, Key>,
@@ -254,15 +254,16 @@ pub struct Catalog {
 impl PartialEq for Catalog {
     fn eq(&self, other: &Self) -> bool {
         let [own, other] = [self, other].map(|catalog| {
-            let Catalog { nodes, services, checks, places, by_id, nodes_at, services_at, by_target, offered, .. } =
-                catalog;
+            let Catalog {
+                nodes, services, checks, coordinates, by_id, nodes_at, services_at, by_target, offered, ..
+            } = catalog;
             let listed = catalog
                 .by_name
                 .iter()
                 .map(|(key @ (name, _), (number, row))| (key, row, catalog.numbered.get(&(name.clone(), *number))));
             let instances = (Vec::from_iter(listed), catalog.numbered.len());
             let indexes = (by_id, nodes_at, services_at, by_target, offered, &catalog.failing, &catalog.by_meta);
-            (nodes, services, checks, places, indexes, instances)
+            (nodes, services, checks, coordinates, indexes, instances)
         });
         own == other
     }
@@ -375,8 +376,9 @@ impl Catalog {
         // The shuffle of Fisher and Yates, with only the places that have changed.
         let (name, mut moved) = (node_key(name), BTreeMap::new());
         (0..self.count(&name)).rev().filter_map(move |last| {
-            let (place, replacement) = (below(last + 1), moved.remove(&last).unwrap_or(last));
-            let number = if place == last { replacement } else { moved.insert(place, replacement).unwrap_or(place) };
+            let (position, replacement) = (below(last + 1), moved.remove(&last).unwrap_or(last));
+            let number =
+                if position == last { replacement } else { moved.insert(position, replacement).unwrap_or(position) };
             self.numbered.get(&(name.clone(), number))
         })
     }
@@ -494,7 +496,7 @@ impl Catalog {
     fn forget_node(&mut self, key: &Key) {
         let Some(old) = self.nodes.remove(key.as_bytes()) else { return };
         old.node.id.and_then(|id| self.by_id.remove(&id));
-        at(&old.node.address, key).and_then(|place| self.nodes_at.remove(&place));
+        at(&old.node.address, key).and_then(|address_key| self.nodes_at.remove(&address_key));
         for (name, value) in &old.node.meta {
             self.by_meta.remove(&(meta_hash(name, value), key.clone()));
         }
@@ -520,7 +522,7 @@ impl Catalog {
                 self.numbered.insert((name, number), row);
             }
         }
-        at(&old.service.address, key).and_then(|place| self.services_at.remove(&place));
+        at(&old.service.address, key).and_then(|address_key| self.services_at.remove(&address_key));
         for offer in offers(&old.service) {
             let before = self.offered.len();
             self.offered.decrement(&offer);
@@ -632,7 +634,7 @@ impl Catalog {
             debug_assert!(self.node(node).is_some(), "the check {key:?} has no node");
             debug_assert!(id.is_empty() || self.service(node, id).is_some(), "the check {key:?} has no instance");
         }
-        for (key, _) in self.places.prefix(b"", None) {
+        for (key, _) in self.coordinates.prefix(b"", None) {
             debug_assert!(self.nodes.get(key.as_bytes()).is_some(), "the coordinate of {key:?} has no node");
         }
     }

@@ -206,8 +206,8 @@ impl State {
         }
         let services: Vec<Key> = self.catalog.services.under(inner_key(name, "")).map(|(key, _)| key.clone()).collect();
         services.iter().for_each(|service| drop(self.delete_service_row(service, step)));
-        if self.catalog.places.remove(key.as_bytes()).is_some() {
-            step.touch(Subject::Place, key.clone());
+        if self.catalog.coordinates.remove(key.as_bytes()).is_some() {
+            step.touch(Subject::Coordinate, key.clone());
         }
         self.catalog.forget_node(&key);
         self.end_sessions_of_node(name, step);

@@ -25,7 +25,7 @@ use uuid::Uuid;
 
 use super::digest::RowHash;
 use super::formats::Semantics;
-use super::history::{self, Bounds, Frame, History, Place, Recorded, Replaced};
+use super::history::{self, Bounds, Frame, History, Position, Recorded, Replaced};
 use super::lifecycle::Restoring;
 use super::table::{Row, Table, id};
 use super::{Key, Step, Subject};
@@ -418,7 +418,7 @@ impl KeySpace {
     }
 
     /// Call it when the head and all keys are loaded.
-    pub(super) fn load_history(&mut self, stored: BTreeMap<Place, Replaced<KeyRow>>) {
+    pub(super) fn load_history(&mut self, stored: BTreeMap<Position, Replaced<KeyRow>>) {
         self.history = History::load(self.head().frame(), stored, &self.rows);
     }
 

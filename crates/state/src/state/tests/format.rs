@@ -119,7 +119,10 @@ fn rows_keep_their_format() {
     );
     let before = Some(KvRow { flags: 300, ..KvRow::default() }.into());
     check(crate::state::history::Replaced { key: "k".into(), before }, "017890fdf3016b0100fb2c0100000000");
-    since_the_first(Response { revision: 1, reply: Ok(Reply::Queued { place: 300 }) }.encode(), "010e56ea270108fb2c01");
+    since_the_first(
+        Response { revision: 1, reply: Ok(Reply::Queued { position: 300 }) }.encode(),
+        "010e56ea270108fb2c01",
+    );
     check(Tombstone { revision: 300, time: LogTime(5) }, "01882dda4ffb2c0105");
     check(Incarnation { watermark: 5, used: 6, time: LogTime(7) }, "01c2e2b813050607");
     check(crate::state::requests::Hashes::default(), "01a5efc3e200");
@@ -252,7 +255,7 @@ fn coordinates_keep_their_format() {
     at.point[0] = 0.5;
     let numbers = format!("000000000000e03f{}000000000000d03f000000000000c0bf000000000000f83f", "0".repeat(7 * 16));
     check(at, &format!("01a329615b{numbers}"));
-    check(entry(Command::Places(vec![("a".into(), at)])), &format!("04f56d5b5c000017010161{numbers}00"));
+    check(entry(Command::Coordinates(vec![("a".into(), at)])), &format!("04f56d5b5c000017010161{numbers}00"));
 }
 
 #[test]

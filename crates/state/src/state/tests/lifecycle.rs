@@ -178,7 +178,7 @@ pub(super) fn commands(mark: &str) -> Vec<(u8, Command)> {
             on_node(Some(Service { id: name.clone(), name: name.clone(), ..Service::default() }), Vec::new()),
         ),
         (id::CHECKS, on_node(None, vec![Check { id: name.clone(), ..Check::default() }])),
-        (id::PLACES, Command::Places(vec![(name.clone(), Coordinate::default())])),
+        (id::COORDINATES, Command::Coordinates(vec![(name.clone(), Coordinate::default())])),
         (id::SESSIONS, create(1)),
         (id::SESSIONS, create(2)),
         (

@@ -40,7 +40,7 @@ struct Model {
     sessions: BTreeMap<Uuid, Session>,
     /// The moment at which each key can be locked again.
     delays: BTreeMap<Key, LogTime>,
-    /// The waiters of each key: place, session, end of the wait, last request.
+    /// The waiters of each key: position, session, end of the wait, last request.
     queues: BTreeMap<Key, Vec<(u64, Uuid, LogTime, u64)>>,
     revision: u64,
     time: LogTime,
@@ -121,11 +121,11 @@ impl Model {
                     match queue.iter_mut().find(|waiter| waiter.1 == *session) {
                         Some(waiter) => {
                             (waiter.2, waiter.3) = (until, next);
-                            Reply::Queued { place: waiter.0 }
+                            Reply::Queued { position: waiter.0 }
                         }
                         None => {
                             queue.push((next, *session, until, next));
-                            Reply::Queued { place: next }
+                            Reply::Queued { position: next }
                         }
                     }
                 }
@@ -439,12 +439,12 @@ fn compare_reads(state: &State, model: &Model) {
         let queue: Vec<_> = state
             .queues()
             .of(&key.into())
-            .map(|(place, waiter)| (place, waiter.session, waiter.until, waiter.asked))
+            .map(|(position, waiter)| (position, waiter.session, waiter.until, waiter.asked))
             .collect();
         assert_eq!(queue, model.queues.get(&Key::from(key)).cloned().unwrap_or_default(), "the queue of {key}");
         for id in (1..4).map(Uuid::from_u128) {
-            let place = queue.iter().find(|waiter| waiter.1 == id).map(|waiter| waiter.0);
-            assert_eq!(state.queues().place_of(&key.into(), id), place);
+            let position = queue.iter().find(|waiter| waiter.1 == id).map(|waiter| waiter.0);
+            assert_eq!(state.queues().position_of(&key.into(), id), position);
         }
         let found = kv
             .get(key.as_bytes())

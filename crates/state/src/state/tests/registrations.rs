@@ -117,8 +117,8 @@ fn compare(state: &State, model: &Model) {
     let mut rows = Vec::new();
     state.rows(&mut |row| rows.push(row));
     let mut loader = State::loader();
-    for (place, row) in rows.iter().enumerate() {
-        assert_eq!(state.rows_after(Some((row.table, &row.key))).next().as_ref(), rows.get(place + 1));
+    for (position, row) in rows.iter().enumerate() {
+        assert_eq!(state.rows_after(Some((row.table, &row.key))).next().as_ref(), rows.get(position + 1));
         loader.row(row.clone()).unwrap();
     }
     assert_eq!(loader.finish().unwrap().stored_bytes(), state.stored_bytes());

@@ -126,8 +126,8 @@ impl goldenscript::Runner for Runner {
             }
             "queue" => {
                 let lock = Key::from(args.next_pos().ok_or("of what?")?);
-                let show = |(place, waiter): (u64, &std::sync::Arc<queue::Waiter>)| {
-                    format!("{} at {place} until {} ms\n", name_of(waiter.session), waiter.until.0)
+                let show = |(position, waiter): (u64, &std::sync::Arc<queue::Waiter>)| {
+                    format!("{} at {position} until {} ms\n", name_of(waiter.session), waiter.until.0)
                 };
                 self.state.queues().of(&lock).map(show).collect()
             }
@@ -177,7 +177,7 @@ impl goldenscript::Runner for Runner {
                 let (from, catalog) = (next(&mut args)?, self.state.catalog());
                 let mut nodes: Vec<&str> = catalog.nodes().map(|row| row.node.name.as_str()).collect();
                 catalog.sort_by_distance(&from, &mut nodes, |node| node);
-                format!("{}, index {}", nodes.join(" "), self.state.index_of(Subject::Place))
+                format!("{}, index {}", nodes.join(" "), self.state.index_of(Subject::Coordinate))
             }
             "indexes" => {
                 use Subject::{Check, Kv, Node, NodeServices, Service, Session};
@@ -289,7 +289,7 @@ impl Runner {
             Ok(Reply::Done(done)) => done.to_string(),
             Ok(Reply::FencedOff { current: Some(fence) }) => format!("fenced off (held under {fence})"),
             Ok(Reply::FencedOff { current: None }) => "fenced off (not held)".into(),
-            Ok(Reply::Queued { place }) => format!("waits at {place}"),
+            Ok(Reply::Queued { position }) => format!("waits at {position}"),
             Ok(Reply::Etcd(outcome)) => format!("{outcome:?}"),
             Ok(Reply::ZooKeeper(outcome)) => format!("{outcome:?}"),
             Ok(Reply::Folder(outcome)) => format!("{outcome:?}"),
@@ -454,7 +454,7 @@ fn command(name: &str, args: Args<'_, '_>) -> Parsed<Command> {
                 at.point[0] = distance.parse::<f64>()? / 1000.0;
                 Ok((node.to_owned(), at))
             };
-            Command::Places(args.rest_key().into_iter().map(at).collect::<Parsed<_>>()?)
+            Command::Coordinates(args.rest_key().into_iter().map(at).collect::<Parsed<_>>()?)
         }
         "drop-query" => Command::QueryDelete { id: id_of(&next(args)?) },
         "destroy" => Command::SessionDestroy { id: id_of(&next(args)?) },

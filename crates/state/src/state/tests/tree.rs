@@ -47,7 +47,7 @@ fn tree(model: &Model) -> Tree<Value> {
     tree
 }
 
-/// Keys that differ at all kinds of places: at their ends, and in the upper and the lower bits of a byte.
+/// Keys that differ at all kinds of positions: at their ends, and in the upper and the lower bits of a byte.
 fn key() -> impl Strategy<Value = Vec<u8>> {
     vec(proptest::sample::select(&[0x00, 0x0f, 0x10, 0x61, 0x62, 0xff][..]), 0..5)
 }

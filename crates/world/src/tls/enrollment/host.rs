@@ -24,7 +24,7 @@ use crate::error::Result;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, refused};
 use crate::tls::mutual::{Name, PresentedCredentials, Side};
-use crate::tls::normalize::{Place, normalized};
+use crate::tls::normalize::{ChainPosition, normalized};
 use crate::tls::verifier::{self, OfServers, PinnedCaVerifier};
 use crate::tls::{Credential, WorldTimeProvider, der, fast_provider, pem, provider, subject};
 use crate::world::World;

@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::limits;
 use crate::tls::ca::RootKey;
 use crate::tls::issue::{self, CertificateIssuer, Issued, KeyPair, Wanted, refused};
-use crate::tls::normalize::{Place, normalized, with_chain};
+use crate::tls::normalize::{ChainPosition, normalized, with_chain};
 use crate::tls::{constraints, distinguished, expiry, mutual, pem, subject};
 use crate::world::World;
 
@@ -212,7 +212,7 @@ fn permitted(wanted: &Wanted, check: impl Fn(&Wanted) -> Result<Result<(), webpk
 }
 
 fn anchor(certificate: &CertificateDer<'_>) -> Result<TrustAnchor<'static>, webpki::Error> {
-    Ok(webpki::anchor_from_trusted_cert(&normalized(certificate, Place::Authority))?.to_owned())
+    Ok(webpki::anchor_from_trusted_cert(&normalized(certificate, ChainPosition::Authority))?.to_owned())
 }
 
 /// As quorate's own clients do.

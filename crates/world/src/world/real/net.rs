@@ -201,7 +201,7 @@ mod tests {
             assert!(from.port() != 0 && from != to);
             let mut buffer = vec![0; MAX_DATAGRAM + 1];
             for len in [0, 1, 1_400, MAX_DATAGRAM] {
-                let sent: Vec<u8> = (0..len).map(|place| place as u8).collect();
+                let sent: Vec<u8> = (0..len).map(|position| position as u8).collect();
                 one.send_to(&sent, to).await.unwrap();
                 assert!(next(&world, &other, &mut buffer).await == (sent, from), "{len} bytes");
             }

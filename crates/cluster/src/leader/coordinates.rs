@@ -12,21 +12,21 @@ use crate::world::World;
 
 /// Coordinates that are not written yet.
 #[derive(Default)]
-pub(super) struct Places {
+pub(super) struct PendingCoordinates {
     told: Mutex<BTreeMap<String, Coordinate>>,
     arrived: Notify,
 }
 
-impl Places {
+impl PendingCoordinates {
     /// Takes the coordinate of a node. It is lost if this server stops leading before the next write. Agents send it
     /// again.
     pub(super) fn hear(&self, node: String, at: Coordinate) {
         let mut told = self.told();
-        if told.len() < limits::PLACES_WAITING || told.contains_key(&node) {
+        if told.len() < limits::COORDINATES_WAITING || told.contains_key(&node) {
             told.insert(node, at);
             self.arrived.notify_one();
         }
-        debug_assert!(told.len() <= limits::PLACES_WAITING, "too many coordinates wait");
+        debug_assert!(told.len() <= limits::COORDINATES_WAITING, "too many coordinates wait");
     }
 
     fn told(&self) -> MutexGuard<'_, BTreeMap<String, Coordinate>> {
@@ -37,15 +37,15 @@ impl Places {
     /// has.
     fn next(&self, state: &State) -> Vec<(String, Coordinate)> {
         let (mut told, catalog, mut next) = (self.told(), state.catalog(), Vec::new());
-        while next.len() < limits::PLACES_AT_ONCE
+        while next.len() < limits::COORDINATES_AT_ONCE
             && let Some((node, at)) = told.pop_first()
         {
-            if catalog.node(&node).is_some() && catalog.place(&node).is_none_or(|old| **old != at) {
+            if catalog.node(&node).is_some() && catalog.coordinate(&node).is_none_or(|old| **old != at) {
                 next.push((node, at));
             }
         }
         debug_assert!(
-            next.len() == limits::PLACES_AT_ONCE || told.is_empty(),
+            next.len() == limits::COORDINATES_AT_ONCE || told.is_empty(),
             "an entry has too many coordinates, or leaves some out"
         );
         next
@@ -57,10 +57,10 @@ impl Places {
             while self.told().is_empty() {
                 self.arrived.notified().await;
             }
-            world.sleep(limits::PLACES_PERIOD).await;
+            world.sleep(limits::COORDINATES_PERIOD).await;
             let next = self.next(&raft.view().state);
             let Some(term) = raft.leads_in().filter(|_| !next.is_empty()) else { continue };
-            if let Err(error) = raft.propose_in(term, Command::Places(next)).await {
+            if let Err(error) = raft.propose_in(term, Command::Coordinates(next)).await {
                 tracing::debug!(%error, "cannot write coordinates; the agents will send them again");
             }
         }
@@ -75,24 +75,24 @@ mod tests {
 
     #[test]
     fn only_what_is_new_is_written_and_not_too_much_at_once() {
-        let (places, mut state) = (Places::default(), State::default());
+        let (coordinates, mut state) = (PendingCoordinates::default(), State::default());
         let apply = |state: &mut State, command| {
             state.apply(1, &Entry::new(LogTime(0), command), &mut Vec::new());
         };
-        let names: Vec<String> = (0..limits::PLACES_AT_ONCE + 2).map(|n| format!("n{n:04}")).collect();
+        let names: Vec<String> = (0..limits::COORDINATES_AT_ONCE + 2).map(|n| format!("n{n:04}")).collect();
         for name in &names {
             let node = Node { name: name.clone(), address: "10.0.0.1".into(), ..Node::default() };
             apply(&mut state, Command::Register(Registration { node, ..Registration::default() }.into()));
         }
-        let tell = || names.iter().for_each(|name| places.hear(name.clone(), Coordinate::default()));
+        let tell = || names.iter().for_each(|name| coordinates.hear(name.clone(), Coordinate::default()));
         tell();
-        places.hear("ghost".into(), Coordinate::default());
-        let first = places.next(&state);
-        assert_eq!(first.len(), limits::PLACES_AT_ONCE);
-        apply(&mut state, Command::Places(first));
-        assert_eq!(places.next(&state).len(), 2);
+        coordinates.hear("ghost".into(), Coordinate::default());
+        let first = coordinates.next(&state);
+        assert_eq!(first.len(), limits::COORDINATES_AT_ONCE);
+        apply(&mut state, Command::Coordinates(first));
+        assert_eq!(coordinates.next(&state).len(), 2);
         tell();
-        assert_eq!(places.next(&state).len(), 2, "the others have not moved");
-        assert!(places.told().is_empty(), "a node that is not registered has no coordinate");
+        assert_eq!(coordinates.next(&state).len(), 2, "the others have not moved");
+        assert!(coordinates.told().is_empty(), "a node that is not registered has no coordinate");
     }
 }

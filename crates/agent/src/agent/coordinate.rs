@@ -16,13 +16,13 @@ pub(super) async fn tell(agent: Opaque<Inner>, gossip: Gossip) {
     let mut told: Option<(Coordinate, Instant)> = None;
     loop {
         // The more agents there are, the less often each sends, so that the load of the leader does not grow.
-        let turn = Duration::from_secs(gossip.members().len() as u64 / limits::PLACES_TOLD);
-        let pause = limits::TELL_PLACE.max(turn);
+        let interval = Duration::from_secs(gossip.members().len() as u64 / limits::COORDINATES_PER_SECOND);
+        let pause = limits::COORDINATE_UPDATE.max(interval);
         let jitter = Duration::from_nanos(agent.world.entropy.below(pause.as_nanos() as u64 / 4));
         agent.world.sleep(pause + jitter).await;
         let (Some(at), now) = (gossip.coordinate(), agent.world.clock.now()) else { continue };
         let old =
-            |(said, when): (Coordinate, Instant)| at.has_moved(&said) || now.since(when) >= limits::TELL_PLACE_ANYWAY;
+            |(said, when): (Coordinate, Instant)| at.has_moved(&said) || now.since(when) >= limits::COORDINATE_REFRESH;
         if told.is_none_or(old) {
             let token = Credential::AGENT.resolve(&agent.tokens);
             match agent.servers.update_coordinate(&agent.node.name, at, &token).await {
