@@ -342,11 +342,11 @@ pub const CACHED_RESPONSES_KIB: usize = 64 * 1024;
 /// A larger response is not cached.
 pub const CACHED_RESPONSE_BYTES: usize = 4 * MIB;
 /// A cached response is evicted after this time without a request, unless no server can be reached.
-pub const KEPT_UNASKED: Duration = Duration::from_secs(10 * 60);
+pub const CACHE_IDLE_TTL: Duration = Duration::from_secs(10 * 60);
 /// Timeout of the blocking query that keeps a cached response up to date.
-pub const KEPT_LOOK: Duration = Duration::from_secs(60);
+pub const CACHE_BLOCKING_WAIT: Duration = Duration::from_secs(60);
 /// How often a cached response is read again if its endpoint has no blocking queries.
-pub const KEPT_AGAIN: Duration = Duration::from_secs(10);
+pub const CACHE_POLL: Duration = Duration::from_secs(10);
 
 // --- Gossip ----------------------------------------------------------------------------------------------------------
 

@@ -47,13 +47,13 @@ impl Tokens {
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read.
     pub async fn open(world: &World, configured: TokensByPurpose, file: Option<PathBuf>) -> Result<Arc<Tokens>> {
-        let kept = match &file {
+        let persisted = match &file {
             Some(path) => {
                 small::read(world, path).await.map_err(|e| Error::io(format!("cannot read {}", path.display()), &e))?
             }
             None => None,
         };
-        let stored = match (kept, &file) {
+        let stored = match (persisted, &file) {
             (Some(bytes), Some(path)) => codec::decode::<StoredTokens>(&bytes).map_err(|error| {
                 Error::Operator(format!(
                     "{} holds no tokens: {error}. Remove it, and give the agent its tokens again",

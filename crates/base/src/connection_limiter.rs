@@ -9,10 +9,10 @@ use crate::sync::{Mutex, MutexExt};
 
 /// The number of connections that a port may have. It wants `wanted` of them, and `open_files` may be open. Each
 /// connection is an open file, and the log stops if it cannot open its next file. So all ports together leave
-/// [`limits::FILES_KEPT`] files, and share the rest in eighths.
+/// [`limits::RESERVED_FILES`] files, and share the rest in eighths.
 pub fn affordable(open_files: usize, wanted: usize, eighths: usize) -> usize {
-    let kept = limits::FILES_KEPT.min(open_files / 2);
-    wanted.min((open_files - kept) / 8 * eighths)
+    let reserved = limits::RESERVED_FILES.min(open_files / 2);
+    wanted.min((open_files - reserved) / 8 * eighths)
 }
 
 pub struct ConnectionLimiter {

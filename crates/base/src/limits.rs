@@ -49,7 +49,7 @@ pub const MAX_ZNODE_DATA: usize = 10 * MIB;
 // --- The process -----------------------------------------------------------------------------------------------------
 
 /// File descriptors that are reserved for the Raft log, the checkpoint and connections to other servers.
-pub const FILES_KEPT: usize = 512;
+pub const RESERVED_FILES: usize = 512;
 
 // --- Requests --------------------------------------------------------------------------------------------------------
 

@@ -228,7 +228,7 @@ pub const SPARE_SEGMENTS: usize = 2;
 /// Pause before the next attempt to write to a full disk.
 pub const FULL_DISK_RETRY: Duration = Duration::from_millis(500);
 /// Bytes of log that stay in memory after a checkpoint, for followers that lag. `raft_trailing_logs` can reduce it.
-pub const KEEP_LOG_BYTES: u64 = 8 * MIB as u64;
+pub const TRAILING_LOG_BYTES: u64 = 8 * MIB as u64;
 /// Bytes of log that the leader retains for a responsive follower, even if the follower makes no progress.
 pub(crate) const FOLLOWER_LOG_BYTES: u64 = 48 * MIB as u64;
 /// For a follower that is catching up, the log on disk may grow to this multiple of the state's size. If the link is
@@ -242,7 +242,7 @@ pub(crate) const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longest log since the last checkpoint, with 2 GiB of `limits.memory` or more. A follower accepts twice as much.
 pub const MAX_LOG_BYTES: u64 = 256 * MIB as u64;
 /// The log since the last checkpoint is also limited to `limits.memory` divided by this, because the rows that it has replaced
-/// stay in memory. [`CHECKPOINT_LOG_BYTES`] and [`KEEP_LOG_BYTES`] shrink with it.
+/// stay in memory. [`CHECKPOINT_LOG_BYTES`] and [`TRAILING_LOG_BYTES`] shrink with it.
 pub(crate) const LOG_LENGTH_DIVISOR: u64 = 8;
 /// Log entries take at most `limits.memory` divided by this, and at most [`MAX_LOG_BYTES`].
 pub(crate) const LOG_MEMORY_DIVISOR: u64 = 16;

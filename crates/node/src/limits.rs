@@ -30,7 +30,7 @@ pub const DRAIN_TIME: Duration = Duration::from_secs(2);
 /// Timeout for sending the error "too many connections".
 pub const REFUSAL_TIME: Duration = Duration::from_secs(1);
 /// Extra connections that a full port accepts for health probes, so that a supervisor does not restart a busy server.
-/// Their file descriptors come from `FILES_KEPT`.
+/// Their file descriptors come from `RESERVED_FILES`.
 pub(crate) const PROBE_CONNECTIONS: usize = 16;
 /// Extra connections for health probes from one client address.
 pub(crate) const PROBE_CONNECTIONS_PER_CLIENT: usize = 4;

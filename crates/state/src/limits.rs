@@ -154,7 +154,7 @@ pub const COMPILED_RULES_BYTES: usize = 128 * MIB;
 /// Tokens share the rules of policies with this much text, and copy those of shorter ones.
 pub(crate) const SHARED_RULES: usize = 2 * KIB;
 /// A cache of compiled rules up to this size is not dropped under memory pressure.
-pub(crate) const KEPT_COMPILED_RULES: usize = MIB;
+pub(crate) const RETAINED_COMPILED_RULES: usize = MIB;
 /// Tokens whose permissions a node caches after another node has resolved them, and the most tokens being resolved at
 /// once.
 pub const CACHED_PERMISSIONS: usize = 4096;

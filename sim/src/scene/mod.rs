@@ -223,7 +223,7 @@ impl Scene {
         };
         let mut swarm = Rng::named(seed, "scenarios");
         let of_model = options.scenario.is_none().then(|| model::draw(seed, options)).flatten();
-        // Lasting faults take the position of a scenario, and need servers that a majority can do without.
+        // Lasting faults take the place of a scenario, and need servers that a majority can do without.
         let lasts = of_model.is_none()
             && FEATURES.iter().any(|feature| feature.name == lasting::FEATURE && feature.draw(seed, options).0);
         let scenario = options

@@ -22,7 +22,7 @@ use quorate_testkit::time::Time;
 
 /// What a machine keeps of its checkpoint. It outlives the stores that are opened on it.
 pub struct Platter {
-    kept: Mutex<Kept>,
+    persisted: Mutex<Persisted>,
     on_step: fn(Step),
 }
 
@@ -34,7 +34,7 @@ pub enum Step {
     Synced,
 }
 
-struct Kept {
+struct Persisted {
     rng: Rng,
     synced: Option<Checkpoint>,
     /// Stores of an earlier process are dead.
@@ -69,55 +69,55 @@ impl Checkpoint {
 impl Platter {
     /// No checkpoint yet. Its stores report their steps to `on_step`.
     pub fn new(rng: Rng, on_step: fn(Step)) -> Self {
-        let kept = Kept { rng, synced: None, process: 0, errors_per_mille: 0, written: 0, fell: None };
-        Platter { kept: Mutex::new(kept), on_step }
+        let persisted = Persisted { rng, synced: None, process: 0, errors_per_mille: 0, written: 0, fell: None };
+        Platter { persisted: Mutex::new(persisted), on_step }
     }
 
     /// Opens the store for the process that runs now.
     pub fn open(self: &Arc<Self>, time: Arc<dyn Time>) -> SimCheckpoint {
-        let process = self.kept().process;
+        let process = self.persisted().process;
         SimCheckpoint { platter: self.clone(), process, time, write_lock: tokio::sync::Mutex::default() }
     }
 
     /// The process has ended, with power or without: what was under way is not kept.
     pub fn end_process(&self) {
-        self.kept().process += 1;
+        self.persisted().process += 1;
     }
 
     /// The machine is lost, and with it its checkpoint.
     pub fn wipe(&self) {
-        let mut kept = self.kept();
-        kept.synced = None;
-        kept.process += 1;
+        let mut persisted = self.persisted();
+        persisted.synced = None;
+        persisted.process += 1;
     }
 
     /// What is kept now.
     pub fn image(&self) -> Option<Checkpoint> {
-        self.kept().synced.clone()
+        self.persisted().synced.clone()
     }
 
     /// Puts an older one back. No process may run.
     pub fn put_back(&self, image: Option<Checkpoint>) {
-        self.kept().synced = image;
+        self.persisted().synced = image;
     }
 
     /// Sets how many of a thousand writes fail.
     pub fn set_errors(&self, per_mille: u64) {
-        self.kept().errors_per_mille = per_mille;
+        self.persisted().errors_per_mille = per_mille;
     }
 
     /// Checkpoints that were written.
     pub fn written(&self) -> u64 {
-        self.kept().written
+        self.persisted().written
     }
 
     /// The indexes of a checkpoint and of an older one that replaced it, if that ever was: what is durable goes back (R2).
     pub fn fell(&self) -> Option<(u64, u64)> {
-        self.kept().fell
+        self.persisted().fell
     }
 
-    fn kept(&self) -> MutexGuard<'_, Kept> {
-        hold(&self.kept)
+    fn persisted(&self) -> MutexGuard<'_, Persisted> {
+        hold(&self.persisted)
     }
 }
 
@@ -131,9 +131,13 @@ pub struct SimCheckpoint {
 
 impl SimCheckpoint {
     /// The platter, as long as this process runs.
-    fn powered(&self) -> Result<MutexGuard<'_, Kept>> {
-        let kept = self.platter.kept();
-        if kept.process == self.process { Ok(kept) } else { Err(Error::Operator("this process has ended".into())) }
+    fn powered(&self) -> Result<MutexGuard<'_, Persisted>> {
+        let persisted = self.platter.persisted();
+        if persisted.process == self.process {
+            Ok(persisted)
+        } else {
+            Err(Error::Operator("this process has ended".into()))
+        }
     }
 
     async fn rest(&self, most_millis: u64) -> Result<()> {
@@ -156,14 +160,14 @@ impl SimCheckpoint {
     }
 
     fn sync(&self, next: Checkpoint) -> Result<bool> {
-        let kept = &mut *self.powered()?;
-        let failed = kept.errors_per_mille > 0 && kept.rng.chance(kept.errors_per_mille);
-        if !failed || kept.rng.chance(500) {
+        let persisted = &mut *self.powered()?;
+        let failed = persisted.errors_per_mille > 0 && persisted.rng.chance(persisted.errors_per_mille);
+        if !failed || persisted.rng.chance(500) {
             let index = |checkpoint: &Checkpoint| checkpoint_index(&checkpoint.meta).unwrap_or_default();
-            let before = kept.synced.as_ref().map_or(0, index);
-            kept.fell = kept.fell.or((index(&next) < before).then_some((before, index(&next))));
-            kept.synced = Some(next);
-            kept.written += 1;
+            let before = persisted.synced.as_ref().map_or(0, index);
+            persisted.fell = persisted.fell.or((index(&next) < before).then_some((before, index(&next))));
+            persisted.synced = Some(next);
+            persisted.written += 1;
         }
         Ok(failed)
     }
@@ -196,8 +200,8 @@ impl CheckpointStore for SimCheckpoint {
     /// A failing disk cannot always tell.
     async fn meta(&self) -> Option<Vec<u8>> {
         let _guard = self.write_lock.lock().await;
-        let mut kept = self.powered().ok()?;
-        let is_readable = kept.rng.chance(500);
-        kept.synced.as_ref().filter(|_| is_readable).map(|checkpoint| checkpoint.meta.clone())
+        let mut persisted = self.powered().ok()?;
+        let is_readable = persisted.rng.chance(500);
+        persisted.synced.as_ref().filter(|_| is_readable).map(|checkpoint| checkpoint.meta.clone())
     }
 }

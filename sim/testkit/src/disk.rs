@@ -35,7 +35,7 @@ pub struct SimDisk(Arc<Mutex<Platter>>);
 struct Platter {
     rng: Rng,
     names: Names,
-    kept_names: Names,
+    durable_names: Names,
     /// Changes of names since their directory was synced, oldest first.
     changes: Vec<Change>,
     contents: Vec<Contents>,
@@ -119,7 +119,7 @@ struct Contents {
     /// Which of the files that were ever created on this disk it is.
     created: u64,
     seen: Pages,
-    kept: Pages,
+    durable: Pages,
     /// Sectors whose last write is not known to be kept.
     dirty: BTreeSet<u64>,
     /// Sectors that the last sync kept: what is lost of these looks as if it had never been written.
@@ -192,7 +192,7 @@ impl SimDisk {
         let names = Names::from([(PathBuf::from("/"), Inode::Directory)]);
         SimDisk(Arc::new(Mutex::new(Platter {
             rng,
-            kept_names: names.clone(),
+            durable_names: names.clone(),
             names,
             changes: Vec::new(),
             contents: Vec::new(),
@@ -208,7 +208,7 @@ impl SimDisk {
     pub fn prepare(&self, dir: &Path) {
         let mut platter = self.platter();
         platter.names.insert(dir.into(), Inode::Directory);
-        platter.kept_names.insert(dir.into(), Inode::Directory);
+        platter.durable_names.insert(dir.into(), Inode::Directory);
     }
 
     /// The disk as a process sees it that starts now.
@@ -238,15 +238,15 @@ impl SimDisk {
         let platter = &mut *self.platter();
         for contents in &mut platter.contents {
             contents.carry(&mut platter.rng, |rng| rng.chance(500));
-            contents.seen = contents.kept.clone();
+            contents.seen = contents.durable.clone();
         }
         for change in std::mem::take(&mut platter.changes) {
             if platter.rng.chance(500) {
-                change.apply(&mut platter.kept_names);
+                change.apply(&mut platter.durable_names);
             }
         }
-        platter.kept_names = reachable(&platter.kept_names);
-        platter.names = platter.kept_names.clone();
+        platter.durable_names = reachable(&platter.durable_names);
+        platter.names = platter.durable_names.clone();
         platter.process += 1;
         platter.locks.clear();
     }
@@ -254,12 +254,12 @@ impl SimDisk {
     /// Damages what was synced, but never what a file's last sync kept: nobody can tell that from a write that was not synced.
     /// Returns where, if there is anything to damage.
     pub fn damage(&self, damage: Damage) -> Option<String> {
-        let Platter { kept_names, contents, rng, .. } = &mut *self.platter();
+        let Platter { durable_names, contents, rng, .. } = &mut *self.platter();
         let mut locations = Vec::new();
-        for (path, node) in kept_names.iter() {
+        for (path, node) in durable_names.iter() {
             let Inode::File(id) = *node else { continue };
-            let Contents { kept, dirty, newest, .. } = &contents[id];
-            let old = kept.written_sectors().filter(|sector| !newest.contains(sector) && !dirty.contains(sector));
+            let Contents { durable, dirty, newest, .. } = &contents[id];
+            let old = durable.written_sectors().filter(|sector| !newest.contains(sector) && !dirty.contains(sector));
             locations.extend(old.map(|sector| (path, id, sector)));
         }
         if locations.is_empty() {
@@ -278,7 +278,7 @@ impl SimDisk {
             }
             Damage::Misdirected => {
                 let (other_path, other, over) = *rng.pick(&locations);
-                let written = contents[id].kept.read(sector * SECTOR, SECTOR as usize);
+                let written = contents[id].durable.read(sector * SECTOR, SECTOR as usize);
                 contents[id].alter(sector, |bytes| bytes.fill(0));
                 contents[other].alter(over, |bytes| bytes.iter_mut().zip(written).for_each(|(to, from)| *to = from));
                 Some(format!("{location} over {} sector {over}", other_path.display()))
@@ -289,14 +289,14 @@ impl SimDisk {
     /// What would be there if the machine lost power now, and nothing were kept that is not synced.
     pub fn image(&self) -> Image {
         let platter = self.platter();
-        let kept = |contents: &Contents| Contents::synced(contents.created, contents.kept.clone());
-        Image { names: reachable(&platter.kept_names), contents: platter.contents.iter().map(kept).collect() }
+        let durable = |contents: &Contents| Contents::synced(contents.created, contents.durable.clone());
+        Image { names: reachable(&platter.durable_names), contents: platter.contents.iter().map(durable).collect() }
     }
 
     /// Puts an older content back: the disk itself, or, `copied`, files that are new ones. No process may run.
     pub fn put_back(&self, image: Image, copied: bool) {
         let platter = &mut *self.platter();
-        (platter.names, platter.kept_names) = (image.names.clone(), image.names);
+        (platter.names, platter.durable_names) = (image.names.clone(), image.names);
         platter.contents = image.contents;
         platter.changes.clear();
         // The image can be of another disk.
@@ -313,7 +313,7 @@ impl SimDisk {
     pub fn wipe(&self) {
         let platter = &mut *self.platter();
         platter.names = Names::from([(PathBuf::from("/"), Inode::Directory)]);
-        platter.kept_names = platter.names.clone();
+        platter.durable_names = platter.names.clone();
         platter.changes.clear();
         platter.contents.clear();
         platter.process += 1;
@@ -332,27 +332,27 @@ impl SimDisk {
 
 /// The names whose directories exist.
 fn reachable(names: &Names) -> Names {
-    let mut kept = Names::new();
+    let mut durable = Names::new();
     // A directory sorts before what is in it.
     for (path, node) in names {
-        let parent = path.parent().map(|parent| kept.get(parent));
+        let parent = path.parent().map(|parent| durable.get(parent));
         if parent.is_none_or(|parent| parent == Some(&Inode::Directory)) {
-            kept.insert(path.clone(), *node);
+            durable.insert(path.clone(), *node);
         }
     }
-    kept
+    durable
 }
 
 impl Contents {
     fn synced(created: u64, pages: Pages) -> Contents {
-        Contents { created, seen: pages.clone(), kept: pages, ..Contents::default() }
+        Contents { created, seen: pages.clone(), durable: pages, ..Contents::default() }
     }
 
     /// Changes a sector behind everybody's back.
     fn alter(&mut self, sector: u64, change: impl FnOnce(&mut [u8])) {
-        let mut bytes = self.kept.read(sector * SECTOR, SECTOR as usize);
+        let mut bytes = self.durable.read(sector * SECTOR, SECTOR as usize);
         change(&mut bytes);
-        self.kept.write(sector * SECTOR, &bytes);
+        self.durable.write(sector * SECTOR, &bytes);
         self.seen.write(sector * SECTOR, &bytes);
     }
 
@@ -360,12 +360,12 @@ impl Contents {
     fn carry(&mut self, rng: &mut Rng, keep: impl Fn(&mut Rng) -> bool) {
         for sector in std::mem::take(&mut self.dirty) {
             if keep(rng) && sector * SECTOR < self.seen.len() {
-                self.kept.copy_sector(&self.seen, sector);
+                self.durable.copy_sector(&self.seen, sector);
             }
         }
         // Another size without the bytes: the blocks were allocated or given back, their data was not written.
-        if self.kept.len() != self.seen.len() && keep(rng) {
-            self.kept.resize(self.seen.len());
+        if self.durable.len() != self.seen.len() && keep(rng) {
+            self.durable.resize(self.seen.len());
         }
     }
 }
@@ -540,7 +540,7 @@ impl Disk for Mounted {
             std::mem::take(&mut platter.changes).into_iter().partition(|c| c.directory() == Some(dir));
         platter.changes = rest;
         let lasting: Vec<Change> = lasting;
-        lasting.into_iter().for_each(|change| change.apply(&mut platter.kept_names));
+        lasting.into_iter().for_each(|change| change.apply(&mut platter.durable_names));
         Ok(())
     }
 

@@ -67,7 +67,7 @@ pub async fn run(cx: &mut Context, save: Save) -> anyhow::Result<ExitCode> {
     let download = client.snapshot_download(save.http.stale, save.http.datacenter.as_deref());
     let download = super::waiting(cx, "The server measures the backup", None, download).await??;
     check_plain(download.needs_encryption(), "the servers encrypt their backups, and this one has the same secrets")?;
-    let meta = Box::pin(keep(cx, &path, download, recipients.as_ref())).await?;
+    let meta = Box::pin(write_backup(cx, &path, download, recipients.as_ref())).await?;
     if meta.size > limits::MAX_ARCHIVE {
         let (size, most) = (meta.size, limits::MAX_ARCHIVE);
         writeln!(cx.err, "Warning: the data takes {size} bytes, and a restore accepts {most}. Delete data.")?;
@@ -126,7 +126,7 @@ fn extended(path: &Path, parts: &[String]) -> PathBuf {
 }
 
 /// Writes a backup, checks it, and renames it.
-async fn keep(
+async fn write_backup(
     cx: &Context,
     path: &Path,
     download: Download,
@@ -140,7 +140,7 @@ async fn keep(
         let _ = disk.remove(&dir.join(name)).await;
     }
     let unverified = dir.join(format!("{prefix}-{:016x}", cx.world.entropy.u64()));
-    let keeping = async {
+    let writing = async {
         let receipt = write(cx, &unverified, download, recipients).await?;
         let meta = read_back(cx, &unverified, receipt).await?;
         let renaming = async {
@@ -150,12 +150,12 @@ async fn keep(
         renaming.await.with_context(|| format!("cannot rename {} to {}", unverified.display(), path.display()))?;
         Ok(meta)
     };
-    let kept = keeping.await;
-    if kept.is_err() {
+    let written = writing.await;
+    if written.is_err() {
         // The file may not exist.
         let _ = disk.remove(&unverified).await;
     }
-    kept
+    written
 }
 
 /// A file that an interrupted save has left can also have no number in its name.

@@ -12,7 +12,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use super::local::{Item, Kept};
+use super::local::{Item, PersistedDefinition};
 use crate::error::{Error, Result};
 use crate::limits;
 use crate::state::catalog::Status;
@@ -67,7 +67,7 @@ impl Files {
     ///
     /// # Errors
     /// [`Error::Operator`] if the disk refuses.
-    pub async fn load(&mut self) -> Result<(Vec<Kept>, States)> {
+    pub async fn load(&mut self) -> Result<(Vec<PersistedDefinition>, States)> {
         let dir = self.dir.clone();
         let failed = |e: &io::Error| Error::io(format!("cannot read or write {}", dir.display()), e);
         let text = small::read(&self.world, &self.dir.join(STATES)).await.map_err(|e| failed(&e))?;
@@ -77,15 +77,15 @@ impl Files {
             States::new()
         });
 
-        let mut kept = BTreeMap::new();
-        self.list = self.read_list(&mut kept).await.map_err(|e| failed(&e))?;
+        let mut persisted = BTreeMap::new();
+        self.list = self.read_list(&mut persisted).await.map_err(|e| failed(&e))?;
         let names = self.world.disk.list(&self.dir).await.map_err(|e| failed(&e))?;
         let old = |name: &String| name.ends_with(".json") && ONE_EACH.iter().any(|what| name.starts_with(what));
         let old: Vec<PathBuf> = names.iter().filter(|name| old(name)).map(|name| self.dir.join(name)).collect();
         for path in &old {
             let text = small::read(&self.world, path).await.map_err(|e| failed(&e))?.unwrap_or_default();
-            match serde_json::from_slice::<Kept>(&text) {
-                Ok(one) => drop(kept.insert(one.item(), one)),
+            match serde_json::from_slice::<PersistedDefinition>(&text) {
+                Ok(one) => drop(persisted.insert(one.item(), one)),
                 Err(error) => {
                     let path = path.display();
                     tracing::error!(%error, %path, "cannot read a stored registration: register it again");
@@ -93,17 +93,17 @@ impl Files {
             }
         }
         if !old.is_empty() {
-            self.rewrite(kept.clone().into_iter()).await.map_err(|e| failed(&e))?;
+            self.rewrite(persisted.clone().into_iter()).await.map_err(|e| failed(&e))?;
             for path in &old {
                 self.world.disk.remove(path).await.map_err(|e| failed(&e))?;
             }
             self.world.disk.sync_dir(&self.dir).await.map_err(|e| failed(&e))?;
         }
-        Ok((kept.into_values().collect(), states))
+        Ok((persisted.into_values().collect(), states))
     }
 
     /// Reads the list. Returns `None` if it does not end with a whole line, because then it must be written again.
-    async fn read_list(&self, kept: &mut BTreeMap<Item, Kept>) -> io::Result<Option<List>> {
+    async fn read_list(&self, persisted: &mut BTreeMap<Item, PersistedDefinition>) -> io::Result<Option<List>> {
         let file = match self.world.disk.open(&self.dir.join(LIST), OpenMode::Write).await {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             file => file?,
@@ -114,8 +114,8 @@ impl Files {
         let mut whole = end == 0 || text[end - 1] == b'\n';
         for line in text[..end].split_inclusive(|byte| *byte == b'\n') {
             match change_of(line) {
-                Some((item, Some(one))) => drop(kept.insert(item, one)),
-                Some((item, None)) => drop(kept.remove(&item)),
+                Some((item, Some(one))) => drop(persisted.insert(item, one)),
+                Some((item, None)) => drop(persisted.remove(&item)),
                 None => {
                     whole = false;
                     // Nobody got a response that these registrations are stored.
@@ -133,16 +133,16 @@ impl Files {
     ///
     /// # Errors
     /// The disk refuses. The next call stores everything that is missing.
-    pub async fn keep<A: IntoIterator<Item = (Item, Kept), IntoIter: Send>>(
+    pub async fn persist<A: IntoIterator<Item = (Item, PersistedDefinition), IntoIter: Send>>(
         &mut self,
-        changes: &[(Item, Option<Kept>)],
+        changes: &[(Item, Option<PersistedDefinition>)],
         all: impl FnOnce() -> A,
     ) -> io::Result<()> {
         if changes.is_empty() && !self.missed {
             return Ok(());
         }
         self.missed = true;
-        let lines: Vec<u8> = changes.iter().flat_map(|(item, kept)| line(item, kept.as_ref())).collect();
+        let lines: Vec<u8> = changes.iter().flat_map(|(item, persisted)| line(item, persisted.as_ref())).collect();
         // `list` stays `None` if the write fails, because half a line may be left.
         match self.list.take().filter(|list| list.end + lines.len() as u64 <= list.size) {
             Some(mut list) => {
@@ -156,14 +156,14 @@ impl Files {
         Ok(())
     }
 
-    async fn rewrite(&mut self, mut all: impl Iterator<Item = (Item, Kept)> + Send) -> io::Result<()> {
+    async fn rewrite(&mut self, mut all: impl Iterator<Item = (Item, PersistedDefinition)> + Send) -> io::Result<()> {
         let (path, mut end, mut size) = (self.dir.join(LIST), 0, 0);
         let mut pieces = std::iter::from_fn(|| {
             let mut piece = Vec::new();
             while piece.len() < limits::REGISTRATIONS_PIECE
-                && let Some((item, kept)) = all.next()
+                && let Some((item, persisted)) = all.next()
             {
-                piece.extend(line(&item, Some(&kept)));
+                piece.extend(line(&item, Some(&persisted)));
             }
             end += piece.len();
             // After the last line come as many zeros as there is text.
@@ -186,7 +186,7 @@ impl Files {
     ///
     /// # Errors
     /// The disk refuses.
-    pub async fn keep_states(&self, states: &States) -> io::Result<()> {
+    pub async fn persist_states(&self, states: &States) -> io::Result<()> {
         let text = serde_json::to_vec(states).expect("texts and words are JSON");
         small::replace(&self.world, &self.dir.join(STATES), |_| text).await
     }
@@ -196,22 +196,22 @@ impl Files {
 ///
 /// # Errors
 /// [`Error::Operator`] if the disk refuses.
-pub async fn import(world: &World, dir: PathBuf, imported: Vec<Kept>, mut states: States) -> Result<()> {
+pub async fn import(world: &World, dir: PathBuf, imported: Vec<PersistedDefinition>, mut states: States) -> Result<()> {
     let mut files = Files::open(world, dir).await?;
     let (own, own_states) = files.load().await?;
     states.extend(own_states);
-    let all: BTreeMap<_, _> = imported.into_iter().chain(own).map(|kept| (kept.item(), kept)).collect();
-    let written = async { files.rewrite(all.into_iter()).await.and(files.keep_states(&states).await) }.await;
+    let all: BTreeMap<_, _> = imported.into_iter().chain(own).map(|persisted| (persisted.item(), persisted)).collect();
+    let written = async { files.rewrite(all.into_iter()).await.and(files.persist_states(&states).await) }.await;
     written.map_err(|error| Error::io(format!("cannot write in {}", files.dir.display()), &error))
 }
 
 /// A change as a line: a checksum of eight digits, a space, and JSON.
-fn line(item: &Item, kept: Option<&Kept>) -> Vec<u8> {
-    let json = serde_json::to_string(&(item, kept)).expect("definitions are JSON");
+fn line(item: &Item, persisted: Option<&PersistedDefinition>) -> Vec<u8> {
+    let json = serde_json::to_string(&(item, persisted)).expect("definitions are JSON");
     format!("{:08x} {json}\n", crc32c::crc32c(json.as_bytes())).into_bytes()
 }
 
-fn change_of(line: &[u8]) -> Option<(Item, Option<Kept>)> {
+fn change_of(line: &[u8]) -> Option<(Item, Option<PersistedDefinition>)> {
     let (sum, json) = std::str::from_utf8(line).ok()?.strip_suffix('\n')?.split_once(' ')?;
     let sum = u32::from_str_radix(sum, 16).ok()?;
     if sum == crc32c::crc32c(json.as_bytes()) { serde_json::from_str(json).ok() } else { None }
@@ -223,30 +223,39 @@ mod tests {
     use crate::api::definition::{CheckDefinition, ServiceDefinition};
     use crate::world::{MemoryDisk, real};
 
-    fn service(name: &str, port: u16) -> Kept {
-        Kept::Service(Box::new(ServiceDefinition { name: name.into(), port, ..ServiceDefinition::default() }))
+    fn service(name: &str, port: u16) -> PersistedDefinition {
+        PersistedDefinition::Service(Box::new(ServiceDefinition {
+            name: name.into(),
+            port,
+            ..ServiceDefinition::default()
+        }))
     }
 
-    fn check(name: &str) -> Kept {
-        Kept::Check(Box::new(CheckDefinition { name: name.into(), ..CheckDefinition::default() }))
+    fn check(name: &str) -> PersistedDefinition {
+        PersistedDefinition::Check(Box::new(CheckDefinition { name: name.into(), ..CheckDefinition::default() }))
     }
 
     fn run<F: Future>(test: impl FnOnce(World) -> F) -> F::Output {
         real::block_on(|world| test(World { disk: Arc::new(MemoryDisk::default()), ..world })).unwrap()
     }
 
-    async fn loaded(world: &World) -> (Files, Vec<Kept>) {
+    async fn loaded(world: &World) -> (Files, Vec<PersistedDefinition>) {
         let mut files = Files::open(world, "/agent".into()).await.unwrap();
-        let kept = files.load().await.unwrap().0;
-        (files, kept)
+        let persisted = files.load().await.unwrap().0;
+        (files, persisted)
     }
 
-    async fn keep(files: &mut Files, all: &mut BTreeMap<Item, Kept>, item: Item, kept: Option<Kept>) {
-        match &kept {
-            Some(kept) => drop(all.insert(item.clone(), kept.clone())),
+    async fn persist(
+        files: &mut Files,
+        all: &mut BTreeMap<Item, PersistedDefinition>,
+        item: Item,
+        persisted: Option<PersistedDefinition>,
+    ) {
+        match &persisted {
+            Some(persisted) => drop(all.insert(item.clone(), persisted.clone())),
             None => drop(all.remove(&item)),
         }
-        files.keep(&[(item, kept)], || all.clone()).await.unwrap();
+        files.persist(&[(item, persisted)], || all.clone()).await.unwrap();
     }
 
     async fn contents(world: &World) -> (Arc<dyn File>, Vec<u8>) {
@@ -263,11 +272,11 @@ mod tests {
             for port in 0..2000 {
                 let name = format!("s{}", port % 7);
                 rewritten += usize::from(files.list.as_ref().is_none_or(|list| list.size - list.end < 1000));
-                keep(&mut files, &mut all, Item::Service(name.clone()), Some(service(&name, port))).await;
-                keep(&mut files, &mut all, Item::Check(name.clone()), (port % 2 == 0).then(|| check(&name))).await;
+                persist(&mut files, &mut all, Item::Service(name.clone()), Some(service(&name, port))).await;
+                persist(&mut files, &mut all, Item::Check(name.clone()), (port % 2 == 0).then(|| check(&name))).await;
                 if port % 500 == 0 {
-                    let (again, kept) = loaded(&world).await;
-                    assert_eq!(kept, all.values().cloned().collect::<Vec<_>>());
+                    let (again, persisted) = loaded(&world).await;
+                    assert_eq!(persisted, all.values().cloned().collect::<Vec<_>>());
                     files = again;
                 }
             }
@@ -282,20 +291,20 @@ mod tests {
     fn a_list_that_was_cut_anywhere_gives_all_whole_lines_and_goes_on() {
         run(async |world| {
             let (mut files, mut all) = (loaded(&world).await.0, BTreeMap::new());
-            keep(&mut files, &mut all, Item::Service("a".into()), Some(service("a", 1))).await;
+            persist(&mut files, &mut all, Item::Service("a".into()), Some(service("a", 1))).await;
             let whole = files.list.as_ref().unwrap().end as usize;
-            keep(&mut files, &mut all, Item::Service("b".into()), Some(service("b", 2))).await;
+            persist(&mut files, &mut all, Item::Service("b".into()), Some(service("b", 2))).await;
             let end = files.list.as_ref().unwrap().end as usize;
             let text = contents(&world).await.1;
             for cut in (whole..end).step_by(37).chain([end - 1]) {
                 let mut torn = text.clone();
                 torn[cut..].fill(0);
                 contents(&world).await.0.write_at(0, torn).await.unwrap();
-                let (mut files, kept) = loaded(&world).await;
-                assert_eq!(kept, [service("a", 1)], "cut at {cut} of {end}");
+                let (mut files, persisted) = loaded(&world).await;
+                assert_eq!(persisted, [service("a", 1)], "cut at {cut} of {end}");
                 // A new line must not be joined to the half line.
                 let mut all = BTreeMap::from([(Item::Service("a".into()), service("a", 1))]);
-                keep(&mut files, &mut all, Item::Service("c".into()), Some(service("c", 3))).await;
+                persist(&mut files, &mut all, Item::Service("c".into()), Some(service("c", 3))).await;
                 assert_eq!(loaded(&world).await.1, [service("a", 1), service("c", 3)], "cut at {cut} of {end}");
             }
         });
@@ -307,8 +316,8 @@ mod tests {
             let names = (0..10).map(|digit| digit.to_string().repeat(limits::REGISTRATIONS_PIECE / 5));
             let all = BTreeMap::from_iter(names.map(|name| (Item::Service(name.clone()), service(&name, 1))));
             loaded(&world).await.0.rewrite(all.clone().into_iter()).await.unwrap();
-            let (files, kept) = loaded(&world).await;
-            assert!(kept.into_iter().eq(all.into_values()));
+            let (files, persisted) = loaded(&world).await;
+            assert!(persisted.into_iter().eq(all.into_values()));
             assert!(files.list.is_some_and(|list| list.size == 2 * list.end));
         });
     }
@@ -318,7 +327,7 @@ mod tests {
         run(async |world| {
             let (mut files, mut all) = (loaded(&world).await.0, BTreeMap::new());
             for name in ["a", "b", "c"] {
-                keep(&mut files, &mut all, Item::Service(name.into()), Some(service(name, 1))).await;
+                persist(&mut files, &mut all, Item::Service(name.into()), Some(service(name, 1))).await;
             }
             let (file, text) = contents(&world).await;
             let at = text.windows(3).position(|part| part == b"\"b\"").unwrap();
@@ -339,16 +348,16 @@ mod tests {
                 file.write_at(0, text.as_bytes().to_vec()).await.unwrap();
             }
             let mut files = Files::open(&world, "/agent".into()).await.unwrap();
-            let (kept, states) = files.load().await.unwrap();
-            assert_eq!(kept[0], service("Web", 80));
+            let (persisted, states) = files.load().await.unwrap();
+            assert_eq!(persisted[0], service("Web", 80));
             assert!(
-                matches!(&kept[1], Kept::Check(check) if check.id == "beat" && check.service_id == "web"),
-                "{kept:?}"
+                matches!(&persisted[1], PersistedDefinition::Check(check) if check.id == "beat" && check.service_id == "web"),
+                "{persisted:?}"
             );
             assert_eq!(states["beat"], (Status::Passing, "fine".into()));
             assert_eq!(world.disk.list(Path::new("/agent")).await.unwrap(), ["registrations", "states.json"]);
-            files.keep(&[(Item::Service("web".into()), None)], BTreeMap::new).await.unwrap();
-            assert_eq!(loaded(&world).await.1, kept[1..]);
+            files.persist(&[(Item::Service("web".into()), None)], BTreeMap::new).await.unwrap();
+            assert_eq!(loaded(&world).await.1, persisted[1..]);
         });
     }
 }

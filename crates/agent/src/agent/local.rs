@@ -6,8 +6,8 @@
 //! As in the catalog, ids that differ only in case are the same.
 
 mod aliases;
-mod kept;
 mod load;
+mod persistence;
 mod quota;
 mod register;
 mod sidecars;
@@ -72,18 +72,18 @@ pub enum Item {
 
 /// A definition as it is stored.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub enum Kept {
+pub enum PersistedDefinition {
     /// A service, without its checks.
     Service(Box<ServiceDefinition>),
     Check(Box<CheckDefinition>),
 }
 
-impl Kept {
+impl PersistedDefinition {
     /// The id of the service or check.
     pub fn item(&self) -> Item {
         match self {
-            Kept::Service(service) => Item::Service(service.own_id().to_ascii_lowercase()),
-            Kept::Check(check) => Item::Check(own_id(check)),
+            PersistedDefinition::Service(service) => Item::Service(service.own_id().to_ascii_lowercase()),
+            PersistedDefinition::Check(check) => Item::Check(own_id(check)),
         }
     }
 }
@@ -180,7 +180,7 @@ pub struct Local {
     /// The services whose new tags the catalog has not taken yet. Its old ones must not override them.
     new_tags: OrdSet<String>,
     /// The changed definitions that are not stored yet, each with the number of its change.
-    unkept: OrdMap<Item, u64>,
+    unpersisted: OrdMap<Item, u64>,
     quota: RegistrationQuota,
     /// The number of changes to store so far.
     writes: u64,
@@ -211,7 +211,7 @@ impl Local {
             orphans: OrdMap::default(),
             deferred: Vec::new(),
             new_tags: OrdSet::default(),
-            unkept: OrdMap::default(),
+            unpersisted: OrdMap::default(),
             quota: RegistrationQuota::default(),
             writes: 0,
             changes: 0,
@@ -261,7 +261,7 @@ impl Local {
         let key = id.to_ascii_lowercase();
         let own = self.unlist_service(&key).ok_or_else(|| unknown("service", id))?;
         self.removed.insert(Item::Service(key.clone()), Credential::new(&own.definition.token, own.source));
-        self.keep(Item::Service(key.clone()));
+        self.mark_unpersisted(Item::Service(key.clone()));
         self.unverified.remove(&Item::Service(key.clone()));
         // The cluster removes the checks together with their service.
         for check in self.ids_under(&key) {
@@ -524,7 +524,7 @@ impl Local {
             self.tell(Item::Check(id.clone()), now);
         }
         if old.as_ref().is_none_or(|old| (&old.definition, old.source) != (&own.definition, own.source)) {
-            self.keep(Item::Check(id.clone()));
+            self.mark_unpersisted(Item::Check(id.clone()));
         }
         if let Some(old) = old
             && old.work == own.work
@@ -563,7 +563,7 @@ impl Local {
             self.unlist(id, &own);
             self.quota.free(&Item::Check(id.into()));
             self.unverified.remove(&Item::Check(id.into()));
-            self.keep(Item::Check(id.into()));
+            self.mark_unpersisted(Item::Check(id.into()));
         }
     }
 
@@ -653,7 +653,7 @@ impl Local {
             }
             // Only the program knows the status of this check, and it reports it only once.
             if matches!(own.work, Work::Report { .. }) {
-                self.keep(Item::Check(id.into()));
+                self.mark_unpersisted(Item::Check(id.into()));
             }
         }
         self.invalidate_aliases(reach);

@@ -55,7 +55,7 @@ use crate::tokens::Tokens;
 use crate::world::{Instant, ProblemKind, Task, World};
 
 use files::Files;
-use local::{Item, Kept, Local, Refused, Source};
+use local::{Item, Local, PersistedDefinition, Refused, Source};
 use refusals::Refusals;
 
 pub use distant::Distant;
@@ -211,7 +211,9 @@ impl Agent {
                 Some(AsyncMutex::new(files))
             }
         };
-        stored.retain(|kept| !matches!(kept, Kept::Service(service) if is_left_out(server, service)));
+        stored.retain(
+            |persisted| !matches!(persisted, PersistedDefinition::Service(service) if is_left_out(server, service)),
+        );
         let Defined { services, checks, certificates, .. } = defined.without_reserved(server);
         local.load(stored, services, checks, now).map_err(|refused| Error::Operator(refused.text().into()))?;
         local.remember(states, now);
@@ -401,7 +403,7 @@ impl Agent {
     /// Stops the checks and the updates of the catalog. The services stay in the catalog.
     pub async fn shutdown(&self) {
         self.tasks.iter().for_each(Task::abort);
-        self.inner.keep_states().await;
+        self.inner.persist_states().await;
     }
 
     /// Makes a change, stores it, and waits until the cluster has received it.
@@ -421,7 +423,7 @@ impl Agent {
     async fn commit<T>(&self, done: T, upto: u64) -> Result<T, Refused> {
         // Another task does it, because the client may disconnect.
         let agent = self.inner.clone();
-        if let Ok(Err(error)) = self.inner.world.spawn(async move { agent.keep().await }).await {
+        if let Ok(Err(error)) = self.inner.world.spawn(async move { agent.persist().await }).await {
             return Err(Refused::Denied(format!(
                 "The agent has done it, but cannot store it: {error}. It tries again. A restart before that undoes the change"
             )));
@@ -464,33 +466,33 @@ impl Inner {
     ///
     /// # Errors
     /// The disk refuses.
-    async fn keep(&self) -> io::Result<()> {
+    async fn persist(&self) -> io::Result<()> {
         let files = match &self.files {
             Some(files) => Some(files.lock().await),
             None => None,
         };
         // If several callers wait here, the first one stores the changes of all.
-        let unkept = self.local().unkept();
-        let (changes, numbers): (Vec<(Item, Option<Kept>)>, Vec<u64>) =
-            unkept.into_iter().map(|(item, kept, number)| ((item, kept), number)).unzip();
+        let unpersisted = self.local().unpersisted();
+        let (changes, numbers): (Vec<(Item, Option<PersistedDefinition>)>, Vec<u64>) =
+            unpersisted.into_iter().map(|(item, persisted, number)| ((item, persisted), number)).unzip();
         if let Some(mut files) = files {
-            let stored = files.keep(&changes, || self.local().each_kept()).await;
+            let stored = files.persist(&changes, || self.local().persisted_definitions()).await;
             self.world.problems().observe(ProblemKind::WriteFailed, "registrations", &stored);
             stored?;
         }
         let mut local = self.local();
-        changes.iter().zip(numbers).for_each(|((item, _), number)| local.kept(item, number));
+        changes.iter().zip(numbers).for_each(|((item, _), number)| local.mark_persisted(item, number));
         Ok(())
     }
 
     /// Stores the status of the checks. Returns what it has stored, or `None` after an error, which is in the log.
-    async fn keep_states(&self) -> Option<files::States> {
+    async fn persist_states(&self) -> Option<files::States> {
         // The check's own files first, because they count if both differ.
-        let own = self.keep().await;
-        let Some(files) = &self.files else { return Some(self.local().kept_states()) };
+        let own = self.persist().await;
+        let Some(files) = &self.files else { return Some(self.local().states_to_persist()) };
         let files = files.lock().await;
-        let states = self.local().kept_states();
-        let stored = files.keep_states(&states).await;
+        let states = self.local().states_to_persist();
+        let stored = files.persist_states(&states).await;
         self.world.problems().observe(ProblemKind::WriteFailed, "status of checks", &stored);
         own.and(stored).ok().map(|()| states)
     }
@@ -499,16 +501,16 @@ impl Inner {
 /// Stores the status of the checks shortly after each change.
 async fn files_follow(agent: Opaque<Inner>) {
     let mut changes = agent.changes.subscribe();
-    let mut kept = files::States::new();
+    let mut persisted = files::States::new();
     while changes.changed().await.is_ok() {
         agent.world.sleep(limits::STATES_INTERVAL).await;
         changes.borrow_and_update();
-        if agent.local().kept_states() == kept {
+        if agent.local().states_to_persist() == persisted {
             continue;
         }
         let mut backoff = Backoff::new(limits::STATES_INTERVAL, limits::REFUSED_AGAIN);
-        kept = loop {
-            match agent.keep_states().await {
+        persisted = loop {
+            match agent.persist_states().await {
                 Some(states) => break states,
                 None => agent.world.sleep(backoff.advance()).await,
             }

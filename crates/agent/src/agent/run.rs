@@ -20,7 +20,7 @@ pub(super) async fn run(agent: Opaque<Inner>) {
     let nodes =
         affordable(agent.world.disk.open_files(), NodeMemory::of(&agent.world).connections(), limits::RPC_FILES);
     let ports = limits::HTTP_CONNECTIONS + limits::DNS_CONNECTIONS + 2 * nodes;
-    let files = agent.world.disk.open_files().saturating_sub(ports + limits::FILES_KEPT);
+    let files = agent.world.disk.open_files().saturating_sub(ports + limits::RESERVED_FILES);
     let most = limits::PROBES.min(files).max(limits::COMMANDS);
     let (permits, commands) = (Arc::new(Semaphore::new(most)), Arc::new(Semaphore::new(limits::COMMANDS)));
     let mut swept = agent.world.clock.now();
@@ -88,6 +88,6 @@ pub(super) async fn reap(agent: Opaque<Inner>) {
             tracing::warn!(service = %id, "deregistered: it has been critical for longer than its check allows");
         }
         // An error is in the log, and the agent tries again.
-        let _ = agent.keep().await;
+        let _ = agent.persist().await;
     }
 }

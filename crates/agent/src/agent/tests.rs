@@ -28,7 +28,7 @@ use quorate_testkit::script::{Arguments, split};
 use serde::Deserialize;
 
 use super::files::States;
-use super::local::{Due, Item, Kept, Local, Refused, Source};
+use super::local::{Due, Item, Local, PersistedDefinition, Refused, Source};
 use super::probe::ProbeResult;
 use super::tell;
 use crate::api::decode::{self, Unknown};
@@ -46,7 +46,7 @@ struct Runner {
     now: Instant,
     /// The running checks.
     running: BTreeMap<String, Due>,
-    files: BTreeMap<Item, Kept>,
+    files: BTreeMap<Item, PersistedDefinition>,
     states: States,
     configuration: Configuration,
 }
@@ -140,12 +140,12 @@ impl goldenscript::Runner for Runner {
                 Ok(())
             }
             "keep-states" => {
-                self.states = local.kept_states();
+                self.states = local.states_to_persist();
                 Ok(())
             }
             "restart" | "crash" => {
                 if line.name == "restart" {
-                    self.states = local.kept_states();
+                    self.states = local.states_to_persist();
                 }
                 *local = Local::new("n1".into(), self.rules);
                 let Configuration { services, checks } = self.configuration.clone();
@@ -183,10 +183,10 @@ impl goldenscript::Runner for Runner {
             Err(Refused::Missing(message)) => writeln!(lines, "missing: {message}")?,
             Err(Refused::Denied(message)) => writeln!(lines, "denied: {message}")?,
         }
-        for (item, kept, change) in self.local.unkept() {
-            self.local.kept(&item, change);
-            match kept {
-                Some(kept) => drop(self.files.insert(item, kept)),
+        for (item, persisted, change) in self.local.unpersisted() {
+            self.local.mark_persisted(&item, change);
+            match persisted {
+                Some(persisted) => drop(self.files.insert(item, persisted)),
                 None => drop(self.files.remove(&item)),
             }
         }

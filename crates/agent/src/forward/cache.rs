@@ -235,7 +235,7 @@ impl Inner {
             return entry.known.clone();
         }
         let (send, known) = watch::channel(Known::Nothing);
-        let refresher = forwarder.world().spawn(keep(
+        let refresher = forwarder.world().spawn(refresh_task(
             Arc::downgrade(self),
             forwarder.clone(),
             (key.clone(), generation),
@@ -249,12 +249,12 @@ impl Inner {
 
     /// Whether a client has asked recently.
     fn is_wanted(&self, key: &ReadKey, now: Instant) -> bool {
-        self.entries().peek(key).is_some_and(|entry| now.since(entry.asked) < limits::KEPT_UNASKED)
+        self.entries().peek(key).is_some_and(|entry| now.since(entry.asked) < limits::CACHE_IDLE_TTL)
     }
 }
 
 /// The task of an entry. It removes the entry at its end, which is that of its generation at the latest.
-async fn keep(
+async fn refresh_task(
     inner: Weak<Inner>,
     forwarder: Forwarder,
     (key, generation): (ReadKey, u64),
@@ -292,7 +292,7 @@ async fn refresh(
         }
         let capacity = alive.capacity.clone();
         drop(alive);
-        let wait = limits::KEPT_LOOK.as_secs();
+        let wait = limits::CACHE_BLOCKING_WAIT.as_secs();
         let Some(request) = with(head, &format!("index={index}&wait={wait}s")) else { break };
         let before = known.borrow().clone();
         let outdated = async {
@@ -315,7 +315,7 @@ async fn refresh(
                 // An index of 1 means that a query cannot wait for this response.
                 index = if response.index > 1 { response.index } else { 0 };
                 known.send_replace(Known::Cached(response, lost));
-                if index == 0 { limits::KEPT_AGAIN } else { Duration::ZERO }
+                if index == 0 { limits::CACHE_POLL } else { Duration::ZERO }
             }
             (Known::Failed(reason), Known::Cached(response, lost))
                 if reason.as_ref().map_or(true, |reason| reason.is_passing()) =>
@@ -327,7 +327,7 @@ async fn refresh(
             }
             (Known::TooLarge, _) => {
                 known.send_replace(Known::TooLarge);
-                limits::KEPT_UNASKED
+                limits::CACHE_IDLE_TTL
             }
             (failed, _) => {
                 known.send_replace(failed);

@@ -270,8 +270,9 @@ impl Forwarder {
         });
         let background = inner.clone();
         let task = world.spawn(async move {
-            let keep = OptionFuture::from(background.witness.as_ref().map(|witness| witness.keep(&background.world)));
-            join(health::monitor(background.clone()), keep).await;
+            let persist =
+                OptionFuture::from(background.witness.as_ref().map(|witness| witness.persist(&background.world)));
+            join(health::monitor(background.clone()), persist).await;
         });
         Forwarder { _monitor: Arc::new(Monitor(task)), inner, is_background: false }
     }

@@ -134,7 +134,7 @@ impl Witness {
     }
 
     /// Stores the memory whenever it changes. Runs until it is dropped.
-    pub(super) async fn keep(&self, world: &World) {
+    pub(super) async fn persist(&self, world: &World) {
         let (mut changes, mut has_warned) = (self.memory.subscribe(), false);
         while changes.changed().await.is_ok() {
             let was_refused = changes.borrow_and_update().is_refused;

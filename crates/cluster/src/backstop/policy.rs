@@ -162,7 +162,7 @@ mod tests {
 
     use super::*;
     use crate::budget::BudgetResource::{Responses, Waits};
-    use crate::budget::eviction::{KeptView, evicted};
+    use crate::budget::eviction::{RetainedView, evicted};
     use crate::budget::{BudgetAccount, BudgetClient, BudgetConnection};
     use crate::world::real::block_on;
 
@@ -290,7 +290,7 @@ mod tests {
             let read = |token| {
                 let ((_, account), has_ended) = (connect(&budgets, token), Arc::new(AtomicBool::new(false)));
                 let flag = has_ended.clone();
-                (KeptView::new(&account, move || flag.store(true, Relaxed)), account, has_ended)
+                (RetainedView::new(&account, move || flag.store(true, Relaxed)), account, has_ended)
             };
             let stalled = read(1);
             budgets.count_replaced(500 * MIB);

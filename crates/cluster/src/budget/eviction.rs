@@ -84,25 +84,25 @@ pub fn on_pressure(budgets: &ClientBudgets, drop_cache: impl Fn() + Send + Sync 
 }
 
 /// Counts an old state against the client whose response is made from it, until this is dropped.
-pub struct KeptView {
+pub struct RetainedView {
     budgets: Arc<ClientBudgets>,
     ticket: u64,
 }
 
-impl KeptView {
+impl RetainedView {
     /// An eviction calls `end`, which drops the state unless closing the connection does that.
-    pub fn new(account: &BudgetAccount, end: impl Fn() + Send + Sync + 'static) -> KeptView {
+    pub fn new(account: &BudgetAccount, end: impl Fn() + Send + Sync + 'static) -> RetainedView {
         let budgets = account.connection.budgets.clone();
         let ReclaimableMemory { views, tickets, replaced, .. } = &budgets.reclaimable;
         let (ticket, connection) = (tickets.fetch_add(1, Relaxed), Arc::downgrade(&account.connection));
         let view =
             PinnedView { client: account.client, connection, replaced: replaced.load(Relaxed), end: Arc::new(end) };
         views.locked().insert(ticket, view);
-        KeptView { budgets, ticket }
+        RetainedView { budgets, ticket }
     }
 }
 
-impl Drop for KeptView {
+impl Drop for RetainedView {
     fn drop(&mut self) {
         let view = self.budgets.reclaimable.views.locked().remove(&self.ticket);
         debug_assert!(view.is_some(), "a kept view was not counted");
@@ -121,24 +121,24 @@ struct ConnectionMemoryUse {
     connection: Arc<Open>,
     charged: u64,
     /// By its oldest view. Views share the rows that they keep.
-    kept: u64,
+    retained: u64,
     views: Vec<EvictionCallback>,
 }
 
 impl ClientMemoryUse {
     pub fn bytes(&self) -> u64 {
         let holdings = || self.connections.values();
-        holdings().map(|it| it.charged).sum::<u64>() + holdings().map(|it| it.kept).max().unwrap_or(0)
+        holdings().map(|it| it.charged).sum::<u64>() + holdings().map(|it| it.retained).max().unwrap_or(0)
     }
 
     /// Ends the connections with old views, and those with the largest charges until about so many bytes are free.
     /// Returns their number. Dropping a view can take long.
     pub fn evict(self, needed: u64, negligible: u64) -> usize {
         let mut holdings = Vec::from_iter(self.connections.into_values());
-        let mut freed = holdings.iter().map(|it| it.kept).max().unwrap_or(0);
+        let mut freed = holdings.iter().map(|it| it.retained).max().unwrap_or(0);
         holdings.sort_by_key(|it| std::cmp::Reverse(it.charged));
         holdings.retain(|it| {
-            let ends = it.kept >= negligible || (freed < needed && it.charged > 0);
+            let ends = it.retained >= negligible || (freed < needed && it.charged > 0);
             freed += if ends { it.charged } else { 0 };
             ends
         });
@@ -193,7 +193,7 @@ impl ClientBudgets {
         let mut add = |client: BudgetClient, connection: &Weak<Open>, change: &dyn Fn(&mut ConnectionMemoryUse)| {
             let Some(connection) = connection.upgrade() else { return };
             let holding = clients.entry(client).or_default().entry(connection.id);
-            change(holding.or_insert(ConnectionMemoryUse { connection, charged: 0, kept: 0, views: Vec::new() }));
+            change(holding.or_insert(ConnectionMemoryUse { connection, charged: 0, retained: 0, views: Vec::new() }));
         };
         for resource in BudgetResource::ALL {
             let ledger = self.budgets[resource as usize].lock();
@@ -209,7 +209,7 @@ impl ClientBudgets {
         let replaced = self.reclaimable.replaced.load(Relaxed);
         for view in self.reclaimable.views.locked().values() {
             add(view.client, &view.connection, &|it| {
-                it.kept = it.kept.max(replaced.saturating_sub(view.replaced).min(state));
+                it.retained = it.retained.max(replaced.saturating_sub(view.replaced).min(state));
                 it.views.push(view.end.clone());
             });
         }

@@ -94,7 +94,7 @@ fn an_amount_of_any_size_fits_beside_clients_that_have_used_up_their_shares() {
 fn a_waiter_gets_what_is_given_back_also_behind_those_of_a_stalled_client() {
     with_budgets(async |budgets| {
         let [stalled, busy] = [1, 2].map(|number| budgets.connection().account(token(number)));
-        let (_kept, mut held) = (fill(&stalled, Responses, MIB), fill(&busy, Responses, MIB));
+        let (_retained, mut held) = (fill(&stalled, Responses, MIB), fill(&busy, Responses, MIB));
         let mut first = Box::pin(busy.acquire(Responses, MIB));
         assert!((&mut first).now_or_never().is_none());
         held.pop();

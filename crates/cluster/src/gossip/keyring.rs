@@ -51,11 +51,11 @@ impl GossipKeyring {
         file: Option<PathBuf>,
     ) -> Result<GossipKeyring> {
         let file = file.filter(|_| settings.keyring_file);
-        let kept = match &file {
+        let persisted = match &file {
             Some(file) => read(world, file).await?,
             None => MergeableKeyring::default(),
         };
-        let mut ring = kept.clone();
+        let mut ring = persisted.clone();
         if let Some(key) = &settings.key
             && !ring.configure(&key.0)
         {
@@ -75,8 +75,8 @@ impl GossipKeyring {
             keys: ArcSwap::default(),
             changing: AsyncMutex::default(),
         }));
-        if ring != kept {
-            keyring.0.keep(&ring).await?;
+        if ring != persisted {
+            keyring.0.persist(&ring).await?;
         }
         keyring.0.take(ring)?;
         Ok(keyring)
@@ -186,7 +186,7 @@ impl GossipKeyring {
         let mut ring = MergeableKeyring::clone(&self.ring());
         change(&mut ring)?;
         if ring != *self.ring() {
-            self.0.keep(&ring).await?;
+            self.0.persist(&ring).await?;
             self.0.take(ring)?;
         }
         Ok(())
@@ -211,7 +211,7 @@ async fn read(world: &World, file: &Path) -> Result<MergeableKeyring> {
         ))
     };
     match small::read(world, file).await.map_err(|error| failed(&error))? {
-        Some(kept) => codec::decode(&kept).map_err(|error| failed(&error)),
+        Some(persisted) => codec::decode(&persisted).map_err(|error| failed(&error)),
         None => Ok(MergeableKeyring::default()),
     }
 }
@@ -232,7 +232,7 @@ impl KeyringInner {
         Ok(())
     }
 
-    async fn keep(&self, ring: &MergeableKeyring) -> Result<()> {
+    async fn persist(&self, ring: &MergeableKeyring) -> Result<()> {
         let Some(file) = &self.file else { return Ok(()) };
         write(&self.world, file, ring).await
     }
@@ -240,6 +240,6 @@ impl KeyringInner {
 
 async fn write(world: &World, file: &Path, ring: &MergeableKeyring) -> Result<()> {
     let encoded = codec::encode(ring).map_err(|error| Error::Bug(error.to_string()))?;
-    let kept = small::replace(world, file, |_| encoded).await;
-    kept.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))
+    let persisted = small::replace(world, file, |_| encoded).await;
+    persisted.map_err(|error| Error::io(format!("cannot keep the keys in {}", file.display()), &error))
 }

@@ -116,9 +116,9 @@ pub(super) async fn load(inner: &GossipInner) -> Vec<String> {
 }
 
 /// Stores the addresses whenever members change.
-pub(super) async fn keep(inner: Opaque<GossipInner>) {
+pub(super) async fn persist(inner: Opaque<GossipInner>) {
     let Some(file) = &inner.settings.known else { return };
-    let (mut members, mut kept) = (inner.members.subscribe(), String::new());
+    let (mut members, mut persisted) = (inner.members.subscribe(), String::new());
     let mut cluster = inner.last_cluster;
     // A server that finds this file opens its WAN port again, also after a crash within the first pause.
     if inner.area.is_wan()
@@ -134,7 +134,7 @@ pub(super) async fn keep(inner: Opaque<GossipInner>) {
         // The agent may have followed another cluster during the pause.
         store_cluster(&inner, &mut cluster).await;
         let text = match lines(&known, own) {
-            text if text == kept && !text.is_empty() => continue,
+            text if text == persisted && !text.is_empty() => continue,
             text if !text.is_empty() => text,
             // Without any live member, the old addresses are more useful than none.
             _ => match without_departed(&inner, &known).await {
@@ -143,7 +143,7 @@ pub(super) async fn keep(inner: Opaque<GossipInner>) {
             },
         };
         match small::replace(&inner.world, file, |_| text.clone().into_bytes()).await {
-            Ok(()) => kept = text,
+            Ok(()) => persisted = text,
             Err(error) => tracing::warn!(%error, file = %file.display(), "cannot store the addresses of known members"),
         }
     }

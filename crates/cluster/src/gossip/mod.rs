@@ -392,11 +392,11 @@ impl Gossip {
         let _ = handle.set(Opaque::downgrade(&inner));
         let mut tasks = vec![
             world.spawn(run::receive(inner.clone())),
-            world.spawn(run::keep_time(inner.clone())),
+            world.spawn(run::run_timers(inner.clone())),
             world.spawn(probe::run(inner.clone())),
             world.spawn(join::run(inner.clone())),
             world.spawn(run::mend(inner.clone())),
-            world.spawn(known::keep(inner.clone())),
+            world.spawn(known::persist(inner.clone())),
         ];
         if inner.area.is_wan() {
             tasks.push(world.spawn(datacenters::survey(inner.clone())));

@@ -50,7 +50,7 @@ pub(super) async fn receive(inner: Opaque<GossipInner>) {
 }
 
 /// Calls the protocol when its timers are due.
-pub(super) async fn keep_time(inner: Opaque<GossipInner>) {
+pub(super) async fn run_timers(inner: Opaque<GossipInner>) {
     loop {
         let now = inner.world.clock.now();
         let (due, next) = {

@@ -35,7 +35,7 @@ fn due(state: &State, now: u64) -> Option<DueCaAction> {
 }
 
 /// Does what is due. After an error, the next attempt tries again.
-pub(super) async fn keep_root(raft: &Raft, term: u64, trust_domain: Option<Uuid>) -> Result<()> {
+pub(super) async fn maintain_root(raft: &Raft, term: u64, trust_domain: Option<Uuid>) -> Result<()> {
     let world = &raft.world_with_cluster_time();
     if due(&raft.view().state, now(world)).is_none() {
         return Ok(());

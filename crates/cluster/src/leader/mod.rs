@@ -171,7 +171,7 @@ impl LeaderDuties {
         let duties: Arc<dyn LeaderRequestHandler> = inner.clone();
         inner.raft.serve(&duties);
         let leases = world.spawn(inner.lessors.clone().run(inner.raft.clone()));
-        let queues = world.spawn(queues::keep_time(world.clone(), inner.raft.clone(), updates.locks.clone()));
+        let queues = world.spawn(queues::run_timers(world.clone(), inner.raft.clone(), updates.locks.clone()));
         let autopilot = world.spawn(autopilot::run(inner.clone()));
         let coordinates = world.spawn(write_coordinates(inner.clone()));
         let _ = inner.tasks.set([leases, queues, autopilot, coordinates, world.spawn(upkeep(inner.clone()))]);
@@ -233,8 +233,8 @@ async fn reconcile(inner: &LeaderDutiesInner, term: u64, contact: &QuorumContact
         access.note(initialize_acl(inner, term).await);
         let there = members.as_mut().map(|members| members.borrow_and_update().clone());
         registrar.look(identity, (there, &inner.changed_nodes), world, raft, (term, contact)).await;
-        settings.note(keep_settings(inner, term).await);
-        root.note(authority::keep_root(raft, term, inner.trust_domain).await);
+        settings.note(replicate_settings(inner, term).await);
+        root.note(authority::maintain_root(raft, term, inner.trust_domain).await);
         tokio::select! {
             () = world.sleep(if registrar.has_more() { limits::HOSTS_PAUSE } else { limits::RECONCILE }) => {}
             () = changed(&mut members) => {}
@@ -256,7 +256,7 @@ async fn changed(members: &mut Option<watch::Receiver<GossipMembers>>) {
 
 /// Replicates the leader's bounds of the history, because they apply to all servers. The first leader also stores the
 /// settings of autopilot. After that, only operators change them.
-async fn keep_settings(LeaderDutiesInner { raft, settings, .. }: &LeaderDutiesInner, term: u64) -> Result<()> {
+async fn replicate_settings(LeaderDutiesInner { raft, settings, .. }: &LeaderDutiesInner, term: u64) -> Result<()> {
     let state = &raft.view().state;
     if state.kv().history().bounds() != settings.history {
         raft.propose_in(term, Command::KeepHistory(settings.history)).await?;

@@ -14,7 +14,7 @@ use crate::world::World;
 use crate::world::retry::Retry;
 
 /// Runs until this server stops.
-pub(super) async fn keep_time(world: World, raft: Raft, changed: Arc<Notify>) {
+pub(super) async fn run_timers(world: World, raft: Raft, changed: Arc<Notify>) {
     loop {
         let term = raft.leads_in();
         tokio::select! {

@@ -2,7 +2,7 @@
 //!
 //! The log has three bounds: its memory, its length since the last checkpoint, and what the disk has space for
 //! (`compaction.rs`). The larger a write is, the earlier it waits, so a bulk writer stops while small writes still
-//! pass. A deletion may use all of the memory and the length, and the space on the disk that is kept for it.
+//! pass. A deletion may use all of the memory and the length, and the space on the disk that is reserved for it.
 //!
 //! Waiting cannot help if checkpoints fail, or if the disk is full even after a compaction. That is a *fault*: growth is refused
 //! at once, and a leader hands over (`fitness.rs`).
@@ -151,16 +151,16 @@ impl RaftInner {
             let disk = self.backpressure.disk.locked();
             (disk.checkpoint, disk.log)
         };
-        let keep = self.links.retention.limits.memory / limits::LOADED_LOG_DIVISOR;
+        let retained = self.links.retention.limits.memory / limits::LOADED_LOG_DIVISOR;
         let usage = self.wal.usage(checkpoint);
         debug_assert!(
             usage.loaded <= usage.total.min(usage.memory) && usage.recent <= usage.total,
             "a part of the log is larger than the whole"
         );
-        if usage.loaded > keep
+        if usage.loaded > retained
             && let Some(applied) = self.published.view().applied
         {
-            self.wal.unload(to_position(&applied), keep);
+            self.wal.unload(to_position(&applied), retained);
             return (self.wal.usage(checkpoint), disk);
         }
         (usage, disk)
@@ -205,7 +205,7 @@ impl RaftInner {
             usage.recent > disk.max(limits::MIN_LOG_CAPACITY) / 2
                 || (disk < limits::MIN_LOG_CAPACITY && since_last >= limits::DISK_POLL)
         };
-        self.wal.index_keeping(bounds.checkpoint) > checkpoint
+        self.wal.index_retaining(bounds.checkpoint) > checkpoint
             || usage.memory > bounds.memory / 2
             || disk.is_some_and(is_tight)
             || self.backpressure.requested.load(Relaxed) > checkpoint.map_or(0, |index| index + 1)

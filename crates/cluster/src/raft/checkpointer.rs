@@ -39,7 +39,7 @@ pub struct Checkpoints {
     /// The time between two checkpoints, if anything was written.
     pub interval: Duration,
     /// The number of entries that a checkpoint leaves in the log, as far as the disk has space. With `i64::MAX` or
-    /// more, it leaves [`limits::KEEP_LOG_BYTES`].
+    /// more, it leaves [`limits::TRAILING_LOG_BYTES`].
     pub trailing: u64,
 }
 

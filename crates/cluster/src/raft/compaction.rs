@@ -131,7 +131,7 @@ async fn measure(server: &RaftInner, checkpointer: &Checkpointer) -> Option<Chec
         CheckpointSizes { files, rows: checkpointer.stored().state.total_bytes(), ..CheckpointSizes::default() };
     let Some((free, compaction)) = checkpointer.store.space().await else { return Some(sizes) };
     // The log counts as spare, because its bounds come from that.
-    let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.keep);
+    let log = server.wal.disk_bytes_from(0).saturating_sub(server.links.retention.limits.trailing);
     let reserve = deletion_reserve(server);
     let deficit = (compaction + reserve).saturating_sub(free + log);
     Some(CheckpointSizes {
@@ -143,7 +143,7 @@ async fn measure(server: &RaftInner, checkpointer: &Checkpointer) -> Option<Chec
     })
 }
 
-/// The free space that is kept for deletions: for their log, and for their checkpoint.
+/// The free space that is reserved for deletions: for their log, and for their checkpoint.
 pub(super) fn deletion_reserve(server: &RaftInner) -> u64 {
     server.wal.segment_bytes() as u64 + deletion_bytes(&server.published.view().state)
 }
@@ -173,7 +173,7 @@ fn disk_capacity(server: &RaftInner, sizes: CheckpointSizes, checkpoint: Option<
     });
     let missing = (sizes.deficit + limits::LOG_DISK_FACTOR * limits::MIN_LOG_CAPACITY).saturating_sub(spare);
     let for_checkpoints = (limits::LOG_DISK_FACTOR - 1) * log.min(bounds.max);
-    let retainable = Some(bounds.keep + spare - for_checkpoints);
+    let retainable = Some(bounds.trailing + spare - for_checkpoints);
     DiskCapacity {
         checkpoint: checkpoint.map_or(0, |log_id| log_id.index),
         log: Some(log),
@@ -207,14 +207,14 @@ async fn trim(raft: &Raft, term: u64, missing: u64) -> Result<()> {
     let (mut bytes, mut commands) = (0, Vec::new());
     {
         let state = &raft.view().state;
-        let (keys, etcd, kept) = (state.kv().history(), state.etcd().history(), limits::TRIMMED_HISTORY_BYTES);
-        if keys.bytes() > kept {
-            bytes += keys.bytes() - kept;
-            commands.extend([Bounds { bytes: kept, ..keys.bounds() }, keys.bounds()].map(Command::KeepHistory));
+        let (keys, etcd, retained) = (state.kv().history(), state.etcd().history(), limits::TRIMMED_HISTORY_BYTES);
+        if keys.bytes() > retained {
+            bytes += keys.bytes() - retained;
+            commands.extend([Bounds { bytes: retained, ..keys.bounds() }, keys.bounds()].map(Command::KeepHistory));
         }
-        if etcd.bytes() > kept {
-            bytes += etcd.bytes() - kept;
-            commands.extend([kept, etcd.bounds().bytes].map(keep_etcd));
+        if etcd.bytes() > retained {
+            bytes += etcd.bytes() - retained;
+            commands.extend([retained, etcd.bounds().bytes].map(keep_etcd));
         }
     }
     // The reserve for deletions can shrink by as much again.

@@ -26,7 +26,7 @@ use crate::world::{Instant, World};
 /// The bounds of the log in bytes. `limits.rs` explains them.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct LogLimits {
-    pub keep: u64,
+    pub trailing: u64,
     pub checkpoint: u64,
     pub follower: u64,
     pub retained: u64,
@@ -44,7 +44,7 @@ impl LogLimits {
         let max = (NodeMemory::of(world).bytes() / limits::LOG_LENGTH_DIVISOR).min(limits::MAX_LOG_BYTES);
         let scaled = |bytes: u64| simulated(bytes * max / limits::MAX_LOG_BYTES);
         LogLimits {
-            keep: scaled(limits::KEEP_LOG_BYTES),
+            trailing: scaled(limits::TRAILING_LOG_BYTES),
             checkpoint: scaled(limits::CHECKPOINT_LOG_BYTES),
             follower: simulated(limits::FOLLOWER_LOG_BYTES),
             retained: simulated(limits::RETAINED_LOG_BYTES),
@@ -200,7 +200,7 @@ impl<'a> LogTrimmer<'a> {
             Err(_) => self.plan.purge.max(self.plan.evict).unwrap_or(0),
         };
         // The next checkpoints come before followers.
-        let excess = self.raft.inner.backpressure.retainable().and_then(|bytes| wal.index_keeping_on_disk(bytes));
+        let excess = self.raft.inner.backpressure.retainable().and_then(|bytes| wal.index_retaining_on_disk(bytes));
         let unneeded = unneeded.max(excess.min(self.plan.evict).unwrap_or(0));
         let upto = unneeded.max(links.retention.unreadable.load(Ordering::Relaxed)).min(checkpoint.index);
         upto <= links.retention.purged.fetch_max(upto, Ordering::Relaxed)
@@ -214,15 +214,17 @@ impl<'a> LogTrimmer<'a> {
         let state = view.state.total_bytes();
         let budget = links.retention.limits.budget(state, space);
         // A later checkpoint can find nothing more to evict, while a follower has held up the purge.
-        let evict = wal.index_keeping(links.retention.limits.keep).max(self.plan.evict);
+        let evict = wal.index_retaining(links.retention.limits.trailing).max(self.plan.evict);
         let purge = self.trailing.map_or(evict, |trailing| {
-            view.applied_index().and_then(|newest| newest.checked_sub(trailing)).max(wal.index_keeping_on_disk(budget))
+            view.applied_index()
+                .and_then(|newest| newest.checked_sub(trailing))
+                .max(wal.index_retaining_on_disk(budget))
         });
         let absent_budget = if self.trailing.is_some() { 0 } else { budget.min(state / 2) };
         LogPurgePlan { checkpoint: Some(checkpoint), evict, purge, budget, absent_budget }
     }
 
-    /// Notes the progress of the followers. Returns the lowest position of those for which the log is kept.
+    /// Notes the progress of the followers. Returns the lowest position of those for which the log is retained.
     fn oldest_follower(&self) -> Option<u64> {
         let super::RaftInner { world, wal, links, raft, joining, .. } = &*self.raft.inner;
         let retention = &links.retention;
@@ -231,7 +233,7 @@ impl<'a> LogTrimmer<'a> {
         let matched = raft.data_metrics().borrow_watched().replication.clone().unwrap_or_default();
         let mut followers = retention.followers.locked();
         followers.retain(|id, _| matched.contains_key(id));
-        let kept = matched.iter().filter(|(id, _)| **id != joining.id).filter_map(|(id, last)| {
+        let retained = matched.iter().filter(|(id, _)| **id != joining.id).filter_map(|(id, last)| {
             let follower = followers.entry(*id).or_default();
             let position = follower.position.max(last.map(|last| last.index))?;
             let has_advanced = follower.position.replace(position).is_some_and(|before| before < position);
@@ -252,7 +254,7 @@ impl<'a> LogTrimmer<'a> {
             };
             (position >= retention.purged.load(Ordering::Relaxed) && backlog <= budget).then_some(position)
         });
-        kept.min()
+        retained.min()
     }
 }
 
@@ -269,9 +271,9 @@ mod tests {
             let now = world.clock.now();
             let send = |index| retention.sends_snapshot(Uuid::nil(), Some(LogId::new_term_index(2, index)), now);
             assert!(send(132).is_none());
-            let is_kept =
+            let is_retained =
                 |follower: &FollowerRetention| follower.position == Some(134) && now < follower.catches_up_until;
-            assert!(is_kept(&retention.followers.locked()[&Uuid::nil()]));
+            assert!(is_retained(&retention.followers.locked()[&Uuid::nil()]));
             assert!(send(134).is_some());
         })
         .unwrap();
@@ -279,7 +281,7 @@ mod tests {
 
     #[test]
     fn the_budget_follows_the_state_and_the_free_space() {
-        let limits = LogLimits { keep: 8, checkpoint: 32, follower: 48, retained: 1_000, max: 256, memory: 256 };
+        let limits = LogLimits { trailing: 8, checkpoint: 32, follower: 48, retained: 1_000, max: 256, memory: 256 };
         assert_eq!([1, 2_000].map(|state| limits.budget(state, None)), [1_000, 8_000]);
         assert_eq!([100_000, 6_000, 1_000].map(|space| limits.budget(2_000, Some(space))), [8_000, 2_000, 48]);
     }

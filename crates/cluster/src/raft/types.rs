@@ -98,18 +98,18 @@ stored!(CheckpointMeta, "checkpoint", version 1);
 
 /// The same, with data that belongs to this server alone.
 #[derive(Serialize, Deserialize)]
-struct KeptMeta {
+struct LocalCheckpointMeta {
     checkpoint: CheckpointMeta,
     /// The last batch of the log that was on disk then.
     batch: u64,
 }
 
-impl Stored for KeptMeta {
+impl Stored for LocalCheckpointMeta {
     const NAME: &'static str = "checkpoint";
     const VERSION: u8 = 2;
 
     fn upgrade(_version: u8, body: &[u8]) -> Result<Self, CodecError> {
-        Ok(KeptMeta { checkpoint: codec::decode_body(Self::NAME, body)?, batch: 0 })
+        Ok(LocalCheckpointMeta { checkpoint: codec::decode_body(Self::NAME, body)?, batch: 0 })
     }
 }
 
@@ -153,12 +153,12 @@ pub(super) fn decode_meta(bytes: &[u8]) -> Result<SnapshotMeta, CodecError> {
 
 /// Encodes the meta bytes of a checkpoint: which state it is, and the last batch of the log that was on disk then.
 pub(super) fn encode_kept(meta: &SnapshotMeta, batch: u64) -> Result<Vec<u8>, CodecError> {
-    codec::encode(&KeptMeta { checkpoint: CheckpointMeta::of(meta), batch })
+    codec::encode(&LocalCheckpointMeta { checkpoint: CheckpointMeta::of(meta), batch })
 }
 
 /// Decodes the bytes of [`encode_kept`]. In older versions the batch is missing, and is 0.
 pub(super) fn decode_kept(bytes: &[u8]) -> Result<(SnapshotMeta, u64), CodecError> {
-    let KeptMeta { checkpoint, batch } = codec::decode(bytes)?;
+    let LocalCheckpointMeta { checkpoint, batch } = codec::decode(bytes)?;
     Ok((checkpoint.restore()?, batch))
 }
 
@@ -230,9 +230,9 @@ mod tests {
             last_log_id: Some(LogId::new_term_index(3, 9)),
             last_membership: StoredMembership::new(Some(LogId::new_term_index(1, 0)), membership()),
         };
-        let (sent, kept) = (encode_meta(&meta).unwrap(), encode_kept(&meta, 7).unwrap());
-        assert_eq!(checkpoint_index(&kept), Ok(9));
-        assert_eq!(decode_kept(&kept), Ok((meta.clone(), 7)));
+        let (sent, persisted) = (encode_meta(&meta).unwrap(), encode_kept(&meta, 7).unwrap());
+        assert_eq!(checkpoint_index(&persisted), Ok(9));
+        assert_eq!(decode_kept(&persisted), Ok((meta.clone(), 7)));
         assert_eq!(decode_meta(&sent), Ok(meta.clone()));
         assert_eq!(decode_kept(&sent), Ok((meta, 0)), "as older versions kept it");
         let empty = SnapshotMeta::default();

@@ -290,7 +290,7 @@ impl Guard {
         let role = hosts.judge(node, &proof)?;
         let is_server = role == Role::Server || (role == Role::Certified && has_server_certificate);
         let ended = async move { hosts.demoted(node, &proof, is_server).await };
-        Ok((Box::new(Kept { first: None, ended: Some(ended.boxed()), stream }), is_server))
+        Ok((Box::new(RevocableStream { first: None, ended: Some(ended.boxed()), stream }), is_server))
     }
 
     /// Whether this guard connects only to servers.
@@ -319,15 +319,17 @@ impl Guard {
     ) -> Result<AcceptedConnection, DisconnectReason> {
         let made = self.0.made.borrow().clone();
         let plain = |stream| {
-            let (stream, welcome) =
-                (self.keep(world, made.as_deref(), stream, None), !HandshakePolicy::of(made.as_deref()).refuses_plain);
+            let (stream, welcome) = (
+                self.make_revocable(world, made.as_deref(), stream, None),
+                !HandshakePolicy::of(made.as_deref()).refuses_plain,
+            );
             let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_clients));
             AcceptedConnection { stream, welcome, server: true, enrolls: false, unjudged }
         };
         let Some(made) = &made else { return Ok(plain(stream)) };
         let mut first = [0];
         stream.read_exact(&mut first).await.map_err(DisconnectReason::in_handshake)?;
-        let stream: BoxStream = Box::new(Kept { first: Some(first[0]), ended: None, stream });
+        let stream: BoxStream = Box::new(RevocableStream { first: Some(first[0]), ended: None, stream });
         if first[0] != HANDSHAKE {
             return Ok(plain(stream));
         }
@@ -353,7 +355,7 @@ impl Guard {
         };
         let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_clients);
         let server = server && !made.is_enrolled_client(&unjudged, presented.as_ref());
-        let stream = self.keep(world, Some(made), Box::new(stream), presented);
+        let stream = self.make_revocable(world, Some(made), Box::new(stream), presented);
         Ok(AcceptedConnection { stream, welcome, server, enrolls, unjudged })
     }
 
@@ -366,7 +368,7 @@ impl Guard {
         let made = self.0.made.borrow().clone();
         let Some(made) = made.as_deref().filter(|made| made.policy.encrypts) else {
             let unjudged = made.as_ref().and_then(|made| made.unjudged(None, |host| &host.of_servers));
-            return Ok((self.keep(world, made.as_deref(), stream, None), unjudged));
+            return Ok((self.make_revocable(world, made.as_deref(), stream, None), unjudged));
         };
         // TLS needs a name, but it is neither sent nor checked.
         let name = ServerName::try_from("quorate").map_err(|error| DisconnectReason::Io(error.to_string()))?;
@@ -374,11 +376,11 @@ impl Guard {
         let stream = connected.map_err(handshake_error)?;
         let presented = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).cloned();
         let unjudged = made.unjudged(stream.get_ref().1.peer_certificates(), |host| &host.of_servers);
-        Ok((self.keep(world, Some(made), Box::new(stream), presented), unjudged))
+        Ok((self.make_revocable(world, Some(made), Box::new(stream), presented), unjudged))
     }
 
     /// Wraps the stream so that it ends when the peer's key is removed, or when a new policy may refuse it.
-    fn keep(
+    fn make_revocable(
         &self,
         world: &World,
         made: Option<&PeerTlsConfig>,
@@ -404,7 +406,7 @@ impl Guard {
             // In this time, peers with another key open new connections and get their last responses on the old ones.
             world.sleep(limits::OLD_KEY_GRACE).await;
         };
-        Box::new(Kept { first: None, ended: Some(ended.boxed()), stream })
+        Box::new(RevocableStream { first: None, ended: Some(ended.boxed()), stream })
     }
 }
 
@@ -525,13 +527,13 @@ impl PeerTlsConfig {
 }
 
 /// A stream whose first byte has already been read, or that ends when its peer is no longer trusted.
-struct Kept {
+struct RevocableStream {
     first: Option<u8>,
     ended: Option<BoxFuture<'static, ()>>,
     stream: BoxStream,
 }
 
-impl AsyncRead for Kept {
+impl AsyncRead for RevocableStream {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if let Some(ended) = &mut self.ended
             && ended.as_mut().poll(cx).is_ready()
@@ -551,7 +553,7 @@ impl AsyncRead for Kept {
     }
 }
 
-impl AsyncWrite for Kept {
+impl AsyncWrite for RevocableStream {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         Pin::new(&mut self.stream).poll_write(cx, bytes)
     }

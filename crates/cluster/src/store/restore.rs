@@ -54,7 +54,7 @@ pub fn is_own_backup(cluster: Uuid, state: &State, backup: BackupPosition) -> bo
 
 /// What a restore keeps of the cluster.
 #[derive(Clone, Copy)]
-struct Kept {
+struct Preserved {
     /// The accessor id of a token.
     token: Option<Uuid>,
     /// See [`State::take_access_of`].
@@ -139,12 +139,12 @@ impl Store {
         let _ = world.blocking(move || drop(state)).await;
         self.inner.raft.require_version(version).await?;
         let cluster = meta.own.cluster;
-        let kept = self.decide(restorer, caller, position).await?;
+        let preserved = self.decide(restorer, caller, position).await?;
         let foreign = self.inner.raft.cluster() != Some(cluster);
         self.inner.raft.prepare_restore(id, Some(cluster)).await.map_err(unchanged)?;
         self.step(id, Stage::Begin { foreign }).await.map_err(unchanged)?;
         probe!("a restore has begun, and has no part yet");
-        if let Err(reason) = self.stage(id, plan, kept, chunks).await {
+        if let Err(reason) = self.stage(id, plan, preserved, chunks).await {
             probe!("a restore is abandoned");
             // If this fails as well, the state gives the restore up by itself.
             let _ = self.step(id, Stage::Abandon).await;
@@ -162,7 +162,7 @@ impl Store {
         let has_guards = |state: &State| {
             state.config().intentions().next().is_some() || state.rules().under(b"").any(|(_, rule)| rule.protects())
         };
-        let access_kept = kept.access && (before.is_some() || self.read_local(has_guards));
+        let access_kept = preserved.access && (before.is_some() || self.read_local(has_guards));
         let revision = self.advance(id, Stage::Switch).await?;
         tracing::warn!(revision, from = %cluster, "a backup was restored: all content is what it was then");
         probe!("a backup is restored");
@@ -215,7 +215,7 @@ impl Store {
     }
 
     /// Refuses to erase data with the backup of another cluster, or else says what the restore keeps.
-    async fn decide(&self, restorer: RestoreCaller, caller: Option<Uuid>, backup: BackupPosition) -> Result<Kept> {
+    async fn decide(&self, restorer: RestoreCaller, caller: Option<Uuid>, backup: BackupPosition) -> Result<Preserved> {
         // This server may lag, so the leader confirms the state that decides.
         let state = &Box::pin(self.inner.raft.linearizable()).await.map_err(unchanged)?.state;
         let cluster = self.inner.raft.cluster().filter(|_| !self.awaits_restore());
@@ -233,7 +233,7 @@ impl Store {
         }
         let access = is_own && !restorer.undo_revocations && state.cluster_version() >= KEEPS_ACCESS_SINCE;
         let keeps_token = !access && (restorer.keep_token || state.cluster_ca().is_some());
-        Ok(Kept { token: caller.filter(|_| keeps_token), access })
+        Ok(Preserved { token: caller.filter(|_| keeps_token), access })
     }
 
     /// `None` if no leader responds.
@@ -242,14 +242,14 @@ impl Store {
         Some((view.state.acl().clone(), view.state.users().clone()))
     }
 
-    async fn stage(&self, id: Uuid, plan: RestorePlan, kept: Kept, mut chunks: Vec<Bytes>) -> Result<()> {
+    async fn stage(&self, id: Uuid, plan: RestorePlan, preserved: Preserved, mut chunks: Vec<Bytes>) -> Result<()> {
         let parts = u32::try_from(chunks.len()).map_err(|_| Error::TooLarge("too many parts".into()))?;
         settled(self.submit(None, Command::Cluster(ClusterChange::PlanRestore(plan))).await?)?;
         chunks.reverse();
-        if kept.access {
+        if preserved.access {
             settled(self.submit(None, Command::Cluster(ClusterChange::KeepAccess { restore: id })).await?)?;
         }
-        if let Some(accessor) = kept.token {
+        if let Some(accessor) = preserved.token {
             settled(self.submit(None, Command::Cluster(ClusterChange::KeepToken { restore: id, accessor })).await?)?;
             probe!("a restore keeps the token of its caller");
         }

@@ -48,8 +48,8 @@ pub(super) async fn acquire(
 async fn contend(call: &Call, name: Bytes, lease: i64, value: Option<Bytes>) -> Result<Option<Grant>, Status> {
     // A waiter waits for two keys, and keeps its value. The permits stay with the task, so clients that leave cannot
     // pile tasks up.
-    let kept = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
-    let waits = call.account.acquire_now(BudgetResource::Waits, 2 + kept / limits::WAIT_BYTES)?;
+    let retained = 2 * name.len() + value.as_ref().map_or(0, Bytes::len);
+    let waits = call.account.acquire_now(BudgetResource::Waits, 2 + retained / limits::WAIT_BYTES)?;
     // A slice would keep the whole request in memory.
     let (name, value) = (name.to_vec(), value.as_deref().map(Bytes::copy_from_slice));
     let ((mut responder, response), own) = (oneshot::channel(), call.clone());

@@ -27,7 +27,7 @@ use super::requests::Requests;
 use super::status::{self, Code, Status};
 use super::transport::{Format, Outgoing};
 use super::{Call, Service};
-use crate::budget::eviction::KeptView;
+use crate::budget::eviction::RetainedView;
 use crate::budget::{BudgetPermit, BudgetResource};
 use crate::limits;
 use crate::serve::yield_now;
@@ -63,7 +63,7 @@ fn responses(call: &Call, requests: Requests) -> BoxStream<'static, Result<Outgo
         tick,
         owes_progress: false,
         queued: BudgetPermit::default(),
-        kept: None,
+        retained: None,
         is_unchecked: format == Format::Grpc && call.service.keys.authorized().may_enforce(&call.caller),
         end: None,
     };
@@ -89,7 +89,7 @@ struct Watches {
     /// For the events in the queue, and in the last message.
     queued: BudgetPermit,
     /// For their values, which a stream that is not read keeps after the history has dropped them.
-    kept: Option<KeptView>,
+    retained: Option<RetainedView>,
     /// Whether the client may have no permission at all, and can still send more.
     is_unchecked: bool,
     /// What ends the stream once the queue is empty.
@@ -127,7 +127,7 @@ impl Watches {
         loop {
             self.drop_ended();
             if self.queue.is_empty() {
-                (self.queued, self.kept) = (BudgetPermit::default(), None);
+                (self.queued, self.retained) = (BudgetPermit::default(), None);
                 self.end.take().map_or(Ok(()), Err)?;
             }
             if self.queue.is_empty() && self.owes_progress {
@@ -180,7 +180,7 @@ impl Watches {
         self.queued = self.call.account.charge(BudgetResource::Decoded, self.queued_bytes(0));
         let rows = self.queued_events(0).flat_map(|event| event.kv.iter().chain(&event.prev_kv));
         let has_values = rows.map(|row| row.value.len()).sum::<usize>() > limits::UNCOUNTED_BYTES;
-        self.kept = has_values.then(|| KeptView::new(&self.call.account, || {}));
+        self.retained = has_values.then(|| RetainedView::new(&self.call.account, || {}));
         self.end.take_if(|_| self.queue.is_empty()).map_or(Ok(filled), Err)
     }
 
@@ -240,9 +240,9 @@ impl Watches {
             return Err(Status::new(Code::InvalidArgument, "mvcc: duplicate watch ID provided on the WatchStream"));
         }
         let Call { service, caller, account, .. } = &self.call;
-        let kept = request.key.len() + request.range_end.len();
+        let retained = request.key.len() + request.range_end.len();
         account.admit_wait()?;
-        let _permit = account.acquire_now(BudgetResource::Waits, 1 + kept / limits::WAIT_BYTES)?;
+        let _permit = account.acquire_now(BudgetResource::Waits, 1 + retained / limits::WAIT_BYTES)?;
         let start = Some(request.start_revision).filter(|start| *start != 0);
         let start = start.map(u64::try_from).transpose().map_err(|_| status::COMPACTED)?;
         let (watch, revision) = service.keys.watch(caller, range, start).await?;

@@ -11,7 +11,7 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::acl::{AgentTokenPurpose, TokensByPurpose};
-use crate::agent::local::Kept;
+use crate::agent::local::PersistedDefinition;
 use crate::agent::{self, States};
 use crate::api::decode::{self, Unknown};
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
@@ -103,9 +103,9 @@ pub(super) async fn put_aside(world: &World, dir: &Path) -> Result<()> {
 pub(super) async fn import(world: &World, dir: &Path, config: &Config) -> Result<()> {
     let (source, own) = (Source { world, dir }, world.disk.list(dir).await.unwrap_or_default());
     let lacks = |name: &str| !own.iter().any(|own| own == name);
-    let (kept, states) = source.registrations().await?;
-    let count = kept.len();
-    agent::import(world, dir.join("agent"), kept, states).await?;
+    let (persisted, states) = source.registrations().await?;
+    let count = persisted.len();
+    agent::import(world, dir.join("agent"), persisted, states).await?;
     if config.acl.persist && lacks(TOKENS) {
         Tokens::import(world, source.tokens().await?, &dir.join(TOKENS)).await?;
     }
@@ -178,14 +178,16 @@ impl Source<'_> {
         Ok(files)
     }
 
-    async fn registrations(&self) -> Result<(Vec<Kept>, States)> {
-        let (mut kept, mut states, now) = (Vec::new(), States::new(), self.world.clock.wall().0 / 1000);
+    async fn registrations(&self) -> Result<(Vec<PersistedDefinition>, States)> {
+        let (mut persisted, mut states, now) = (Vec::new(), States::new(), self.world.clock.wall().0 / 1000);
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         for (path, mut file) in self.folder("services").await? {
             let (name, service) = (text(&file["Service"]["Service"]), file["Service"].take());
             let service: ServiceDefinition = decode::from_value(with_one_port(service, &name), Unknown::Ignored)
                 .map_err(|reason| damaged(&path, reason))?;
-            kept.push(Kept::Service(ServiceDefinition { name, token: text(&file["Token"]), ..service }.into()));
+            persisted.push(PersistedDefinition::Service(
+                ServiceDefinition { name, token: text(&file["Token"]), ..service }.into(),
+            ));
         }
         let mut reports = BTreeMap::new();
         for (_, state) in self.folder("checks/state").await? {
@@ -212,7 +214,7 @@ impl Source<'_> {
             if let Some(report) = reports.get(&check.id) {
                 check.status = text(&report["Status"]);
             }
-            kept.push(Kept::Check(check.into()));
+            persisted.push(PersistedDefinition::Check(check.into()));
         }
         // Also for the checks of configuration files.
         for (id, report) in reports {
@@ -223,7 +225,7 @@ impl Source<'_> {
             };
             states.insert(id.to_ascii_lowercase(), (status, text(&report["Output"])));
         }
-        Ok((kept, states))
+        Ok((persisted, states))
     }
 
     async fn tokens(&self) -> Result<TokensByPurpose> {

@@ -117,13 +117,13 @@ pub(super) async fn open_client(world: &World, dir: &Path, config: &Config) -> R
         consul::put_aside(world, dir).await?;
         Box::pin(consul::import(world, dir, config)).await?;
     }
-    let kept = raft::read_id(world, dir, NODE_ID_FILE).await?;
-    agrees(dir, kept, config)?;
-    let id = match kept.or(config.node_id) {
+    let persisted = raft::read_id(world, dir, NODE_ID_FILE).await?;
+    agrees(dir, persisted, config)?;
+    let id = match persisted.or(config.node_id) {
         Some(id) => id,
         None => world.entropy.uuid(),
     };
-    if kept.is_none() {
+    if persisted.is_none() {
         for name in [CLIENT_ID, NODE_ID_FILE] {
             let written = raft::write_id(world, dir, name, id).await;
             written.map_err(|e| Error::io(format!("cannot write the node's id in {}", dir.display()), &e))?;
@@ -165,10 +165,10 @@ pub(super) async fn check(world: &World, config: &Config) -> Result<()> {
 }
 
 /// Refuses a configured id that differs from the stored one.
-fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
-    match (kept, config.node_id) {
-        (Some(kept), Some(configured)) if kept != configured => Err(Error::Operator(format!(
-            "node_id is configured as {configured}, but the data in {} belongs to node {kept}: remove the setting, or \
+fn agrees(dir: &Path, persisted: Option<Uuid>, config: &Config) -> Result<()> {
+    match (persisted, config.node_id) {
+        (Some(persisted), Some(configured)) if persisted != configured => Err(Error::Operator(format!(
+            "node_id is configured as {configured}, but the data in {} belongs to node {persisted}: remove the setting, or \
              start with an empty directory",
             dir.display()
         ))),
@@ -183,22 +183,25 @@ fn agrees(dir: &Path, kept: Option<Uuid>, config: &Config) -> Result<()> {
 /// and entries on which other servers rely. Only the id of Consul or of a client agent never had a log of ours, and
 /// only a recovery sets one aside.
 async fn identity(world: &World, dir: &Path, config: &Config, copied: bool, is_consuls: bool) -> Result<(Uuid, Wal)> {
-    let (log, kept) = (wal(dir), raft::read_id(world, dir, NODE_ID_FILE).await?);
-    agrees(dir, kept, config)?;
-    if let Some(kept) = kept
+    let (log, persisted) = (wal(dir), raft::read_id(world, dir, NODE_ID_FILE).await?);
+    agrees(dir, persisted, config)?;
+    if let Some(persisted) = persisted
         && !is_consuls
         && !Wal::exists(world, &log).await?
         && !is_of_client(world, dir).await
         && !super::recovery::is_joining(world, dir).await
     {
-        return Err(Error::Operator(format!("the log of node {kept} is gone: {} holds none. {CURE}", log.display())));
+        return Err(Error::Operator(format!(
+            "the log of node {persisted} is gone: {} holds none. {CURE}",
+            log.display()
+        )));
     }
     let wal = open_server_log(world, &log, config.log_segment_bytes).await?;
     let empty = is_empty(&wal) && !world.disk.list(&checkpoint(dir)).await.is_ok_and(|names| !names.is_empty());
-    let id = match kept {
+    let id = match persisted {
         // The copy was made before the node had any data. The original may have some now, under this id.
         Some(_) if copied && empty && config.node_id.is_none() => None,
-        Some(kept) => return Ok((kept, wal)),
+        Some(persisted) => return Ok((persisted, wal)),
         None if !empty && config.node_id.is_none() => return Err(nameless(dir, &wal)),
         None => config.node_id,
     };

@@ -7,7 +7,7 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{Stream, StreamExt};
 
 use crate::budget::BudgetAccount;
-use crate::budget::eviction::KeptView;
+use crate::budget::eviction::RetainedView;
 use crate::busy;
 use crate::error::{Error, Result};
 use crate::sync::{Mutex, MutexExt};
@@ -22,13 +22,13 @@ pub(crate) fn evictable<T: Send + 'static>(
 ) -> impl Stream<Item = Result<T>> + Send + use<T> {
     let open = Arc::new(Mutex::new(Some((chunks, Waker::noop().clone()))));
     let watched = Arc::downgrade(&open);
-    let kept = KeptView::new(account, move || {
+    let retained = RetainedView::new(account, move || {
         if let Some((_chunks, reader)) = watched.upgrade().and_then(|open| open.locked().take()) {
             reader.wake();
         }
     });
     stream::poll_fn(move |cx| {
-        let _kept = &kept;
+        let _retained = &retained;
         let mut open = open.locked();
         let Some((chunks, reader)) = &mut *open else { return Poll::Ready(Some(Err(out_of_memory()))) };
         reader.clone_from(cx.waker());

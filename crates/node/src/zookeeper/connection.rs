@@ -134,7 +134,7 @@ async fn run(
         biased;
         result = receive(service, (input, frames), &lease, &registration.stats, accounts, sender) => result,
         result = pipeline.run(inbox, stopping) => result,
-        ended = lease.keep() => Err(ended.into()),
+        ended = lease.keep_alive() => Err(ended.into()),
         () = service.context.diverted() => Err(Closed::NoLeader),
     }
 }

@@ -75,7 +75,7 @@ impl CompiledRulesCache {
     /// because the next request would make a second copy.
     pub fn shed(&self) {
         let mut cache = self.lock();
-        if cache.bytes <= limits::KEPT_COMPILED_RULES {
+        if cache.bytes <= limits::RETAINED_COMPILED_RULES {
             return;
         }
         let dropped = std::mem::take(&mut *cache);

@@ -192,11 +192,11 @@ impl Authority {
         }
         self.roots.remove(b"");
         self.keys.insert(Key::from(""), RootKey(key.clone()));
-        self.keep(root, step)
+        self.store_root(root, step)
     }
 
     /// Stores a root if there is none yet. If two leaders have each made one, the first one stays.
-    pub(super) fn keep(&mut self, root: &Root, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn store_root(&mut self, root: &Root, step: &mut Step<'_>) -> Result<bool> {
         let len = root.certificate.len();
         if len > MAX_ROOT {
             return Err(Refusal::RootTooLarge { len });

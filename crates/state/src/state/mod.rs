@@ -376,7 +376,7 @@ impl State {
             Command::Deregister { node, service, check } => {
                 self.deregister(node, service.as_deref(), check.as_deref(), step)
             }
-            Command::KeepRoot(root) => self.authority.keep(root, step)?,
+            Command::KeepRoot(root) => self.authority.store_root(root, step)?,
             Command::InstallRoot { root, key } => self.authority.install(root, key, step)?,
             Command::Authority(change) => self.authority.change(change, step)?,
             Command::Enrollment(change) => {

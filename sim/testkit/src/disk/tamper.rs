@@ -42,6 +42,6 @@ impl SimDisk {
     pub fn forget(&self, path: &Path) {
         let mut platter = self.platter();
         platter.names.remove(path).expect("the file exists");
-        platter.kept_names.remove(path);
+        platter.durable_names.remove(path);
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::register::Origin;
-use super::{Kept, Local, OwnCheck, Refused, Result, Source, own_id};
+use super::{Local, OwnCheck, PersistedDefinition, Refused, Result, Source, own_id};
 use crate::agent::work::Work;
 use crate::api::definition::{CheckDefinition, ServiceDefinition};
 use crate::world::Instant;
@@ -12,30 +12,32 @@ impl Local {
     /// Registers what was stored, and the configuration. A check of either can belong to a service of the other.
     pub(in crate::agent) fn load(
         &mut self,
-        stored: Vec<Kept>,
+        stored: Vec<PersistedDefinition>,
         services: Vec<ServiceDefinition>,
         checks: Vec<CheckDefinition>,
         now: Instant,
     ) -> Result<()> {
         let (services_first, checks_next): (Vec<_>, Vec<_>) =
-            stored.into_iter().partition(|kept| matches!(kept, Kept::Service(_)));
+            stored.into_iter().partition(|persisted| matches!(persisted, PersistedDefinition::Service(_)));
         let mut waiting = Vec::new();
-        for kept in services_first.into_iter().chain(checks_next) {
-            match &kept {
-                Kept::Check(check) if !check.service_id.is_empty() && self.service(&check.service_id).is_none() => {
-                    waiting.push(kept);
+        for persisted in services_first.into_iter().chain(checks_next) {
+            match &persisted {
+                PersistedDefinition::Check(check)
+                    if !check.service_id.is_empty() && self.service(&check.service_id).is_none() =>
+                {
+                    waiting.push(persisted);
                 }
-                _ => self.restore(kept, now),
+                _ => self.restore(persisted, now),
             }
         }
         // These definitions are on the disk already.
-        self.unkept.clear();
+        self.unpersisted.clear();
         self.reload(self.rules, services, checks, now)?;
-        for kept in waiting {
+        for persisted in waiting {
             // It is stored again, or removed with its service.
-            self.keep(kept.item());
-            if !matches!(&kept, Kept::Check(check) if self.check(&own_id(check)).is_some()) {
-                self.restore(kept, now);
+            self.mark_unpersisted(persisted.item());
+            if !matches!(&persisted, PersistedDefinition::Check(check) if self.check(&own_id(check)).is_some()) {
+                self.restore(persisted, now);
             }
         }
         Ok(())
@@ -47,11 +49,11 @@ impl Local {
         self.checks().any(|own| is_pending(own) && own.definition.status.is_empty())
     }
 
-    fn restore(&mut self, kept: Kept, now: Instant) {
-        let item = kept.item();
-        let done = match kept {
-            Kept::Service(service) => self.admit(*service, Origin::Stored, false, now),
-            Kept::Check(check) => self.admit_check(*check, Origin::Stored, now),
+    fn restore(&mut self, persisted: PersistedDefinition, now: Instant) {
+        let item = persisted.item();
+        let done = match persisted {
+            PersistedDefinition::Service(service) => self.admit(*service, Origin::Stored, false, now),
+            PersistedDefinition::Check(check) => self.admit_check(*check, Origin::Stored, now),
         };
         if let Err(refused) = done {
             tracing::warn!(?item, why = refused.text(), "a stored registration is not valid any more");

@@ -100,7 +100,7 @@ impl Local {
         }
         let own = OwnService { service, definition, source };
         if self.services.get(&id).is_none_or(|old| (&old.definition, old.source) != (&own.definition, source)) {
-            self.keep(Item::Service(id.clone()));
+            self.mark_unpersisted(Item::Service(id.clone()));
         }
         self.list_service(&id, own);
         checks.into_iter().for_each(|(id, own)| self.put_check(id, own, now));

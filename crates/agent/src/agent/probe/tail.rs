@@ -10,7 +10,7 @@ const CHUNK: usize = 8 * 1024;
 /// Keeps the last bytes, and counts all bytes.
 pub struct Tail {
     /// Has up to twice as many bytes as needed, so that they are moved less often.
-    kept: Vec<u8>,
+    retained: Vec<u8>,
     most: usize,
     total: u64,
 }
@@ -18,17 +18,17 @@ pub struct Tail {
 impl Tail {
     /// Keeps this many bytes.
     pub fn new(most: usize) -> Tail {
-        Tail { kept: Vec::new(), most, total: 0 }
+        Tail { retained: Vec::new(), most, total: 0 }
     }
 
     pub fn push(&mut self, bytes: &[u8]) {
         self.total += bytes.len() as u64;
         let bytes = &bytes[bytes.len().saturating_sub(self.most)..];
-        if self.kept.len() + bytes.len() > 2 * self.most {
-            let old = (self.kept.len() + bytes.len() - self.most).min(self.kept.len());
-            self.kept.drain(..old);
+        if self.retained.len() + bytes.len() > 2 * self.most {
+            let old = (self.retained.len() + bytes.len() - self.most).min(self.retained.len());
+            self.retained.drain(..old);
         }
-        self.kept.extend_from_slice(bytes);
+        self.retained.extend_from_slice(bytes);
     }
 
     /// Reads a stream until it ends.
@@ -55,7 +55,7 @@ impl Tail {
 
     /// The last bytes as text, without a character that was cut in half.
     pub fn text(&self) -> String {
-        let mut last = &self.kept[self.kept.len().saturating_sub(self.most)..];
+        let mut last = &self.retained[self.retained.len().saturating_sub(self.most)..];
         if self.total > self.most as u64 {
             // A character has at most three bytes of continuation in UTF-8.
             let cut = last.iter().take(3).take_while(|byte| **byte & 0xc0 == 0x80).count();
@@ -83,11 +83,11 @@ mod tests {
             let mut tail = Tail::new(most);
             for chunk in &chunks {
                 tail.push(chunk);
-                proptest::prop_assert!(tail.kept.len() <= 2 * most);
+                proptest::prop_assert!(tail.retained.len() <= 2 * most);
             }
             let all = chunks.concat();
             proptest::prop_assert_eq!(tail.total(), all.len() as u64);
-            proptest::prop_assert!(tail.kept.ends_with(&all[all.len().saturating_sub(most)..]));
+            proptest::prop_assert!(tail.retained.ends_with(&all[all.len().saturating_sub(most)..]));
         }
     }
 

@@ -70,8 +70,9 @@ impl ServerLogProgress {
         }
         let had = self.vote.vote();
         // Two votes in one term for different servers are neither equal nor ordered.
-        let kept = vote.is_some_and(|vote| vote >= had);
-        (!kept).then(|| format!("it had voted for server {} in term {}", had.leader_id.voted_for, had.leader_id.term))
+        let persisted = vote.is_some_and(|vote| vote >= had);
+        (!persisted)
+            .then(|| format!("it had voted for server {} in term {}", had.leader_id.voted_for, had.leader_id.term))
     }
 }
 
@@ -144,10 +145,10 @@ pub async fn records(world: &World, dir: &Path) -> Result<StoredProgressRecords>
     };
     let refused = read(REFUSED).await?.map(|reason| String::from_utf8_lossy(&reason).into_owned());
     // If this file is missing, the other servers tell everything again.
-    let kept = read(FILE).await?.and_then(|bytes| codec::decode::<DataLossCheckMessage>(&bytes).ok());
+    let persisted = read(FILE).await?.and_then(|bytes| codec::decode::<DataLossCheckMessage>(&bytes).ok());
     Ok(StoredProgressRecords {
         refused,
-        known: kept.map(|told| told.members.into_iter().collect()).unwrap_or_default(),
+        known: persisted.map(|told| told.members.into_iter().collect()).unwrap_or_default(),
     })
 }
 
@@ -350,7 +351,7 @@ impl DataLossCheck {
     }
 
     /// Stores how far the other servers are.
-    async fn keep(&self) {
+    async fn persist(&self) {
         let path = self.links.cluster.file(FILE);
         let told = DataLossCheckMessage {
             members: hold(&self.known).iter().map(|(id, known)| (*id, *known)).collect(),
@@ -389,7 +390,7 @@ impl Raft {
 /// Exchanges this knowledge with the other servers again and again, until this server stops.
 pub(crate) async fn run(raft: Raft) {
     let data_loss_check = &raft.inner.data_loss_check;
-    let (mut kept, mut kept_at) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
+    let (mut persisted, mut persisted_at) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
     loop {
         raft.notice_followers();
         if let Some((cluster, at)) = data_loss_check.links.cluster.identity().guard.take_original() {
@@ -419,9 +420,9 @@ pub(crate) async fn run(raft: Raft) {
             .problems()
             .replace(ProblemKind::DataDiffers, data_loss_check.digests.undecided().into_iter().map(differs));
         let (known, now) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
-        if known != kept && now.since(kept_at) >= limits::DATA_LOSS_SAVE_INTERVAL {
-            data_loss_check.keep().await;
-            (kept, kept_at) = (known, now);
+        if known != persisted && now.since(persisted_at) >= limits::DATA_LOSS_SAVE_INTERVAL {
+            data_loss_check.persist().await;
+            (persisted, persisted_at) = (known, now);
         }
         raft.inner.world.sleep(limits::DATA_LOSS_CHECK_INTERVAL).await;
     }

@@ -27,7 +27,7 @@ pub struct ClusterIdStore {
     dir: PathBuf,
     identity: RpcIdentity,
     /// Prevents two tasks from storing an id at the same time.
-    keeping: Arc<Mutex<()>>,
+    persisting: Arc<Mutex<()>>,
     left: Arc<AtomicBool>,
     /// Whether this server has bootstrapped its cluster in the place of a server of another one.
     is_displacing: Arc<AtomicBool>,
@@ -61,12 +61,12 @@ impl ClusterIdStore {
         }
         let left = Arc::new(AtomicBool::new(read_id(world, dir, LEFT).await?.is_some()));
         let is_displacing = Arc::new(AtomicBool::new(read_id(world, dir, DISPLACED).await?.is_some()));
-        let (world, keeping) = (world.clone(), Arc::default());
+        let (world, persisting) = (world.clone(), Arc::default());
         Ok(ClusterIdStore {
             world,
             dir: dir.into(),
             identity,
-            keeping,
+            persisting,
             left,
             is_displacing,
             supported_version: STATE_FORMAT,
@@ -128,7 +128,7 @@ impl ClusterIdStore {
     /// # Errors
     /// [`Error::Operator`] if the server belongs to another cluster, or if the disk fails.
     pub(crate) async fn adopt(&self, id: Uuid) -> Result<()> {
-        let _guard = self.keeping.lock().await;
+        let _guard = self.persisting.lock().await;
         match self.id() {
             Some(own) if own == id => return Ok(()),
             Some(own) => return Err(Error::Operator(format!("this server is of cluster {own}, not of {id}"))),
@@ -153,8 +153,9 @@ impl ClusterIdStore {
     /// [`Error::Operator`] if the disk fails.
     pub async fn leave(&self) -> Result<()> {
         let Some(id) = self.id() else { return Ok(()) };
-        let kept = write_id(&self.world, &self.dir, LEFT, id).await;
-        kept.map_err(|e| Error::io(format!("cannot keep in {} that this server has left", self.dir.display()), &e))?;
+        let persisted = write_id(&self.world, &self.dir, LEFT, id).await;
+        persisted
+            .map_err(|e| Error::io(format!("cannot keep in {} that this server has left", self.dir.display()), &e))?;
         self.left.store(true, Ordering::Relaxed);
         Ok(())
     }

@@ -116,7 +116,7 @@ impl LogExtentIndex {
     }
 
     /// Where to purge so that at most `bytes` bytes stay. `None` if all extents together are not larger.
-    pub(super) fn index_keeping(&self, bytes: u64) -> Option<u64> {
+    pub(super) fn index_retaining(&self, bytes: u64) -> Option<u64> {
         let excess = self.extents.partition_point(|extent| self.total_bytes() - extent.bytes_before > bytes);
         Some(self.extents[excess.checked_sub(1)?].indexes.end - 1)
     }

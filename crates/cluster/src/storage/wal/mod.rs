@@ -388,12 +388,13 @@ impl Wal {
         }
     }
 
-    /// Frees the memory of the entries up to an `applied` one, as far as they are on disk, until `keep` bytes are left.
-    pub(crate) fn unload(&self, applied: LogPosition, keep: u64) {
+    /// Frees the memory of the entries up to an `applied` one, as far as they are on disk, until `retained` bytes are
+    /// left.
+    pub(crate) fn unload(&self, applied: LogPosition, retained: u64) {
         let mut state = self.shared().lock();
         if let Some(upto) = state.written_upto(applied) {
             debug_assert!(upto <= applied.index, "an entry is unloaded before it is applied");
-            state.tail.unload(upto, keep);
+            state.tail.unload(upto, retained);
         }
     }
 
@@ -456,9 +457,9 @@ impl Wal {
         self.shared().lock().extents.bytes_from(index)
     }
 
-    /// [`Wal::index_keeping`] for the bytes on disk.
-    pub(crate) fn index_keeping_on_disk(&self, bytes: u64) -> Option<u64> {
-        self.shared().lock().extents.index_keeping(bytes)
+    /// [`Wal::index_retaining`] for the bytes on disk.
+    pub(crate) fn index_retaining_on_disk(&self, bytes: u64) -> Option<u64> {
+        self.shared().lock().extents.index_retaining(bytes)
     }
 
     /// The free space of the log's disk, if that is known.
@@ -513,8 +514,8 @@ impl Wal {
     }
 
     /// Where to purge so that at most `bytes` bytes stay. `None` if all entries together are not larger.
-    pub fn index_keeping(&self, bytes: u64) -> Option<u64> {
-        self.shared().lock().tail.index_keeping(bytes)
+    pub fn index_retaining(&self, bytes: u64) -> Option<u64> {
+        self.shared().lock().tail.index_retaining(bytes)
     }
 
     /// An error with the message for clients, if new writes must be refused: the disk is full, or the log has failed.

@@ -51,9 +51,9 @@ impl InMemoryLog {
             }
             WalRecord::Vote(vote) => self.vote = Some(*vote),
             WalRecord::Truncate(after) => {
-                let keep = after.map_or(0, |index| self.count_through(index));
-                self.entries.truncate(keep);
-                self.unloaded = self.unloaded.min(keep);
+                let retained = after.map_or(0, |index| self.count_through(index));
+                self.entries.truncate(retained);
+                self.unloaded = self.unloaded.min(retained);
                 debug_assert!(self.entries.back().map(|last| last.entry.at.index) <= *after, "a truncated entry stays");
                 expensive_check(|| self.assert_sizes());
             }
@@ -97,10 +97,11 @@ impl InMemoryLog {
         self.entries.get(offset).map(|held| held.entry.at)
     }
 
-    /// Frees the bytes of entries up to this index, until at most `keep` are left. They must be committed and on disk.
-    pub(super) fn unload(&mut self, upto: u64, keep: u64) {
+    /// Frees the bytes of entries up to this index, until at most `retained` are left. They must be committed and on
+    /// disk.
+    pub(super) fn unload(&mut self, upto: u64, retained: u64) {
         let count = self.count_through(upto);
-        while self.unloaded < count && self.loaded_bytes() > keep {
+        while self.unloaded < count && self.loaded_bytes() > retained {
             let entry = &mut self.entries[self.unloaded].entry;
             debug_assert!(entry.at.index <= upto, "an entry is unloaded before it is committed and on disk");
             probe!("an entry leaves the memory before its checkpoint");
@@ -158,7 +159,7 @@ impl InMemoryLog {
         self.through() - count.checked_sub(1).map_or(self.base, |last| self.entries[last].through)
     }
 
-    pub(super) fn index_keeping(&self, bytes: u64) -> Option<u64> {
+    pub(super) fn index_retaining(&self, bytes: u64) -> Option<u64> {
         let over = self.bytes().checked_sub(bytes).filter(|over| *over > 0)?;
         let at = self.entries.partition_point(|held| held.through - self.base < over);
         debug_assert!(
@@ -221,10 +222,10 @@ mod tests {
     fn index_keeping_names_the_last_entry_that_may_go() {
         let mut tail = tail_of(10..15);
         tail.apply(&WalRecord::Purge { upto: Some(LogPosition { term: 1, index: 10 }), oldest: 1 }).unwrap();
-        assert_eq!((tail.bytes(), tail.index_keeping(400)), (400, None));
-        assert_eq!(tail.index_keeping(399), Some(11));
-        assert_eq!(tail.index_keeping(200), Some(12));
-        assert_eq!(tail.index_keeping(0), Some(14));
+        assert_eq!((tail.bytes(), tail.index_retaining(400)), (400, None));
+        assert_eq!(tail.index_retaining(399), Some(11));
+        assert_eq!(tail.index_retaining(200), Some(12));
+        assert_eq!(tail.index_retaining(0), Some(14));
     }
 
     #[test]

@@ -127,7 +127,7 @@ impl ConnectionLease {
     }
 
     /// Renews the lease until the connection must be closed.
-    pub async fn keep(&self) -> LeaseLossReason {
+    pub async fn keep_alive(&self) -> LeaseLossReason {
         let ended = tokio::select! {
             biased;
             () = self.session_ended() => LeaseLossReason::Session,

@@ -50,7 +50,7 @@ impl<'a> Reporter<'a> {
     }
 
     /// Forgets the reports to all other datacenters, with their failures.
-    fn keep_only(&mut self, known: &Datacenters) {
+    fn retain(&mut self, known: &Datacenters) {
         for (name, _) in self.sent.extract_if(.., |name, _| known.get(name).is_none()) {
             self.datacenters.store.world().problems().resolve(ProblemKind::JoinFailed, subject(&name));
         }
@@ -64,7 +64,7 @@ impl Duty for Reporter<'_> {
 
     async fn step(&mut self, term: u64) -> Result<()> {
         let known = self.datacenters.datacenters();
-        self.keep_only(&known);
+        self.retain(&known);
         if known.admitted().next().is_none() {
             return Ok(());
         }
@@ -72,7 +72,7 @@ impl Duty for Reporter<'_> {
     }
 
     fn resign(&mut self) {
-        self.keep_only(&Datacenters::default());
+        self.retain(&Datacenters::default());
     }
 }
 

@@ -4,8 +4,8 @@
 //! that have changed. That state can be newer than the one which has authorized the request, so the request then checks
 //! that its permissions have not changed in between (A1).
 //!
-//! Encoding each row alone costs more than encoding a list, so the rows are kept only for a list that is asked for again
-//! after a change, or that an agent follows. A list that is too large to be whole keeps none.
+//! Encoding each row alone costs more than encoding a list, so the rows are cached only for a list that is asked for
+//! again after a change, or that an agent follows. A list that is too large to be whole keeps none.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -202,14 +202,14 @@ fn sharing(edge: &Edge, incoming: &Incoming) -> Result<Sharing, Failure> {
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
     // Only the first agent has a cache. It would take an old response of a second one for a new one.
     let is_first = source.peer.is_some() && !head.headers.contains_key(forward::RELAYED);
-    let kept = route.declares("cached") && edge.config.cached && is_first;
-    if route.method != Method::GET || !(waits || kept) {
+    let cached = route.declares("cached") && edge.config.cached && is_first;
+    if route.method != Method::GET || !(waits || cached) {
         return Ok(Sharing::Nothing);
     }
     let options = if waits { query.read_options()? } else { query.freshness()? };
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
     Ok(match options.index {
-        index if kept && query.has("cached") => Sharing::Cached(Age::asked(&head.headers)?, (index, wait)),
+        index if cached && query.has("cached") => Sharing::Cached(Age::asked(&head.headers)?, (index, wait)),
         0 => Sharing::Nothing,
         _ => Sharing::Wait(wait),
     })

@@ -182,7 +182,7 @@ impl Document {
         items: &mut dyn Iterator<Item = (Option<String>, Document)>,
     ) -> Result<Document, Failure> {
         let mut reservation = Reservation::new(account, BudgetResource::Decoded);
-        let (mut kept, mut bytes) = (Vec::new(), 0);
+        let (mut retained, mut bytes) = (Vec::new(), 0);
         for item in items {
             // The vector can have twice the capacity that it needs.
             bytes += 2 * size_of_val(&item) + item.0.as_ref().map_or(0, String::len) + item.1.memory;
@@ -192,10 +192,10 @@ impl Document {
                             fewer rows, or repeat the request later";
                 return Err(busy::reported_as(ProblemKind::LimitReached, text).into());
             }
-            kept.push(item);
+            retained.push(item);
         }
         let memory = bytes.saturating_sub(reservation.bytes());
-        let document = Document::container(brackets, kept, move |(name, value), writer| {
+        let document = Document::container(brackets, retained, move |(name, value), writer| {
             let _held = &reservation;
             match name {
                 Some(name) => writer.name(name),

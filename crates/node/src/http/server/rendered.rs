@@ -2,7 +2,7 @@
 //!
 //! Many clients ask for the same list, and one change wakes all its watchers. Writing and compressing the JSON is
 //! most of the cost of such a read, so the server does it once. Every read still gets its own state and its own
-//! permissions first (R1, A1). It takes a kept body only if that body was made from the same rows for the same
+//! permissions first (R1, A1). It takes a cached body only if that body was made from the same rows for the same
 //! audience.
 
 use std::sync::Arc;
@@ -99,7 +99,7 @@ impl Bodies {
         drop(evicted);
     }
 
-    /// The kept body for this key, or else a new one.
+    /// The cached body for this key, or else a new one.
     ///
     /// # Errors
     /// Those of `render`.
@@ -118,8 +118,8 @@ impl Bodies {
     fn weigh(&self, render_key: &RenderKey, entry: &Arc<Entry>, rendered: &Rendered) {
         let (mut entries, bytes) =
             (self.lock(), render_key.bytes() + rendered.body.as_ref().map_or(0, |body| body.size()));
-        let is_kept = entries.get(render_key).is_some_and(|kept| Arc::ptr_eq(kept, entry));
-        let evicted = is_kept.then(|| entries.insert(render_key.clone(), entry.clone(), bytes));
+        let is_cached = entries.get(render_key).is_some_and(|cached| Arc::ptr_eq(cached, entry));
+        let evicted = is_cached.then(|| entries.insert(render_key.clone(), entry.clone(), bytes));
         // Freeing takes long, so it comes after the lock.
         drop((entries, evicted));
     }
@@ -130,8 +130,8 @@ impl Bodies {
 
     fn entry(&self, render_key: &RenderKey, index: u64, unchanged: Unchanged<'_>) -> Arc<Entry> {
         let new = || Arc::new(Entry { from: index, until: index.into(), body: OnceCell::new() });
-        let kept = self.lock().get(render_key).cloned();
-        if let Some(entry) = kept {
+        let cached = self.lock().get(render_key).cloned();
+        if let Some(entry) = cached {
             let until = entry.until.load(Relaxed);
             if index < entry.from {
                 return new();

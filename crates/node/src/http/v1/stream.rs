@@ -12,7 +12,7 @@ use http::{HeaderMap, HeaderValue, Method};
 
 use super::listing;
 use crate::api::json::{Style, Writer};
-use crate::budget::eviction::KeptView;
+use crate::budget::eviction::RetainedView;
 use crate::budget::{BudgetAccount, BudgetPermit, BudgetResource};
 use crate::http::extract::{self, Query};
 use crate::http::parameters::{FRESH, duration, flag, number, text};
@@ -72,7 +72,7 @@ pub async fn get(call: ServerCall) -> Outcome {
         offload: call.offload(),
         record: None,
         permit: BudgetPermit::default(),
-        kept: None,
+        retained: None,
         writer: Writer::new(Style::Compact),
         stopped: Box::pin(call.edge.stopped()),
         edge: call.edge.clone(),
@@ -127,7 +127,7 @@ struct Text {
     /// For those of a long revision.
     permit: BudgetPermit,
     /// A record that spans chunks keeps its values after the history has dropped them, so the backstop must know of it.
-    kept: Option<KeptView>,
+    retained: Option<RetainedView>,
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
     edge: Opaque<Edge>,
@@ -158,7 +158,7 @@ impl Text {
             }
             if self.record.is_some() {
                 // An eviction closes the connection, which drops the record.
-                self.kept.get_or_insert_with(|| KeptView::new(&self.account, || {}));
+                self.retained.get_or_insert_with(|| RetainedView::new(&self.account, || {}));
             }
             if !self.writer.is_empty() {
                 return Some(self.writer.take());
@@ -176,7 +176,7 @@ impl Text {
 
     /// Begins the record of a long revision. `None` if that fails, and then the stream must end.
     async fn collect(&mut self, long: LongChanges) -> Option<()> {
-        let (revision, _kept) = (long.revision, KeptView::new(&self.account, || {}));
+        let (revision, _retained) = (long.revision, RetainedView::new(&self.account, || {}));
         let permit = self.account.acquire_eventually(BudgetResource::Decoded, long.memory()).await;
         let changes = self.offload.run_eventually(move || long.collect()).await?;
         if !changes.is_empty() {
@@ -192,7 +192,7 @@ impl Text {
         match changes.next() {
             Some(change) => change_object(&change, self.shape.prev, &mut self.writer),
             None => {
-                (self.record, self.kept, self.permit) = (None, None, BudgetPermit::default());
+                (self.record, self.retained, self.permit) = (None, None, BudgetPermit::default());
                 self.writer.end(b']');
                 self.end();
             }

@@ -40,7 +40,7 @@ impl Change {
 
 impl State {
     /// Returns whether the state has changed. The caller undoes a refused change.
-    pub(super) fn keep_books(&mut self, change: &BookkeepingChange, step: &mut Step<'_>) -> Result<bool> {
+    pub(super) fn apply_bookkeeping(&mut self, change: &BookkeepingChange, step: &mut Step<'_>) -> Result<bool> {
         match change {
             BookkeepingChange::Fork(change) => self.change_fork(change, step),
             BookkeepingChange::CancelMove => Ok(self.cancel_move()),

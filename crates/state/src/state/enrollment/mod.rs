@@ -210,7 +210,7 @@ impl State {
             Change::Join { token, host, replaces } => self.join_host(token, host, *replaces, None, step)?,
             Change::Roll(change) => self.change_roll(change, step)?,
             Change::Rotate(change) => self.rotate(change, step)?,
-            Change::Bookkeeping(change) => self.keep_books(change, step)?,
+            Change::Bookkeeping(change) => self.apply_bookkeeping(change, step)?,
         };
         // No read waits for these tables.
         step.changed |= has_changed;

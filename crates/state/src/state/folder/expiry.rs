@@ -42,7 +42,7 @@ impl Expiries {
 
 impl Tracking {
     /// Removes the expiry of a key. Returns whether it had one.
-    pub(super) fn keep(this: &mut Arc<Tracking>, key: &Key) -> bool {
+    pub(super) fn clear_expiry(this: &mut Arc<Tracking>, key: &Key) -> bool {
         let Some(until) = this.expiries.rows.get(key.as_bytes()).map(|expiry| expiry.until) else { return false };
         let expiries = &mut Arc::make_mut(this).expiries;
         expiries.rows.remove(key.as_bytes());
@@ -58,7 +58,7 @@ impl State {
 
     pub(super) fn set_expiry(&mut self, key: &Key, life: Duration, step: &mut Step<'_>) {
         if self.kv.get(key.as_bytes()).is_some() {
-            Tracking::keep(&mut self.kv.tracking, key);
+            Tracking::clear_expiry(&mut self.kv.tracking, key);
             self.wake_at(step.time + life.min(EXPIRY_TICK), step);
             self.tracking_mut().expiries.load(key.clone(), Expiry { until: step.time + life });
         }
@@ -68,7 +68,7 @@ impl State {
     pub(in crate::state) fn keep_keys(&mut self, prefix: &Key) {
         let expiring = self.kv.tracking.expiries.rows.prefix(prefix.as_bytes(), None);
         for key in Vec::from_iter(expiring.map(|(key, _)| key.clone())) {
-            Tracking::keep(&mut self.kv.tracking, &key);
+            Tracking::clear_expiry(&mut self.kv.tracking, &key);
         }
     }
 
@@ -82,7 +82,7 @@ impl State {
         // A revision grants a lock only once, so the next waiter needs the next entry.
         let due = due.filter(|(_, key)| !(step.granted.contains(key) && self.queues.waited_for(key)));
         for key in Vec::from_iter(due.take(DUE_KEYS).map(|(_, key)| key.clone())) {
-            Tracking::keep(&mut self.kv.tracking, &key);
+            Tracking::clear_expiry(&mut self.kv.tracking, &key);
             // A key that has become a copy ends when its source says so.
             if self.kv.get(key.as_bytes()).is_some() && self.check_own_key(&key).is_ok() {
                 self.kv.take(&key, step);

@@ -163,7 +163,7 @@ pub(super) struct Tracking {
 impl Tracking {
     /// Notes that a key has another value or other flags, or is deleted.
     pub fn changed(this: &mut Arc<Tracking>, key: &Key, row: Option<&KvRow>, step: &mut Step<'_>) {
-        Tracking::keep(this, key);
+        Tracking::clear_expiry(this, key);
         this.note_change(key, step);
         let most = this.rules.versions_of(key.as_bytes());
         if most > 0 {
@@ -184,7 +184,7 @@ impl Tracking {
 
     /// Notes that a write has left a key as it was. That still ends its expiry.
     pub fn rewritten(this: &mut Arc<Tracking>, key: &Key, step: &mut Step<'_>) {
-        if Tracking::keep(this, key) {
+        if Tracking::clear_expiry(this, key) {
             this.note_change(key, step);
         }
     }

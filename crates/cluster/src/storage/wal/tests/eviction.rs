@@ -43,7 +43,7 @@ fn evicted_entries_take_no_memory_and_are_read_until_they_are_purged() {
         }
 
         let before = segments(&disk);
-        let upto = wal.index_keeping_on_disk(30_000).unwrap();
+        let upto = wal.index_retaining_on_disk(30_000).unwrap();
         purge(&wal, all[upto as usize].at).await.unwrap();
         settle().await;
         assert!(segments(&disk) < before && (15_000..=30_000).contains(&wal.disk_bytes_from(0)));
