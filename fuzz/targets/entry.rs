@@ -46,7 +46,7 @@ fuzz_target!(|data: &[u8]| {
             body
         }
     };
-    // An entry without a guard has version 4.
+    // An entry without a caller has version 4.
     let decode = |version| codec::decode::<Entry>(&with_header(version, &body));
     if let Ok(entry) = open(4).or_else(|_| open(Entry::VERSION)) {
         let mut state = state.clone();

@@ -218,8 +218,9 @@ async fn launch(
         config.join.retry_join.extend(host.iter().flat_map(|host| host.known_servers()));
         address::store(&world, &config, advertise).await;
         let (identity, known_as) = (own(&config, id, 0), rpc::RpcIdentity::new(id));
-        let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, &known_as.guard).await?;
-        host.iter().try_for_each(|host| host.guard(&known_as.guard, &keyring))?;
+        let (protection, keyring) =
+            Protection::begin((&world, &machine), &config, &dir, &known_as.authenticator).await?;
+        host.iter().try_for_each(|host| host.protect_ports(&known_as.authenticator, &keyring))?;
         let gossip = gossip(&world, &config, &identity, (&known_as, keyring)).await?;
         let gossip = gossip.ok_or_else(|| Error::Bug("the port for gossip is on".into()))?;
         let witness = Witness::open(&world, config.data_dir.clone()).await?;
@@ -250,15 +251,15 @@ async fn launch(
     let is_beside_backups = cluster.id().is_none() && backup::dir_with_backups(&world, &config).await.is_some();
     let replaces_cluster = config.await_restore || is_beside_backups || consul::has_run_in(&world, &dir).await;
     let cluster = cluster.expecting_restore(replaces_cluster);
-    let guard = &cluster.identity().guard;
-    let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, guard).await?;
-    host.iter().try_for_each(|host| host.guard(guard, &keyring))?;
-    host.iter().try_for_each(|host| host.guard_wan(&protection.wan))?;
+    let authenticator = &cluster.identity().authenticator;
+    let (protection, keyring) = Protection::begin((&world, &machine), &config, &dir, authenticator).await?;
+    host.iter().try_for_each(|host| host.protect_ports(authenticator, &keyring))?;
+    host.iter().try_for_each(|host| host.protect_wan_port(&protection.wan))?;
     observers.extend(host.as_deref().map(Host::observer));
     let bound = server::bind(&world, &workers, &config, cluster).await?;
     let identity = own(&config, id, bound.port());
     let gossip = gossip(&world, &config, &identity, (bound.cluster.identity(), keyring.clone())).await?;
-    let in_wan = rpc::RpcIdentity { guard: protection.wan.clone(), ..bound.cluster.identity().clone() };
+    let in_wan = rpc::RpcIdentity { authenticator: protection.wan.clone(), ..bound.cluster.identity().clone() };
     gossip.iter().for_each(|gossip| bound.set_gossip_port(gossip.address().port()));
     let nodes =
         gossip.as_ref().map(|gossip| DatacenterMembers { members: gossip.follow(), dismissals: gossip.dismissals() });

@@ -131,11 +131,11 @@ async fn sync_after_first_results(agent: Opaque<Inner>, timeout: Duration) {
 pub struct Agent {
     inner: Opaque<Inner>,
     tasks: Arc<Vec<Task<()>>>,
-    guard: Option<Arc<Guard>>,
+    precondition: Option<Arc<Precondition>>,
 }
 
 /// Says whether a change is allowed.
-type Guard = dyn Fn(&Local) -> Result<(), Refused> + Send + Sync;
+type Precondition = dyn Fn(&Local) -> Result<(), Refused> + Send + Sync;
 
 struct Inner {
     world: World,
@@ -246,12 +246,15 @@ impl Agent {
             tasks.push(world.spawn(events::hear(inner.clone(), gossip.events().follow())));
             tasks.push(world.spawn(coordinate::tell(inner.clone(), gossip)));
         }
-        Ok(Agent { inner, tasks: Arc::new(tasks), guard: None })
+        Ok(Agent { inner, tasks: Arc::new(tasks), precondition: None })
     }
 
-    /// A handle whose changes first ask `guard`, with no other change in between.
-    pub fn guarded(&self, guard: impl Fn(&Local) -> Result<(), Refused> + Send + Sync + 'static) -> Agent {
-        Agent { guard: Some(Arc::new(guard)), ..self.clone() }
+    /// A handle whose changes first ask `precondition`, with no other change in between.
+    pub fn with_precondition(
+        &self,
+        precondition: impl Fn(&Local) -> Result<(), Refused> + Send + Sync + 'static,
+    ) -> Agent {
+        Agent { precondition: Some(Arc::new(precondition)), ..self.clone() }
     }
 
     /// Reads the services and checks.
@@ -414,7 +417,7 @@ impl Agent {
 
     fn apply<T>(&self, change: impl FnOnce(&mut Local, Instant) -> Result<T, Refused>) -> Result<T, Refused> {
         self.inner.change(|local, now| {
-            self.guard.iter().try_for_each(|guard| guard(local))?;
+            self.precondition.iter().try_for_each(|precondition| precondition(local))?;
             change(local, now)
         })
     }

@@ -192,8 +192,8 @@ struct Inner {
     failures: std::sync::atomic::AtomicU64,
 }
 
-/// The connection to a server, if there is one, and the value of [`Guard::shown`](rpc::Guard::shown) when it was
-/// opened.
+/// The connection to a server, if there is one, and the value of [`PeerAuthenticator::shown`](rpc::Guard::shown) when
+/// it was opened.
 type Link = Arc<AsyncMutex<Option<(u64, SendRequest<Body>)>>>;
 
 /// Where a node finds the cluster's data.
@@ -459,7 +459,7 @@ impl Inner {
         };
         let mut link = link.lock().await;
         // If the key has changed, the request takes a new connection. The old one ends after its last response.
-        let credentials_version = self.identity.guard.credentials_version();
+        let credentials_version = self.identity.authenticator.credentials_version();
         if let Some((_, open)) = link.as_ref().filter(|(made, open)| *made == credentials_version && !open.is_closed())
         {
             return Ok(open.clone());

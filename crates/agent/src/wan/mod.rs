@@ -33,7 +33,7 @@ pub const NO_PATH: &str = crate::api::datacenter::NO_PATH;
 
 /// What the pool is started with.
 pub struct Setup {
-    /// With the guard for the port.
+    /// With the authenticator for the port.
     pub identity: rpc::RpcIdentity,
     pub keyring: GossipKeyring,
     pub settings: gossip::GossipSettings,

@@ -176,7 +176,7 @@ impl GossipInner {
         let response = client.call(kind, Bytes::new(), limits::RPC_CONNECT).await.ok()?;
         let (mut description, rest) = postcard::take_from_bytes::<DescribeResponse>(&response).ok()?;
         // With a roll, a fork counts once its report is accepted.
-        let accepted = self.identity.guard.hosts().and_then(|hosts| hosts.recovered_at_of(&member.datacenter));
+        let accepted = self.identity.authenticator.hosts().and_then(|hosts| hosts.recovered_at_of(&member.datacenter));
         description.cluster.take_if(|_| accepted.is_some() && read::<Option<u64>>(rest).ok() != Some(accepted));
         description.coordinate.take_if(|coordinate| coordinate.check().is_err());
         Some((member.id, description, self.world.clock.now().since(sent)))

@@ -63,7 +63,7 @@ impl Gossip {
 impl GossipInner {
     /// Whether only servers hand out the keys of gossip, because only they know who is still a host.
     pub(super) fn has_roll(&self) -> bool {
-        self.identity.guard.hosts().is_some_and(|hosts| hosts.roll().is_some())
+        self.identity.authenticator.hosts().is_some_and(|hosts| hosts.roll().is_some())
     }
 
     /// A notice proves nothing. It only makes this host ask a server that it trusts.
@@ -76,7 +76,7 @@ impl GossipInner {
     }
 
     async fn hear_notice(&self, notice: Notice) -> Result<()> {
-        let hosts = self.rpc_identity.guard.hosts().ok_or_else(|| unknown_exchange(NOTICE))?;
+        let hosts = self.rpc_identity.authenticator.hosts().ok_or_else(|| unknown_exchange(NOTICE))?;
         let mut enrolled = hosts.shared().enrolled.subscribe();
         if *enrolled.borrow_and_update() == notice.version {
             return Ok(());

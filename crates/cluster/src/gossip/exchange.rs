@@ -339,7 +339,7 @@ impl rpc::RpcService for GossipService {
                     cluster: inner.identity.cluster(),
                     coordinate: inner.local_coordinate().known(),
                 };
-                Ok(write(&(description, inner.identity.guard.hosts().and_then(|hosts| hosts.recovered_at()))))
+                Ok(write(&(description, inner.identity.authenticator.hosts().and_then(|hosts| hosts.recovered_at()))))
             }
             LOCATE_WAN => {
                 Err(Error::Request("this port is for gossip within its datacenter: name ports.serf_wan".into()))

@@ -12,7 +12,7 @@ use super::ring::MergeableKeyring;
 use crate::codec;
 use crate::error::{Error, Result};
 use crate::gossip::Encrypt;
-use crate::rpc::Guard;
+use crate::rpc::PeerAuthenticator;
 use crate::storage::small;
 use crate::tls::Credential;
 use crate::world::World;
@@ -26,8 +26,8 @@ pub struct GossipKeyring(Arc<KeyringInner>);
 
 struct KeyringInner {
     world: World,
-    /// The guards of all connections that use these keys. The last one is for gossip.
-    guards: Vec<Guard>,
+    /// The authenticators of all connections that use these keys. The last one is for gossip.
+    authenticators: Vec<PeerAuthenticator>,
     accepts_plain: bool,
     connects_plain: bool,
     /// The file of the keys.
@@ -39,14 +39,15 @@ struct KeyringInner {
 }
 
 impl GossipKeyring {
-    /// Loads the stored keys, adds the one of the configuration, and sets them in all guards. The last guard is for
-    /// gossip. As in Consul, a node keeps its stored keys when `encrypt` is no longer in the configuration.
+    /// Loads the stored keys, adds the one of the configuration, and sets them in all authenticators. The last
+    /// authenticator is for gossip. As in Consul, a node keeps its stored keys when `encrypt` is no longer in the
+    /// configuration.
     ///
     /// # Errors
     /// [`Error::Operator`] if the file cannot be read.
     pub async fn open(
         world: &World,
-        guards: Vec<Guard>,
+        authenticators: Vec<PeerAuthenticator>,
         settings: &Encrypt,
         file: Option<PathBuf>,
     ) -> Result<GossipKeyring> {
@@ -67,7 +68,7 @@ impl GossipKeyring {
         let Encrypt { accepts_plain, connects_plain, .. } = *settings;
         let keyring = GossipKeyring(Arc::new(KeyringInner {
             world: world.clone(),
-            guards,
+            authenticators,
             accepts_plain,
             connects_plain,
             file,
@@ -139,9 +140,9 @@ impl GossipKeyring {
         self.change(join).await
     }
 
-    /// The guard for gossip connections.
-    pub fn guard(&self) -> Guard {
-        self.0.guards.last().cloned().unwrap_or_default()
+    /// The authenticator for gossip connections.
+    pub fn authenticator(&self) -> PeerAuthenticator {
+        self.0.authenticators.last().cloned().unwrap_or_default()
     }
 
     /// The current keys.
@@ -221,8 +222,8 @@ impl KeyringInner {
     fn take(&self, ring: MergeableKeyring) -> Result<()> {
         let keys = ring.keys();
         let credentials: Vec<Credential> = keys.iter().map(|key| Credential::of_secret(key)).collect();
-        for guard in &self.guards {
-            guard.change(&self.world, |rules| {
+        for authenticator in &self.authenticators {
+            authenticator.change(&self.world, |rules| {
                 rules.keys = credentials.clone();
                 (rules.accepts_plain, rules.connects_plain) = (self.accepts_plain, self.connects_plain);
             })?;

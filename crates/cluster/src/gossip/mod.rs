@@ -228,7 +228,7 @@ struct GossipInner {
     world: World,
     area: GossipPool,
     identity: rpc::RpcIdentity,
-    /// The same with the guard of the port for servers.
+    /// The same with the authenticator of the port for servers.
     rpc_identity: rpc::RpcIdentity,
     /// Whether this node is a server.
     server: bool,
@@ -290,7 +290,7 @@ impl SwimCore {
 
 impl Gossip {
     /// Starts to listen, and joins the others. `identity` is the one of the node's other connections. Gossip uses it
-    /// with its own guard.
+    /// with its own authenticator.
     ///
     /// # Errors
     /// [`Error::Operator`] if the port cannot be used.
@@ -313,13 +313,13 @@ impl Gossip {
         settings: GossipSettings,
         timing: GossipLan,
     ) -> BoxFuture<'a, Result<Gossip>> {
-        let own_guard = rpc::RpcIdentity { guard: keyring.guard(), ..identity.clone() };
-        let identities = (own_guard.with_admission(identity.admission()), identity.clone());
+        let gossip_identity = rpc::RpcIdentity { authenticator: keyring.authenticator(), ..identity.clone() };
+        let identities = (gossip_identity.with_admission(identity.admission()), identity.clone());
         Box::pin(Self::launch(world, GossipPool::Lan, own, identities, keyring, settings, timing))
     }
 
-    /// Starts this server as a member of the WAN pool, under the name `NODE.DATACENTER`. The guard of `identity`
-    /// protects its port, and `service` responds to what other servers send there besides gossip.
+    /// Starts this server as a member of the WAN pool, under the name `NODE.DATACENTER`. The authenticator of
+    /// `identity` protects its port, and `service` responds to what other servers send there besides gossip.
     pub fn start_wan<'a>(
         world: &'a World,
         own: &Identity,
@@ -344,7 +344,7 @@ impl Gossip {
         settings: GossipSettings,
         timing: GossipLan,
     ) -> Result<Gossip> {
-        identity.guard.share_node_with(&rpc_identity.guard);
+        identity.authenticator.share_node_with(&rpc_identity.authenticator);
         let handle = Arc::new(OnceLock::new());
         let (server, socket) = listen(world, settings.listen, &area, &identity, &handle).await?;
         let last_cluster = if own.server { None } else { known::load_cluster(world, &settings).await };

@@ -117,7 +117,7 @@ impl GossipInner {
 
     /// The cluster that has issued the roll of this host.
     pub(super) fn enrolled_cluster(&self) -> Option<Uuid> {
-        self.identity.guard.hosts()?.cluster()
+        self.identity.authenticator.hosts()?.cluster()
     }
 
     /// The same, if it is not this one.
@@ -142,7 +142,7 @@ impl GossipInner {
         let servers = live.filter_map(|info| Some(SocketAddr::new(info.address.ip(), info.server_port?)));
         let servers = Vec::from_iter(servers);
         if !servers.is_empty()
-            && let Some(hosts) = self.identity.guard.hosts()
+            && let Some(hosts) = self.identity.authenticator.hosts()
         {
             hosts.invite(servers, is_named);
         }
@@ -165,7 +165,7 @@ impl GossipInner {
         if self.server {
             // The configuration of a copy can lead it to its original. With a roll, only a key shows who is a server.
             if !self.has_roll() && rpc::are_relatives(old, cluster) && self.any_serves(&[at], cluster).await {
-                self.identity.guard.note_original(cluster, at);
+                self.identity.authenticator.note_original(cluster, at);
             }
             return false;
         }

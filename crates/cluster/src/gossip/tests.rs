@@ -62,7 +62,7 @@ async fn start_with(
     };
     let identity = rpc::RpcIdentity::new(id);
     let encrypt = Encrypt { key: key.map(|key| Secret(key.into())), ..Encrypt::default() };
-    let keyring = GossipKeyring::open(world, vec![rpc::Guard::default()], &encrypt, None).await.unwrap();
+    let keyring = GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &encrypt, None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
 
@@ -273,7 +273,8 @@ async fn start_server(world: &World, listen: SocketAddr, (id, cluster): (u128, u
     let (name, datacenter, advertise) = (NAMES[0].into(), "dc1".into(), settings.advertise);
     let own = Identity { id, name, datacenter, server: true, advertise, server_port: 8300, version: "1.0.0" };
     let identity = rpc::RpcIdentity::new(id).in_cluster(Some(Uuid::from_u128(cluster)));
-    let keyring = GossipKeyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    let keyring =
+        GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &Encrypt::default(), None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
 
@@ -361,7 +362,8 @@ async fn start_release(world: &World, number: usize, version: &'static str, join
     if own.server {
         identity.cluster.set(Uuid::from_u128(77)).unwrap();
     }
-    let keyring = GossipKeyring::open(world, vec![rpc::Guard::default()], &Encrypt::default(), None).await.unwrap();
+    let keyring =
+        GossipKeyring::open(world, vec![rpc::PeerAuthenticator::default()], &Encrypt::default(), None).await.unwrap();
     Gossip::start(world, &own, &identity, keyring, settings).await.unwrap()
 }
 

@@ -1,9 +1,10 @@
 //! Requests that the leader executes only if the permissions that allowed them still hold (A1).
 //!
 //! A renewal has no log entry that a revocation could refuse, and the server that has authorized it may lag. A read index
-//! would make every renewal wait for the entries of other clients (R10). So the request carries a [`Guard`], as an entry does.
+//! would make every renewal wait for the entries of other clients (R10). So the request carries an
+//! [`AuthorizationStamp`], as an entry does.
 //!
-//! The guard has the token's id, and the index of the last revocation that the follower has applied. If the leader
+//! The stamp has the token's id, and the index of the last revocation that the follower has applied. If the leader
 //! finds a newer revocation that affects the token, the follower must catch up and authorize the request again.
 
 use bytes::Bytes;
@@ -19,7 +20,7 @@ use crate::raft::Raft;
 
 /// The permissions that have allowed a request.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Guard {
+pub(crate) struct AuthorizationStamp {
     /// The accessor id of the token.
     pub token: Option<Uuid>,
     /// The index of the newest revocation that the authorizing server has applied.
@@ -29,7 +30,7 @@ pub(crate) struct Guard {
 /// The second version of a [`LeaderRequest`].
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct GuardedRequest {
-    guard: Option<Guard>,
+    stamp: Option<AuthorizationStamp>,
     request: LeaderRequest,
 }
 
@@ -38,7 +39,7 @@ impl Stored for GuardedRequest {
     const VERSION: u8 = 2;
 
     fn upgrade(_: u8, body: &[u8]) -> Result<Self, CodecError> {
-        Ok(GuardedRequest { guard: None, request: codec::decode_body(Self::NAME, body)? })
+        Ok(GuardedRequest { stamp: None, request: codec::decode_body(Self::NAME, body)? })
     }
 }
 
@@ -56,11 +57,15 @@ stored!(GuardedResponse, "response to a guarded question", version 1);
 ///
 /// # Errors
 /// Those of [`Raft::ask`], or this server lags for too long.
-pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request: R) -> Result<Option<R::Response>> {
-    if guard.is_none() {
+pub(crate) async fn send<R: Request>(
+    raft: &Raft,
+    stamp: Option<AuthorizationStamp>,
+    request: R,
+) -> Result<Option<R::Response>> {
+    if stamp.is_none() {
         return requests::send(raft, request).await.map(Some);
     }
-    let response = raft.ask(encode(&GuardedRequest { guard, request: request.into() })?).await?;
+    let response = raft.ask(encode(&GuardedRequest { stamp, request: request.into() })?).await?;
     match decode_response(&response)? {
         GuardedResponse::Executed(response) => decode_response(&response).map(Some),
         GuardedResponse::PermissionsChanged(revision) => raft.reach(revision).await.map(|()| None),
@@ -70,9 +75,9 @@ pub(crate) async fn send<R: Request>(raft: &Raft, guard: Option<Guard>, request:
 impl LeaderDutiesInner {
     pub(super) async fn execute_unless_revoked(
         &self,
-        GuardedRequest { guard, request }: GuardedRequest,
+        GuardedRequest { stamp, request }: GuardedRequest,
     ) -> Result<Bytes> {
-        let Some(Guard { token, permissions_index }) = guard else { return self.execute(request).await };
+        let Some(AuthorizationStamp { token, permissions_index }) = stamp else { return self.execute(request).await };
         let refusal = || {
             let state = &self.raft.view().state;
             state

@@ -26,7 +26,7 @@ use uuid::Uuid;
 
 use crate::error::{Error, Result};
 use crate::state::acl::ANONYMOUS;
-use crate::state::{Command, Guard, State};
+use crate::state::{Command, EntryCaller, State};
 use crate::sync::{Mutex, MutexExt};
 use crate::world::{Instant, ProblemKind, World};
 use crate::{busy, limits};
@@ -42,8 +42,8 @@ pub(super) enum ProposalClient {
 }
 
 impl ProposalClient {
-    pub(super) fn of(guard: Option<Guard>, host: Option<u64>, follower: Option<Uuid>) -> ProposalClient {
-        let token = guard.and_then(|guard| guard.token).filter(|token| *token != ANONYMOUS);
+    pub(super) fn of(caller: Option<EntryCaller>, host: Option<u64>, follower: Option<Uuid>) -> ProposalClient {
+        let token = caller.and_then(|caller| caller.token).filter(|token| *token != ANONYMOUS);
         token.map(ProposalClient::Token).or(host.map(ProposalClient::Host)).unwrap_or(ProposalClient::Server(follower))
     }
 }

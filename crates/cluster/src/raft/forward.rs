@@ -206,7 +206,7 @@ impl Raft {
         command: &Command,
         needs_id: bool,
     ) -> Result<Response> {
-        let client = ProposalClient::of(origin.guard, host.map(ClientHost::id), None);
+        let client = ProposalClient::of(origin.caller, host.map(ClientHost::id), None);
         let mut carrying = ForwardedWrite {
             raft: self,
             client,
@@ -307,9 +307,14 @@ impl ForwardedWrite<'_> {
             LeaderLocation::There(node, member) => {
                 // Its client may read this server's state next.
                 self.raft.demand().note();
-                let Origin { permissions_index, guard, .. } = self.origin;
-                let write =
-                    WriteRequest { request: id, command: command.clone(), permissions_index, guard, host: self.host() };
+                let Origin { permissions_index, caller, .. } = self.origin;
+                let write = WriteRequest {
+                    request: id,
+                    command: command.clone(),
+                    permissions_index,
+                    caller,
+                    host: self.host(),
+                };
                 let asking = std::pin::pin!(self.raft.ask_leader::<call::Write>((*node, member), &write));
                 self.raft.forwarded(*node, asking).await.map(EncodedResponse::decode)
             }
@@ -323,7 +328,7 @@ impl ForwardedWrite<'_> {
     /// The host of a client without a token.
     fn host(&self) -> Option<u64> {
         let ProposalClient::Host(host) = self.client else { return None };
-        self.origin.guard.is_some().then_some(host)
+        self.origin.caller.is_some().then_some(host)
     }
 
     /// The error for the caller. `None` if the write can be tried again.

@@ -21,7 +21,7 @@ use super::types::{
 use crate::codec::{self, CodecError, Grown, Stored, stored};
 use crate::error::{Error, Result};
 use crate::limits;
-use crate::state::{Command, Guard, RequestId};
+use crate::state::{Command, EntryCaller, RequestId};
 use crate::storage::wal::{EntryKind, LogEntry, LogPosition};
 
 /// Raft's rows of the table of calls, with their messages.
@@ -443,8 +443,8 @@ pub(super) struct WriteRequest {
     pub command: Command,
     pub permissions_index: Option<u64>,
     #[serde(default)]
-    pub guard: Option<Guard>,
-    /// Tells clients without a token apart, so that they take turns. Only with a guard.
+    pub caller: Option<EntryCaller>,
+    /// Tells clients without a token apart, so that they take turns. Only with a caller.
     #[serde(default)]
     pub host: Option<u64>,
 }
@@ -659,16 +659,16 @@ mod tests {
             request: None,
             command: Command::LockPass,
             permissions_index: Some(3),
-            guard: None,
+            caller: None,
             host: None,
         };
         assert_eq!(
             decode(&of_previous_release::<1>((None::<RequestId>, Command::LockPass, Some(3_u64)))),
             Ok(write.clone())
         );
-        let guard = Some(Guard::default());
-        let guarded = of_previous_release::<10>((None::<RequestId>, Command::LockPass, Some(3_u64), guard));
-        assert_eq!(decode(&guarded), Ok(WriteRequest { guard, ..write }));
+        let caller = Some(EntryCaller::default());
+        let guarded = of_previous_release::<10>((None::<RequestId>, Command::LockPass, Some(3_u64), caller));
+        assert_eq!(decode(&guarded), Ok(WriteRequest { caller, ..write }));
         assert_eq!(
             decode(&of_previous_release::<1>(String::from("0.5.0"))),
             Ok(VersionResponse { text: "0.5.0".into(), profile: None })

@@ -542,14 +542,14 @@ impl RaftInner {
 
     /// Stamps and encodes an entry, once for the log and every follower.
     fn encode_entry(&self, clock: LogClock, origin: Origin, command: Command) -> Result<Proposal> {
-        let Origin { request, permissions_index, guard } = origin;
+        let Origin { request, permissions_index, caller } = origin;
         let command = match self.published.view().state.needs_time(&command) {
             true => command.annotated(Stamp { time: self.world.clock.wall().0, ..Stamp::default() }, None)?,
             false => command,
         };
         let version = command.first_version();
         let most = max_entry(&command);
-        let entry = Entry { time: clock.at(self.world.clock.now()), request, command, permissions_index, guard };
+        let entry = Entry { time: clock.at(self.world.clock.now()), request, command, permissions_index, caller };
         let encoded = codec::encode(&entry).map_err(|e| Error::TooLarge(e.to_string()))?;
         // The message that carries it to a follower has the same limit, and a head.
         if encoded.len() > most - limits::KIB {

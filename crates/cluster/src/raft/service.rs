@@ -130,12 +130,12 @@ impl rpc::RpcService for RaftRpcService {
                     .map_err(|error| raft.check_forgotten_member(peer.node, error))
             }
             Some(CallType::Write) => {
-                let WriteRequest { request, command, permissions_index, guard, host } =
+                let WriteRequest { request, command, permissions_index, caller, host } =
                     call::Write::decode_request(&body)?;
                 upgrade::check_forwarded(&command)?;
                 let raft = self.leader_for(&peer)?;
                 let (client, origin) =
-                    (ProposalClient::of(guard, host, Some(peer.node)), Origin { request, permissions_index, guard });
+                    (ProposalClient::of(caller, host, Some(peer.node)), Origin { request, permissions_index, caller });
                 let response = raft.propose_as_leader(client, origin, &command).await?;
                 let done = |error| Error::Unknown(format!("the write is done, but its answer cannot be sent: {error}"));
                 call::Write::encode_response(&response.encode()).map_err(done)

@@ -164,7 +164,7 @@ pub fn ping_now(client: &RpcClient) {
 
 async fn connect(dialer: Arc<PeerDialer>) -> Result<Arc<CallConnection>, RpcError> {
     let (hello, credentials_version) =
-        (dialer.hello(ConnectionPurpose::Calls), dialer.identity.guard.credentials_version());
+        (dialer.hello(ConnectionPurpose::Calls), dialer.identity.authenticator.credentials_version());
     let stream = dialer.dial(&hello).await?;
     let (push, pop) = queue(SharedCapacity::new());
     let pending = Arc::new(PendingCalls { responses: Mutex::new(Some(BTreeMap::new())), lost: OnceLock::new() });
@@ -196,7 +196,7 @@ struct CallConnection {
     pending: Arc<PendingCalls>,
     /// The cluster id that this node sent in the handshake.
     cluster: Option<Uuid>,
-    /// See [`Guard::credentials_version`](super::Guard::shown).
+    /// See [`PeerAuthenticator::credentials_version`](super::Guard::shown).
     credentials_version: u64,
     last: Mutex<u32>,
 }
@@ -217,7 +217,7 @@ impl CallConnection {
     fn usable(&self, identity: &RpcIdentity) -> bool {
         !self.queue.is_gone()
             && self.cluster == identity.cluster()
-            && self.credentials_version == identity.guard.credentials_version()
+            && self.credentials_version == identity.authenticator.credentials_version()
     }
 
     /// Takes an id that no running call has.

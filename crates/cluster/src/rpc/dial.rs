@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::error::{DisconnectReason, RpcError};
 use super::handshake::{ConnectionPurpose, Hello, handshake};
-use super::{Guard, RpcIdentity, hold};
+use super::{PeerAuthenticator, RpcIdentity, hold};
 use crate::backoff::Backoff;
 use crate::limits;
 use crate::world::{BoxStream, Instant, ProblemKind, World};
@@ -69,10 +69,10 @@ impl PeerDialer {
             let stream = self.world.net.connect(self.peer).await;
             is_refused = stream.as_ref().is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused);
             let stream = stream.map_err(|e| self.not_sent(e.to_string()))?;
-            let known = self.identity.guard.connect(&self.world, stream).await;
+            let known = self.identity.authenticator.connect(&self.world, stream).await;
             let (stream, unjudged) = known.map_err(|lost| self.not_sent(lost.to_string()))?;
-            let admit = |stream, node| match Guard::admit(stream, unjudged, node, true) {
-                Ok((_, false)) if self.identity.guard.expects_servers() => {
+            let admit = |stream, node| match PeerAuthenticator::admit(stream, unjudged, node, true) {
+                Ok((_, false)) if self.identity.authenticator.expects_servers() => {
                     Err(DisconnectReason::Protocol("it is no server"))
                 }
                 Ok((stream, _)) => Ok(stream),

@@ -94,7 +94,7 @@ fn with_checksum(mut message: Vec<u8>) -> Vec<u8> {
 impl Hello {
     pub(super) fn new(identity: &RpcIdentity, target: Option<Uuid>, lane: ConnectionPurpose) -> Self {
         let lane = match lane {
-            ConnectionPurpose::Calls => (0, identity.guard.is_of_server().into()),
+            ConnectionPurpose::Calls => (0, identity.authenticator.is_of_server().into()),
             ConnectionPurpose::Stream(kind) => (1, kind),
         };
         Hello { versions: versions(), lane, cluster: identity.cluster(), node: identity.node, target }
@@ -249,7 +249,7 @@ pub(super) async fn handshake(
 pub(super) async fn hear(stream: &mut BoxStream) -> Result<Hello, DisconnectReason> {
     let mut hello = [0; HELLO];
     stream.read_exact(&mut hello).await.map_err(DisconnectReason::in_handshake)?;
-    if hello[0] == super::guard::HANDSHAKE {
+    if hello[0] == super::authenticator::HANDSHAKE {
         // Any bytes that are not TLS let the peer tell a node without a key from one that stops.
         stream.write_all(b"this node has no key\n").await?;
         stream.shutdown().await?;

@@ -28,8 +28,8 @@
 //! can be repeated elsewhere. If a call is cancelled or lost, its handler is aborted. So a handler must tolerate being
 //! dropped at any await.
 //!
-//! **Strangers** learn nothing and cannot connect if the nodes share a key: see `guard`. In a cluster of `-init`, each
-//! peer must be an enrolled host: see `enrollment`.
+//! **Strangers** learn nothing and cannot connect if the nodes share a key: see `authenticator`. In a cluster of
+//! `-init`, each peer must be an enrolled host: see `enrollment`.
 //!
 //! **Cluster ids.** A node that has not joined a cluster does not know its id, and talks to any node. When it learns
 //! the id, its client connections do the handshake again, and its server ends connections from other clusters.
@@ -40,6 +40,7 @@
 //! Start with [`RpcClient::call`] and [`serve`]; then `frame`, `handshake`, `connection`.
 
 mod admission;
+pub mod authenticator;
 pub mod call;
 pub mod client;
 mod connection;
@@ -47,7 +48,6 @@ mod dial;
 pub mod enrollment;
 mod error;
 mod frame;
-pub mod guard;
 mod handshake;
 pub mod lineage;
 pub mod pool;
@@ -69,11 +69,11 @@ use uuid::Uuid;
 use crate::sync::MutexExt;
 
 pub use admission::PeerAdmission;
+pub use authenticator::{Own, PeerAuthenticator, PeerSecurityRules};
 pub(crate) use call::{CallError, TypedCall};
 pub use client::RpcClient;
 pub use enrollment::exchange::enroll;
 pub use error::{ConnectionRefusal, RpcError};
-pub use guard::{Guard, Own, PeerSecurityRules};
 pub use lineage::supersedes;
 pub(crate) use lineage::{are_relatives, is_fork_of, successor};
 pub use pool::RpcClientPool;
@@ -83,7 +83,7 @@ pub(crate) use table::unknown_call;
 pub use table::{CallType, RetrySafety, StreamType};
 pub(crate) use watchdog::ReusableTimeout;
 
-/// What a node tells its peers about itself. Clones share the cluster id and the guard.
+/// What a node tells its peers about itself. Clones share the cluster id and the authenticator.
 #[derive(Debug, Clone)]
 pub struct RpcIdentity {
     /// The node's id, which is stored with its data.
@@ -92,42 +92,42 @@ pub struct RpcIdentity {
     /// cluster later, so read [`RpcIdentity::cluster()`].
     pub cluster: Arc<OnceLock<Uuid>>,
     /// Decides who may connect.
-    pub guard: Guard,
+    pub authenticator: PeerAuthenticator,
 }
 
 impl RpcIdentity {
     /// A node without a cluster and without encryption.
     pub fn new(node: Uuid) -> Self {
-        RpcIdentity { node, cluster: Arc::default(), guard: Guard::default() }
+        RpcIdentity { node, cluster: Arc::default(), authenticator: PeerAuthenticator::default() }
     }
 
     /// The cluster's id, if the node has one. The nil id means none, also in messages.
     pub fn cluster(&self) -> Option<Uuid> {
-        hold(&self.guard.1).cluster.or(self.cluster.get().copied()).filter(|id| !id.is_nil())
+        hold(&self.authenticator.1).cluster.or(self.cluster.get().copied()).filter(|id| !id.is_nil())
     }
 
     /// The same node in a pool that admits these peers.
     pub fn with_admission(mut self, admission: PeerAdmission) -> RpcIdentity {
-        self.guard.2 = admission;
+        self.authenticator.2 = admission;
         self
     }
 
     /// The peers that this node's pool admits.
     pub(crate) fn admission(&self) -> PeerAdmission {
-        self.guard.2
+        self.authenticator.2
     }
 
-    /// Changes the cluster of a client agent whose servers were replaced, for all identities with this guard.
+    /// Changes the cluster of a client agent whose servers were replaced, for all identities with this authenticator.
     pub(crate) fn follow(&self, cluster: Uuid) {
-        let mut followed = hold(&self.guard.1);
+        let mut followed = hold(&self.authenticator.1);
         (followed.cluster, followed.changes) = (Some(cluster), followed.changes + 1);
     }
 
     /// The same node with a fixed cluster id.
     pub(crate) fn in_cluster(&self, cluster: Option<Uuid>) -> RpcIdentity {
-        let mut guard = self.guard.clone();
-        guard.1 = Arc::default();
-        RpcIdentity { node: self.node, cluster: Arc::new(cluster.unwrap_or_default().into()), guard }
+        let mut authenticator = self.authenticator.clone();
+        authenticator.1 = Arc::default();
+        RpcIdentity { node: self.node, cluster: Arc::new(cluster.unwrap_or_default().into()), authenticator }
     }
 }
 

@@ -12,17 +12,17 @@ use tokio::io::AsyncRead;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use uuid::Uuid;
 
+use super::authenticator::{AcceptedConnection, Unjudged};
 use super::connection::{FrameReader, split, write_queue};
 use super::enrollment::trust::Exclusion;
 use super::error::{ConnectionRefusal, DisconnectReason, encode};
 use super::frame::{FrameType, RpcFrame};
-use super::guard::{AcceptedConnection, Unjudged};
 use super::handshake::{ConnectionPurpose, Hello, hear, respond_to_hello};
 use super::queue::{FrameSender, QueuedFrame, queue};
 use super::share::{PeerLimits, PeerPermit};
 use super::stream::{StreamReceiver, StreamSender, pair};
 use super::tasks::{ConnectionTasks, StopOnDrop};
-use super::{Guard, RpcIdentity, RpcPeer, are_relatives, hold, is_fork_of, supersedes};
+use super::{PeerAuthenticator, RpcIdentity, RpcPeer, are_relatives, hold, is_fork_of, supersedes};
 use crate::budget::{ClientBudgets, NodeMemory};
 use crate::error::{Error, Result};
 use crate::limits;
@@ -194,7 +194,7 @@ impl RpcServerContext {
 
     /// Reports a peer that did not finish the handshake, because an operator may have forgotten its key.
     fn handshake_failed(&self, address: SocketAddr, lost: DisconnectReason) -> DisconnectReason {
-        if lost != DisconnectReason::Closed && self.identity.guard.is_closed() {
+        if lost != DisconnectReason::Closed && self.identity.authenticator.is_closed() {
             self.world.problems().report(ProblemKind::PeerRefused, self.subject(address), &lost);
         }
         lost
@@ -212,7 +212,7 @@ impl RpcServerContext {
         address: SocketAddr,
         is_enrollment: &mut bool,
     ) -> Result<Option<(ConnectionPurpose, Arc<PeerPermit>, BoxStream)>, DisconnectReason> {
-        let entrance = self.identity.guard.accept(&self.world, stream).await?;
+        let entrance = self.identity.authenticator.accept(&self.world, stream).await?;
         let AcceptedConnection { mut stream, welcome, server, enrolls, unjudged } = entrance;
         if enrolls {
             *is_enrollment = true;
@@ -231,7 +231,7 @@ impl RpcServerContext {
             respond_to_hello(&mut stream, &hello, &self.identity, &Err(refusal)).await?;
         }
         let name = unjudged.as_ref().and_then(|(hosts, _)| hosts.revoked_name(hello.node));
-        let (mut stream, server) = match Guard::admit(stream, unjudged, hello.node, server) {
+        let (mut stream, server) = match PeerAuthenticator::admit(stream, unjudged, hello.node, server) {
             Ok(admitted) => admitted,
             // This server may only be behind a host that has just joined.
             Err(exclusion @ Exclusion::Unknown) => {
@@ -274,7 +274,7 @@ impl RpcServerContext {
         if !are_relatives(ours, theirs) {
             let expects_other = hello.target.is_some_and(|target| target != self.identity.node);
             if ours != theirs && expects_other && hello.claims_server() {
-                self.identity.guard.note_original(theirs, at);
+                self.identity.authenticator.note_original(theirs, at);
             }
             return;
         }
@@ -284,7 +284,7 @@ impl RpcServerContext {
             _ => has_server_certificate && hello.claims_server(),
         };
         if is_server {
-            self.identity.guard.note_original(theirs, at);
+            self.identity.authenticator.note_original(theirs, at);
         }
     }
 

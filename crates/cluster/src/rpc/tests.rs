@@ -2,7 +2,7 @@
 //!
 //! Tests wait for conditions. The only limit for a hanging test is in [`run`]. Tests about silence use a faster clock.
 
-mod guarded;
+mod authenticated;
 
 use std::future::Future;
 use std::io;

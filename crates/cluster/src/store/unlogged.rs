@@ -9,10 +9,10 @@ use crate::state::{Command, Entry, Origin, Response, State};
 
 /// The response that a command would get as the next entry.
 pub(super) fn simulate(state: &State, origin: Origin, command: Command) -> Response {
-    let Origin { request, permissions_index, guard } = origin;
+    let Origin { request, permissions_index, caller } = origin;
     state.clone().apply(
         0,
-        &Entry { time: state.log_time(), request, command, permissions_index, guard },
+        &Entry { time: state.log_time(), request, command, permissions_index, caller },
         &mut Vec::new(),
     )
 }

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::guards::PresentedIdentity;
+use super::authenticators::PresentedIdentity;
 use crate::rpc::enrollment::endorsements::server_in;
 use crate::state::State;
 use crate::state::enrollment::recovery::Revocations;

@@ -13,8 +13,8 @@
 //! decided in `rpc/enrollment` of the crate `cluster`. Start with [`Host::open`].
 
 mod attestation;
+mod authenticators;
 mod datacenters;
-mod guards;
 mod host;
 mod issuer;
 mod leader;
@@ -22,7 +22,7 @@ mod messages;
 mod names;
 mod rivals;
 
-pub(crate) use guards::Inviter;
+pub(crate) use authenticators::Inviter;
 pub(crate) use host::{ADMIN_ENV, FORMER_CREDENTIALS, Host};
 pub(crate) use leader::{Duty, while_leading};
 pub(crate) use names::server_name;

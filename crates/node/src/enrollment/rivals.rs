@@ -13,8 +13,8 @@ use quorate_base::probe;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
+use super::authenticators::PortAuthenticators;
 use super::datacenters::messages::{DatacenterRequest, DatacenterResponse, decode};
-use super::guards::Guards;
 use super::leader::{Duty, while_leading};
 use super::messages::EnrollError;
 use crate::error::Result;
@@ -107,7 +107,7 @@ fn report_other_cluster(store: &Store, other: Uuid, relation: &str) {
 /// A server's calls to the original of its cluster.
 pub(super) struct Rivals {
     pub(super) store: Store,
-    pub(super) guards: Arc<Guards>,
+    pub(super) authenticators: Arc<PortAuthenticators>,
 }
 
 #[async_trait]
@@ -148,7 +148,7 @@ impl Rivals {
     ) -> Option<(SocketAddr, MeetResponse)> {
         // The roll decides, because the original may have another CA by now.
         let check = |proof: &Proof| server_in(&original.roll, proof).map(drop).ok_or_else(|| "it is a stranger".into());
-        let (own, any_ca) = (self.guards.presented(), (Fingerprint::default(), "quorate"));
+        let (own, any_ca) = (self.authenticators.presented(), (Fingerprint::default(), "quorate"));
         match decode(enroll_host(self.store.world(), (&own.certificate, any_ca), (at, &check), request).await) {
             // A recovery of the original counts as the original once it is declared.
             Ok(DatacenterResponse::Met(stance))

@@ -17,7 +17,7 @@ use crate::forward::{Content, Forwarder};
 use crate::gossip::Gossip;
 use crate::leader::authority;
 use crate::limits;
-use crate::rpc::{self, Guard};
+use crate::rpc::{self, PeerAuthenticator};
 use crate::secret::Secret;
 use crate::state::State;
 use crate::storage::small;
@@ -45,7 +45,12 @@ struct Request {
 type Response = Result<String, String>;
 
 /// Handles a request on a server.
-pub(super) async fn handle(store: &Store, access: &AccessControl, guard: &Guard, request: &[u8]) -> Vec<u8> {
+pub(super) async fn handle(
+    store: &Store,
+    access: &AccessControl,
+    authenticator: &PeerAuthenticator,
+    request: &[u8],
+) -> Vec<u8> {
     let issued = async {
         let Request { node, token, public_key, names, addresses } = serde_json::from_slice(request)?;
         let read = |state: &State| (access.permissions(state, &token.0), state.authority().clone());
@@ -58,7 +63,7 @@ pub(super) async fn handle(store: &Store, access: &AccessControl, guard: &Guard,
             anyhow::bail!("{name:?} could stand for a server: remove it from auto_encrypt.dns_san");
         }
         let ((root, signer), world) = (authority::signer(&current)?, &store.raft().world_with_cluster_time());
-        admit_roots(store, guard)?;
+        admit_roots(store, authenticator)?;
         let id = percent_encoding::utf8_percent_encode(&node, percent_encoding::NON_ALPHANUMERIC)
             .to_string()
             .replace("%2D", "-");
@@ -72,19 +77,20 @@ pub(super) async fn handle(store: &Store, access: &AccessControl, guard: &Guard,
 }
 
 /// Lets a server accept the certificates that any server has issued.
-pub(super) async fn admit_agents(store: Store, guard: Guard) {
+pub(super) async fn admit_agents(store: Store, authenticator: PeerAuthenticator) {
     let mut retry = Retry::new(store.world(), "acceptance of the agents' certificates", limits::ENROLLMENT_RETRY);
     loop {
-        retry.observe(admit_roots(&store, &guard)).await;
+        retry.observe(admit_roots(&store, &authenticator)).await;
         store.world().sleep(limits::ENROLLMENT_RETRY).await;
     }
 }
 
-fn admit_roots(store: &Store, guard: &Guard) -> crate::error::Result<()> {
+fn admit_roots(store: &Store, authenticator: &PeerAuthenticator) -> crate::error::Result<()> {
     let current = store.read_local(|state| state.authority().clone());
     let retired = current.row().retired.into_iter().map(|retired| retired.row.root);
     let roots = current.signer().map(|(root, _)| root.clone()).into_iter().chain(retired);
-    guard.admit_agents(store.world(), roots.map(|root| issue::parse(&root.certificate)).collect::<Result<_, _>>()?)
+    authenticator
+        .admit_agents(store.world(), roots.map(|root| issue::parse(&root.certificate)).collect::<Result<_, _>>()?)
 }
 
 /// What an agent stores.
@@ -170,7 +176,7 @@ impl AutoEncryptClient {
             names: [vec!["localhost".into()], self.settings.names.clone()].concat(),
             addresses: [&loopback[..], &self.settings.addresses].concat(),
         };
-        let response = rpc::enroll(world, &self.issued.guard, server, &serde_json::to_vec(&request)?).await;
+        let response = rpc::enroll(world, &self.issued.authenticator, server, &serde_json::to_vec(&request)?).await;
         let chain =
             serde_json::from_slice::<Response>(&response.map_err(anyhow::Error::msg)?)?.map_err(anyhow::Error::msg)?;
         // Between a third and two thirds of its life, so that agents do not all ask at once.

@@ -249,8 +249,8 @@ fn auto_encrypt_task(
             Some(client.run().boxed())
         }
         (_, Some(server), _) if config.tls.keyed_clients => {
-            let guard = server.service.guard.get_or_init(|| protection.issued.guard.clone());
-            Some(auto_encrypt::admit_agents(server.store.clone(), guard.clone()).boxed())
+            let authenticator = server.service.authenticator.get_or_init(|| protection.issued.authenticator.clone());
+            Some(auto_encrypt::admit_agents(server.store.clone(), authenticator.clone()).boxed())
         }
         _ => None,
     }

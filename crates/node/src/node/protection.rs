@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::gossip::GossipKeyring;
 use crate::gossip::keyring::KEYRING_FILE;
 use crate::http::Secure;
-use crate::rpc::{Guard, Own};
+use crate::rpc::{Own, PeerAuthenticator};
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::expiry::{Expiries, ExpiryMonitor};
 use crate::tls::{self, Acceptor, Credential, Files, Served};
@@ -25,10 +25,10 @@ pub(super) struct Protection {
     /// With the disk of the machine, even if the node's data is in memory.
     machine: World,
     pub(super) issued: Arc<Issued>,
-    /// The guard of the port for other datacenters.
-    pub(super) wan: Guard,
-    /// The guard of gossip, which has only the keys.
-    gossip: Guard,
+    /// The authenticator of the port for other datacenters.
+    pub(super) wan: PeerAuthenticator,
+    /// The authenticator of gossip, which has only the keys.
+    gossip: PeerAuthenticator,
     pub(super) keyring: GossipKeyring,
     expiry: Arc<ExpiryMonitor>,
 }
@@ -36,8 +36,8 @@ pub(super) struct Protection {
 /// Puts the certificates in use: those of the files, and the one from `auto_encrypt` where the files have none.
 pub(super) struct Issued {
     machine: World,
-    /// The guard of the port for servers.
-    pub guard: Guard,
+    /// The authenticator of the port for servers.
+    pub authenticator: PeerAuthenticator,
     https: OnceLock<Acceptor>,
     current: Mutex<(Configured, Option<Credential>)>,
     /// When the certificate from `auto_encrypt` expires.
@@ -53,10 +53,10 @@ struct Configured {
 }
 
 impl Issued {
-    fn new(machine: &World, guard: Guard, configured: Configured) -> Result<Issued> {
+    fn new(machine: &World, authenticator: PeerAuthenticator, configured: Configured) -> Result<Issued> {
         let issued = Issued {
             machine: machine.clone(),
-            guard,
+            authenticator,
             https: OnceLock::new(),
             current: Mutex::default(),
             end: Mutex::default(),
@@ -97,15 +97,15 @@ impl Issued {
         if let Some(own) = &mut own {
             own.certificates.credential = own.certificates.credential.take().or(issued);
         }
-        self.guard.change(&self.machine, |rules| rules.own = own)?;
+        self.authenticator.change(&self.machine, |rules| rules.own = own)?;
         *current = next;
         Ok(())
     }
 }
 
 impl Protection {
-    /// Protects the ports for other nodes. This happens before they open. The given guard is for the port for servers.
-    /// Gossip has its own guard, because client agents may have no certificate.
+    /// Protects the ports for other nodes. This happens before they open. The given authenticator is for the port for
+    /// servers. Gossip has its own authenticator, because client agents may have no certificate.
     ///
     /// # Errors
     /// [`Error::Operator`] if keys or certificates cannot be read, or if they are required and missing.
@@ -113,19 +113,19 @@ impl Protection {
         (world, machine): (&World, &World),
         config: &Config,
         dir: &Path,
-        guard: &Guard,
+        authenticator: &PeerAuthenticator,
     ) -> Result<(Protection, GossipKeyring)> {
         let Renewed { configured, expiries } = Renewed::read(machine, config, serves_https(config)).await?;
-        let wan = Guard::default();
+        let wan = PeerAuthenticator::default();
         wan.change(machine, |rules| rules.own = configured.own.clone().map(for_wan))?;
-        let issued = Issued::new(machine, guard.clone(), configured)?;
-        let guards = vec![guard.clone(), wan.clone(), Guard::default()];
+        let issued = Issued::new(machine, authenticator.clone(), configured)?;
+        let authenticators = vec![authenticator.clone(), wan.clone(), PeerAuthenticator::default()];
         let is_new = !has_been_member(world, dir).await;
         if !has_met_others(world, dir).await {
             GossipKeyring::forget_unproven(world, &config.encrypt, &dir.join(KEYRING_FILE)).await?;
         }
-        let keyring = GossipKeyring::open(world, guards, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
-        if let Some(risk) = expose(config, is_new, guard.is_closed(), keyring.guard().is_closed())? {
+        let keyring = GossipKeyring::open(world, authenticators, &config.encrypt, Some(dir.join(KEYRING_FILE))).await?;
+        if let Some(risk) = expose(config, is_new, authenticator.is_closed(), keyring.authenticator().is_closed())? {
             world.problems().report(ProblemKind::UnsafeSetting, "encrypt", risk);
         }
         let expiry = Arc::<ExpiryMonitor>::default();
@@ -135,7 +135,7 @@ impl Protection {
                 machine: machine.clone(),
                 issued: issued.into(),
                 wan,
-                gossip: keyring.guard(),
+                gossip: keyring.authenticator(),
                 keyring: keyring.clone(),
                 expiry,
             },
@@ -169,10 +169,10 @@ impl Protection {
         let serves_https = self.issued.https.get().is_some() && config.ports.https.is_some();
         let renewed = Renewed::read(&self.machine, config, serves_https).await?;
         // A trial finds what would fail in the middle of the reload.
-        let trial = Issued::new(&self.machine, Guard::default(), renewed.configured.clone())?;
+        let trial = Issued::new(&self.machine, PeerAuthenticator::default(), renewed.configured.clone())?;
         if config.require_auth {
             let has_key = self.gossip.is_closed();
-            expose(config, false, has_key || trial.guard.is_closed(), has_key)?;
+            expose(config, false, has_key || trial.authenticator.is_closed(), has_key)?;
         }
         Ok(renewed)
     }
@@ -256,13 +256,13 @@ pub(super) async fn check(machine: &World, config: &Config) -> Result<()> {
 /// The inner error is the refusal of `require_auth`. The outer one is about the certificates.
 pub(super) async fn check_exposure(machine: &World, config: &Config) -> Result<Result<()>> {
     let renewed = Renewed::read(machine, config, serves_https(config)).await?;
-    let trial = Issued::new(machine, Guard::default(), renewed.configured)?;
+    let trial = Issued::new(machine, PeerAuthenticator::default(), renewed.configured)?;
     let dir = config.data_dir.as_deref().unwrap_or(Path::new(""));
     let stored = machine.disk.list(dir).await.unwrap_or_default();
     let is_new = !has_been_member(machine, dir).await;
     let has_key = config.encrypt.key.is_some() || stored.iter().any(|name| name == KEYRING_FILE);
     let needs_key = has_key && !config.encrypt.accepts_plain;
-    Ok(expose(config, is_new, needs_key || trial.guard.is_closed(), needs_key).map(drop))
+    Ok(expose(config, is_new, needs_key || trial.authenticator.is_closed(), needs_key).map(drop))
 }
 
 /// Describes the risk if strangers can use a port, or refuses to start. `is_new` says that the node has never been a member.

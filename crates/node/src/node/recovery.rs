@@ -108,7 +108,7 @@ pub(super) async fn apply(
     };
     tracing::warn!(term = last.term, index = last.index, "found peers.json; recovering the cluster");
     let identity = rpc::RpcIdentity::new(data.id);
-    let _protection = Protection::begin((world, world), config, dir, &identity.guard).await?;
+    let _protection = Protection::begin((world, world), config, dir, &identity.authenticator).await?;
     let election = RecoveryElection::new(world, &identity, &peers, cluster, last);
     let listener = match config.ports.server {
         Some(port) => Some(election.listen(SocketAddr::new(server::listen(config), port)).await?),

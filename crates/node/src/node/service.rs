@@ -33,7 +33,7 @@ pub(super) struct Service {
     pub(super) gossip_port: Arc<OnceLock<u16>>,
     pub(super) wan: Arc<OnceLock<WeakWan>>,
     /// Set if this server issues certificates.
-    pub(super) guard: Arc<OnceLock<rpc::Guard>>,
+    pub(super) authenticator: Arc<OnceLock<rpc::PeerAuthenticator>>,
 }
 
 /// What serves client agents.
@@ -47,7 +47,7 @@ pub(super) struct Edges {
 impl Service {
     pub(super) fn new(workers: &World, supported_version: u8) -> Service {
         let (raft, streams) = (raft::RaftRpcService::default(), Streams::default());
-        let (edges, gossip_port, wan, guard, dns_settings) = Default::default();
+        let (edges, gossip_port, wan, authenticator, dns_settings) = Default::default();
         Service {
             workers: workers.clone(),
             dns_settings,
@@ -57,7 +57,7 @@ impl Service {
             streams,
             gossip_port,
             wan,
-            guard,
+            authenticator,
         }
     }
 
@@ -98,9 +98,10 @@ impl rpc::RpcService for Service {
     }
 
     async fn enroll(&self, request: &[u8]) -> Vec<u8> {
-        match self.edges.get().zip(self.guard.get()) {
-            Some((edges, guard)) => {
-                super::auto_encrypt::handle(edges.store.unchecked(), &edges.context.access, guard, request).await
+        match self.edges.get().zip(self.authenticator.get()) {
+            Some((edges, authenticator)) => {
+                super::auto_encrypt::handle(edges.store.unchecked(), &edges.context.access, authenticator, request)
+                    .await
             }
             None => br#"{"Err":"it is starting"}"#.into(),
         }

@@ -23,7 +23,7 @@ use crate::storage::small;
 use crate::wan::{self, Setup, Wan};
 use crate::world::World;
 
-/// `known_as` has the guard for the WAN port.
+/// `known_as` has the authenticator for the WAN port.
 pub(super) async fn start(
     config: &Config,
     own: &Identity,
@@ -97,7 +97,7 @@ impl rpc::RpcService for WanService {
             CallType::ExecuteQuery => wan::query::handle(self.service.edges()?.context.serving_store()?, &body).await,
             CallType::SourcePosition => self.source()?.position(&body).await,
             // While the port takes connections without a key, the caller may be anybody.
-            CallType::ListKeys => match self.lan.as_ref().filter(|_| self.identity.guard.is_closed()) {
+            CallType::ListKeys => match self.lan.as_ref().filter(|_| self.identity.authenticator.is_closed()) {
                 Some(lan) => wan::keyring::handle(lan).await,
                 None => Err(Error::Operator("its agents do not gossip, or may do so without a key".into())),
             },

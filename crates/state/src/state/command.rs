@@ -24,7 +24,7 @@ use super::replica::{Dataset, ReplicaChange};
 use super::restore::Stage;
 use super::session::Session;
 use super::txn::{KvVerb, Operation, OperationResult};
-use super::{Fence, Guard, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
+use super::{EntryCaller, Fence, IdempotencyKey, Key, OLDEST_RUNNING_FORMAT, etcd, zookeeper};
 use crate::coordinate::Coordinate;
 use crate::secret::Secret;
 
@@ -42,13 +42,13 @@ pub struct Entry {
     pub permissions_index: Option<u64>,
     /// The client that has sent the write.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub guard: Option<Guard>,
+    pub caller: Option<EntryCaller>,
 }
 
 impl Entry {
     /// An entry of the servers themselves, which has no request id and needs no permission.
     pub fn new(time: LogTime, command: Command) -> Entry {
-        Entry { time, request: None, command, permissions_index: None, guard: None }
+        Entry { time, request: None, command, permissions_index: None, caller: None }
     }
 }
 
@@ -59,14 +59,14 @@ pub struct Origin {
     pub request: Option<RequestId>,
     /// See [`Entry::permissions_index`]. `None` for a command that needs no permission.
     pub permissions_index: Option<u64>,
-    pub guard: Option<Guard>,
+    pub caller: Option<EntryCaller>,
 }
 
 impl Origin {
     /// The origin of a client's write, which this token allowed at the index `permissions_index`.
     pub fn new(key: Option<IdempotencyKey>, token: Option<Uuid>, permissions_index: Option<u64>) -> Self {
-        let guard = Guard { token, fingerprint: key.map(|key| key.fingerprint) };
-        Origin { request: key.map(|key| key.id), permissions_index, guard: Some(guard) }
+        let caller = EntryCaller { token, fingerprint: key.map(|key| key.fingerprint) };
+        Origin { request: key.map(|key| key.id), permissions_index, caller: Some(caller) }
     }
 }
 

@@ -6,9 +6,9 @@
 //! are rows, so they survive elections, restarts and snapshots. A write without an id costs nothing here.
 //!
 //! # Whose id is it?
-//! A result belongs to one request and one token ([`Guard`]). Another request with the same id is refused. So is the same
-//! request with another token, which is either a retry after the token was replaced, or a second client. The first must not
-//! be applied again, and the second must not be told of a success.
+//! A result belongs to one request and one token ([`EntryCaller`]). Another request with the same id is refused. So is
+//! the same request with another token, which is either a retry after the token was replaced, or a second client. The
+//! first must not be applied again, and the second must not be told of a success.
 //!
 //! # New or forgotten?
 //! The memory is bounded. An incarnation of a writer is forgotten when it was idle for [`REQUEST_MEMORY`], or when
@@ -46,7 +46,7 @@ use super::formats::Semantics;
 use super::index::OrdMap;
 use super::refusal::Refusal;
 use super::table::{self, Row, Table};
-use super::{EncodedResponse, Guard, Key, LogTime, Reply, RequestId, Response, State};
+use super::{EncodedResponse, EntryCaller, Key, LogTime, Reply, RequestId, Response, State};
 use crate::codec::{self, stored};
 use crate::limits::{
     MAX_INCARNATIONS, MAX_RESPONSES, OPEN_REQUESTS, REQUEST_MEMORY, UNSHED_INCARNATIONS, UNSHED_RESPONSES,
@@ -122,7 +122,7 @@ impl State {
 
 impl Requests {
     /// Decides about a request, and changes nothing.
-    pub fn judge(&self, id: &RequestId, guard: Guard, position: EntryPosition) -> Admission {
+    pub fn judge(&self, id: &RequestId, caller: EntryCaller, position: EntryPosition) -> Admission {
         if id.sequence == 0 {
             return Admission::Refused(Refusal::SequenceZero);
         }
@@ -132,8 +132,8 @@ impl Requests {
         let known = self.incarnations.get(id.incarnation.as_bytes());
         let incarnation = id.incarnation.as_bytes();
         // Servers always know when their own incarnations were born.
-        let is_client = guard.fingerprint.is_some();
-        if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, guard.token, position.time) {
+        let is_client = caller.fingerprint.is_some();
+        if known.is_none() && is_client && self.evicted.has_overflowed(incarnation, caller.token, position.time) {
             return Admission::Forgotten;
         }
         if known.is_none() && id.born < self.forgotten_before {
@@ -149,10 +149,10 @@ impl Requests {
         match self.responses.get(id) {
             None if is_client && self.evicted.has_id(incarnation, id.sequence, position.time) => Admission::Forgotten,
             None => Admission::First,
-            Some((first, _)) if differ(first.fingerprint, guard.fingerprint) => {
+            Some((first, _)) if differ(first.fingerprint, caller.fingerprint) => {
                 Admission::Refused(Refusal::RequestIdReused)
             }
-            Some((first, _)) if differ(first.token, guard.token) => {
+            Some((first, _)) if differ(first.token, caller.token) => {
                 Admission::Refused(Refusal::RequestIdOfAnotherToken)
             }
             Some((_, response)) => Admission::Repeat(response.clone().decode()),
@@ -172,7 +172,7 @@ impl Requests {
     }
 
     /// Stores the result of a first copy, and forgets another writer if there are too many results.
-    pub fn remember(&mut self, id: &RequestId, guard: Guard, response: &Response, semantics: Semantics) {
+    pub fn remember(&mut self, id: &RequestId, caller: EntryCaller, response: &Response, semantics: Semantics) {
         expensive_check(|| {
             debug_assert!(self.responses.get(id).is_none(), "R3: a request was executed twice");
         });
@@ -180,7 +180,7 @@ impl Requests {
         let row = response.clone().encode_under(semantics);
         let fits = codec::encode(&row).is_ok_and(|row| row.len() <= semantics.max_response());
         let forgotten = Response { revision: response.revision, reply: Ok(Reply::Forgotten) };
-        self.responses.insert(responses::key(id, guard), if fits { row } else { forgotten.encode_under(semantics) });
+        self.responses.insert(responses::key(id, caller), if fits { row } else { forgotten.encode_under(semantics) });
         self.update_share(id.incarnation.as_bytes());
         if semantics.bounds_response_bytes() {
             self.responses.shrink(response.revision, semantics);
@@ -350,14 +350,14 @@ mod tests {
     /// Judges a request and takes note of it.
     fn admit(requests: &mut Requests, id: RequestId, entry: u64) -> Admission {
         let position = EntryPosition { entry, time: LogTime(0) };
-        let admission = requests.judge(&id, Guard::default(), position);
+        let admission = requests.judge(&id, EntryCaller::default(), position);
         requests.admit(&id, position, &admission);
         admission
     }
 
     fn first(requests: &mut Requests, id: RequestId, entry: u64) {
         assert_eq!(admit(requests, id, entry), Admission::First);
-        requests.remember(&id, Guard::default(), &DONE, Semantics::of(9));
+        requests.remember(&id, EntryCaller::default(), &DONE, Semantics::of(9));
     }
 
     /// Writes as clients do whose ids have no `born`.
@@ -376,14 +376,14 @@ mod tests {
 
         fn write(&mut self, token: u128, (incarnation, sequence): (u64, u64), response: &Response) -> Admission {
             let id = id(incarnation, self.entries, sequence);
-            let guard = Guard { token: Some(Uuid::from_u128(token)), fingerprint: Some(1) };
+            let caller = EntryCaller { token: Some(Uuid::from_u128(token)), fingerprint: Some(1) };
             self.entries += 1;
             let position = EntryPosition { entry: self.entries, time: self.time };
             self.requests.forget_due(self.time);
-            let admission = self.requests.judge(&id, guard, position);
+            let admission = self.requests.judge(&id, caller, position);
             self.requests.admit(&id, position, &admission);
             if admission == Admission::First {
-                self.requests.remember(&id, guard, response, Semantics::of(self.version));
+                self.requests.remember(&id, caller, response, Semantics::of(self.version));
             }
             admission
         }
@@ -471,7 +471,7 @@ mod tests {
         for (version, remembered) in [(8, true), (9, false)] {
             let mut requests = Requests::default();
             admit(&mut requests, id(1, 0, 1), 1);
-            requests.remember(&id(1, 0, 1), Guard::default(), &large, Semantics::of(version));
+            requests.remember(&id(1, 0, 1), EntryCaller::default(), &large, Semantics::of(version));
             assert_eq!(admit(&mut requests, id(1, 0, 1), 2) == Admission::Repeat(large.clone()), remembered);
         }
     }
@@ -481,7 +481,7 @@ mod tests {
         let mut requests = Requests::default();
         for (n, bytes) in (1..).zip([10, 1_000].into_iter().chain([6_000_000; 12])) {
             assert_eq!(admit(&mut requests, id(n, 0, 1), n), Admission::First);
-            requests.remember(&id(n, 0, 1), Guard::default(), &sized(bytes), Semantics::of(10));
+            requests.remember(&id(n, 0, 1), EntryCaller::default(), &sized(bytes), Semantics::of(10));
         }
         assert!(requests.responses.rows.bytes() <= crate::limits::MAX_RESPONSE_BYTES);
         let forgotten = Response { revision: 1, reply: Ok(Reply::Forgotten) };

@@ -58,7 +58,7 @@ impl State {
     }
 
     /// Whether an entry was checked against permissions or rules that have changed since. Every revocation concerns an
-    /// entry without a guard.
+    /// entry without a caller.
     pub(super) fn is_outdated(&self, entry: &Entry) -> bool {
         if self.fails_condition(&entry.command) {
             return true;
@@ -67,7 +67,9 @@ impl State {
             return false;
         };
         let command = LazyCell::new(|| entry.command.without_annotation());
-        entry.guard.is_none_or(|guard| self.is_revoked_since(seen, guard.token, &|rule| command.depends_on_rule(rule)))
+        entry
+            .caller
+            .is_none_or(|caller| self.is_revoked_since(seen, caller.token, &|rule| command.depends_on_rule(rule)))
     }
 
     /// Whether the permissions of a token can have changed after a revision, or a rule whose prefix matters. The cost

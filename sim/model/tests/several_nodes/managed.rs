@@ -149,7 +149,7 @@ pub async fn certificate_of_a_client_agent(t: &Testbed) -> Checked {
             keyed_clients: false,
         };
         let identity = rpc::RpcIdentity::new(t.read_file(holder, "node-id").await.trim().parse().unwrap());
-        identity.guard.change(&t.world, |rules| rules.own = Some(own)).unwrap();
+        identity.authenticator.change(&t.world, |rules| rules.own = Some(own)).unwrap();
         let client = rpc::RpcClient::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
         let response = client.call(rpc::CallType::Vote.number(), Default::default(), Duration::from_secs(3)).await;
         let reason = Error::from(response.unwrap_err()).to_string();

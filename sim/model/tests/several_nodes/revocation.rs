@@ -125,7 +125,7 @@ pub async fn key_of_the_ca_opens_no_port(t: &Testbed) -> Checked {
     };
     for id in [t.read_file("s2", "node-id").await.trim().parse().unwrap(), t.world.entropy.uuid()] {
         let identity = rpc::RpcIdentity::new(id);
-        identity.guard.change(&t.world, |rules| rules.own = Some(own.clone())).unwrap();
+        identity.authenticator.change(&t.world, |rules| rules.own = Some(own.clone())).unwrap();
         let client = rpc::RpcClient::new(&t.world, &identity, (ip("s1"), 8300).into(), None);
         let response = client.call(rpc::CallType::Locate.number(), Default::default(), Duration::from_secs(3)).await;
         ensure!(matches!(response, Err(rpc::RpcError::NotSent { .. })), "{response:?}")?;

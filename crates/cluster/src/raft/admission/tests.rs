@@ -125,8 +125,8 @@ fn writes_that_leave_in_any_order_leave_nothing_behind() {
 #[test]
 fn a_client_is_its_token_or_else_its_host_or_else_its_server() {
     let (token, follower) = (Uuid::from_u128(77), Some(Uuid::from_u128(78)));
-    let guard = |token| Some(Guard { token, fingerprint: None });
-    assert_eq!(ProposalClient::of(guard(Some(token)), Some(1), follower), ProposalClient::Token(token));
-    assert_eq!(ProposalClient::of(guard(Some(ANONYMOUS)), Some(1), follower), ProposalClient::Host(1));
-    assert_eq!(ProposalClient::of(guard(None), None, follower), ProposalClient::Server(follower));
+    let caller = |token| Some(EntryCaller { token, fingerprint: None });
+    assert_eq!(ProposalClient::of(caller(Some(token)), Some(1), follower), ProposalClient::Token(token));
+    assert_eq!(ProposalClient::of(caller(Some(ANONYMOUS)), Some(1), follower), ProposalClient::Host(1));
+    assert_eq!(ProposalClient::of(caller(None), None, follower), ProposalClient::Server(follower));
 }

@@ -393,7 +393,7 @@ pub(crate) async fn run(raft: Raft) {
     let (mut persisted, mut persisted_at) = (hold(&data_loss_check.known).clone(), raft.inner.world.clock.now());
     loop {
         raft.notice_followers();
-        if let Some((cluster, at)) = data_loss_check.links.cluster.identity().guard.take_original() {
+        if let Some((cluster, at)) = data_loss_check.links.cluster.identity().authenticator.take_original() {
             // The reason to stop reaches `refused`.
             let _ = data_loss_check.meet(cluster, at, false).await;
         }

@@ -55,7 +55,7 @@ impl ClusterIdStore {
     /// [`Error::Operator`] if the file cannot be read.
     pub async fn open(world: &World, dir: &Path, node: Uuid) -> Result<Self> {
         let identity = RpcIdentity::new(node);
-        identity.guard.serve_as_server();
+        identity.authenticator.serve_as_server();
         if let Some(id) = read_id(world, dir, FILE).await? {
             let _ = identity.cluster.set(id);
         }

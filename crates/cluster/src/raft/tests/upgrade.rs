@@ -10,7 +10,7 @@ use bytes::Bytes;
 use super::*;
 use crate::rpc::{self, CallType, RpcPeer, StreamReceiver, StreamSender};
 use crate::state::refusal::Refusal;
-use crate::state::{ClusterChange, Guard, STATE_FORMAT};
+use crate::state::{ClusterChange, EntryCaller, STATE_FORMAT};
 
 struct Versioned {
     service: RaftRpcService,
@@ -188,8 +188,8 @@ fn the_first_write_of_a_new_cluster_keeps_its_guard() {
         let raft = machine.start().await.unwrap();
         let id = RequestId { incarnation: Uuid::from_u128(7), born: 0, sequence: 1, acknowledged_below: 1 };
         let origin = |fingerprint| {
-            let guard = Guard { token: None, fingerprint: Some(fingerprint) };
-            Origin { request: Some(id), permissions_index: None, guard: Some(guard) }
+            let caller = EntryCaller { token: None, fingerprint: Some(fingerprint) };
+            Origin { request: Some(id), permissions_index: None, caller: Some(caller) }
         };
         raft.submit(origin(1), set("a", "1")).await.unwrap();
         assert_eq!(raft.submit(origin(2), set("b", "2")).await.unwrap().reply, Err(Refusal::RequestIdReused));

@@ -13,8 +13,8 @@ use tokio_rustls::TlsConnector;
 use super::endorsements::{is_rebuilt_from, server_in};
 use super::hosts::HostTrustStore;
 use crate::limits;
-use crate::rpc::guard::{ENROLLMENT, Unjudged};
-use crate::rpc::{Guard, RpcService};
+use crate::rpc::authenticator::{ENROLLMENT, Unjudged};
+use crate::rpc::{PeerAuthenticator, RpcService};
 use crate::tls::cluster_ca::Fingerprint;
 use crate::tls::enrollment::host;
 use crate::tls::enrollment::host::{HostCertificate, Proof};
@@ -28,8 +28,13 @@ pub type ServerCheck<'a> = dyn Fn(&Proof) -> Result<(), String> + Sync + 'a;
 ///
 /// # Errors
 /// Why there is none.
-pub async fn enroll(world: &World, guard: &Guard, server: SocketAddr, request: &[u8]) -> Result<Vec<u8>, String> {
-    let connect = async { guard.connect_to_enroll(world.net.connect(server).await?).await };
+pub async fn enroll(
+    world: &World,
+    authenticator: &PeerAuthenticator,
+    server: SocketAddr,
+    request: &[u8],
+) -> Result<Vec<u8>, String> {
+    let connect = async { authenticator.connect_to_enroll(world.net.connect(server).await?).await };
     exchange(world, Box::pin(connect), request).await
 }
 

@@ -1,4 +1,4 @@
-//! What one node knows of the hosts of its cluster, shared between its guards, its gossip and its enrollment.
+//! What one node knows of the hosts of its cluster, shared between its authenticators, its gossip and its enrollment.
 //!
 //! Start with [`HostTrustStore`].
 
@@ -68,7 +68,7 @@ impl HostTrustStore {
         hosts
     }
 
-    /// The same knowledge, for the guard of the WAN port.
+    /// The same knowledge, for the authenticator of the WAN port.
     pub fn for_wan(&self) -> HostTrustStore {
         HostTrustStore(self.0.clone(), PeerPool::Wan)
     }

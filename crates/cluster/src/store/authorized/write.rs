@@ -11,7 +11,7 @@ use super::{AccessError, AuthorizedStore, Caller, ConfirmWithLeader, WriteOption
 use crate::acl::{self, AccessLevel, AclResource, Authorizer, CommandAuthorization, Permissions};
 use crate::api::session::NewSession;
 use crate::error::Error;
-use crate::leader::guarded::{self, Guard};
+use crate::leader::guarded::{self, AuthorizationStamp};
 use crate::leader::requests;
 use crate::state::folder::{Commit, FolderChange};
 use crate::state::txn::{self, Operation};
@@ -311,18 +311,22 @@ impl AuthorizedStore {
         for _ in self.attempts() {
             let PermittedCommand { token, permissions_index, .. } =
                 self.permit(caller, &Command::SessionDestroy { id }, false).await?;
-            let guard = permissions_index.map(|permissions_index| Guard { token, permissions_index });
-            if let Some(renewed) = guarded::send(store.raft(), guard, requests::RenewSession(id)).await? {
+            let stamp = permissions_index.map(|permissions_index| AuthorizationStamp { token, permissions_index });
+            if let Some(renewed) = guarded::send(store.raft(), stamp, requests::RenewSession(id)).await? {
                 return Ok(LiveSession::after(id, renewed));
             }
         }
         Err(attempts_exhausted(store.world()).into())
     }
 
-    /// The guard of a request that this state has authorized.
-    pub(in crate::store) fn guard(&self, caller: &Caller, state: &State) -> Result<Guard, AccessError> {
+    /// The stamp of a request that this state has authorized.
+    pub(in crate::store) fn authorization_stamp(
+        &self,
+        caller: &Caller,
+        state: &State,
+    ) -> Result<AuthorizationStamp, AccessError> {
         let token = if self.enforces(caller, state) { self.authorizer(caller, state)?.accessor() } else { None };
-        Ok(Guard { token, permissions_index: state.index_of(Subject::Revoked) })
+        Ok(AuthorizationStamp { token, permissions_index: state.index_of(Subject::Revoked) })
     }
 }
 

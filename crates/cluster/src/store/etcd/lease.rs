@@ -63,9 +63,9 @@ impl EtcdStore {
                 }
                 Ok(()) => {}
             }
-            let guard = self.authorized.guard(caller, &view.state)?;
+            let stamp = self.authorized.authorization_stamp(caller, &view.state)?;
             let renewed = match keys.lease(id) {
-                Some(lease) => guarded::send(raft, Some(guard), requests::RenewEtcd(lease.timer())).await?,
+                Some(lease) => guarded::send(raft, Some(stamp), requests::RenewEtcd(lease.timer())).await?,
                 None => Some(RenewResponse::Gone),
             };
             match renewed {

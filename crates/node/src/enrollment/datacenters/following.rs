@@ -121,7 +121,7 @@ impl OtherDatacenters {
     }
 
     async fn identity_at(&self, datacenter: &Datacenter, address: SocketAddr) -> Option<ContactedServer> {
-        let (own, name, proven) = (self.guards.presented(), server_name(&datacenter.name), OnceLock::new());
+        let (own, name, proven) = (self.authenticators.presented(), server_name(&datacenter.name), OnceLock::new());
         let note = |proof: &Proof| {
             proven.get_or_init(|| proof.clone());
             Ok(())

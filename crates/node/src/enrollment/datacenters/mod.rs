@@ -20,7 +20,7 @@ use futures_util::future::join_all;
 use self::following::Follower;
 use self::messages::DatacenterRequest;
 use self::reports::Reporter;
-use super::guards::Guards;
+use super::authenticators::PortAuthenticators;
 use super::leader::while_leading;
 use super::messages::{Base64Encoded, EnrollError};
 use super::rivals;
@@ -43,7 +43,7 @@ pub(super) struct OtherDatacenters {
     store: Store,
     wan: Wan,
     keyring: GossipKeyring,
-    guards: Arc<Guards>,
+    authenticators: Arc<PortAuthenticators>,
     /// `None` in the primary datacenter.
     primary: Option<String>,
     /// The last report of a fork of each datacenter, until the leader has decided whether to follow it.
@@ -69,18 +69,18 @@ impl OtherDatacenters {
         store: &Store,
         wan: &Wan,
         keyring: &GossipKeyring,
-        guards: &Arc<Guards>,
+        authenticators: &Arc<PortAuthenticators>,
         primary: Option<String>,
     ) -> Arc<OtherDatacenters> {
         let datacenters = Arc::new(OtherDatacenters {
             store: store.clone(),
             wan: wan.clone(),
             keyring: keyring.clone(),
-            guards: guards.clone(),
+            authenticators: authenticators.clone(),
             primary,
             offers: Mutex::default(),
         });
-        guards.hosts.set_federation(Arc::downgrade(&(datacenters.clone() as Arc<dyn FederationHandler>)));
+        authenticators.hosts.set_federation(Arc::downgrade(&(datacenters.clone() as Arc<dyn FederationHandler>)));
         datacenters
     }
 
@@ -147,7 +147,7 @@ impl OtherDatacenters {
         loop {
             self.store.world().sleep(limits::FEDERATION_POLL).await;
             let Some(pool) = self.wan.pool() else { continue };
-            let known = (self.guards.hosts.roll(), self.datacenters());
+            let known = (self.authenticators.hosts.roll(), self.datacenters());
             if excluded.as_ref() != Some(&known) {
                 let mut ids = BTreeSet::from_iter(known.0.iter().flat_map(|roll| &roll.revoked).map(|it| it.id));
                 ids.extend(known.1.all().flat_map(|row| &row.former));

@@ -141,7 +141,7 @@ impl OtherDatacenters {
     async fn send(&self, to: &Datacenter, request: &[u8]) -> Result<Option<u64>, String> {
         let mut addresses = self.addresses_in_pool(&to.roll);
         addresses.extend(to.wan.iter().take(limits::MAX_SERVERS).filter_map(|text| text.parse::<SocketAddr>().ok()));
-        let (own, name) = (self.guards.presented(), server_name(&to.name));
+        let (own, name) = (self.authenticators.presented(), server_name(&to.name));
         let check = |proof: &Proof| {
             server_in(&to.roll, proof).map(drop).ok_or_else(|| format!("it is no server of {}", to.name))
         };

@@ -75,7 +75,12 @@ impl Host {
         let request =
             serde_json::to_vec(&DatacenterRequest::Apply(Application { datacenter, id: self.id, join_secret, ticket }));
         let request = request.map_err(|error| Error::Bug(error.to_string()))?;
-        let own = HostCertificate::new(&self.guards.presented().key, "", &EndorsementChain::default().encode(), true)?;
+        let own = HostCertificate::new(
+            &self.authenticators.presented().key,
+            "",
+            &EndorsementChain::default().encode(),
+            true,
+        )?;
         let (name, mut failures) = (server_name(primary), Vec::new());
         let check = |proof: &Proof| proof.objection.clone().map_or(Ok(()), Err);
         for text in &token.addresses {
@@ -125,7 +130,8 @@ impl Host {
         };
         let ca = CaRow { certificate: ca.into(), key: Secret(key.into()), admin: Uuid::nil() };
         let host = messages::new_host(&self.world, &self.credentials.identity, self.id, &self.credentials.secret);
-        let (name, hash, key) = (host.row.name.clone(), host.row.hash, Some(self.guards.presented().key.public()));
+        let (name, hash, key) =
+            (host.row.name.clone(), host.row.hash, Some(self.authenticators.presented().key.public()));
         // Replication would not begin by itself, because it takes the hosts' tokens for data that it could overwrite.
         let source = Source { datacenter: report.sender.name.clone(), hashed: false };
         let commands = [

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::credentials::Credentials;
 use super::{Host, in_place, write};
 use crate::config::Managed;
-use crate::enrollment::guards::PresentedIdentity;
+use crate::enrollment::authenticators::PresentedIdentity;
 use crate::enrollment::names::{common_names, server_name};
 use crate::error::Result;
 use crate::limits;
@@ -28,7 +28,7 @@ pub(super) fn presented(credentials: &Credentials, chain: &str) -> Result<Presen
     let key = credentials.host_key()?;
     let endorsements = credentials.endorsements.clone().map(|it| it.0).unwrap_or_default();
     let certificate = HostCertificate::new(&key, chain, &endorsements.encode(), credentials.identity.server)?;
-    let in_place = in_place::for_guards(credentials, key.fits(chain))?;
+    let in_place = in_place::for_authenticators(credentials, key.fits(chain))?;
     Ok(PresentedIdentity { key, endorsements, certificate, in_place })
 }
 
@@ -60,7 +60,7 @@ impl Host {
 
     /// Makes new connections show the stored key, certificate and endorsements.
     pub(super) async fn renew_presented(&self) -> Result<()> {
-        self.guards.set_presented(presented(&self.credentials, &read(&self.world, &self.settings.dir).await)?)
+        self.authenticators.set_presented(presented(&self.credentials, &read(&self.world, &self.settings.dir).await)?)
     }
 
     pub(super) async fn save_certificate(
@@ -78,7 +78,7 @@ impl Host {
     /// In seconds since 1970. `None` if there is no readable certificate for the host key.
     pub(super) async fn validity(&self) -> Option<Range<u64>> {
         let pem = read(&self.world, &self.settings.dir).await;
-        let description = Description::of(&pem).ok().filter(|_| self.guards.presented().key.fits(&pem))?;
+        let description = Description::of(&pem).ok().filter(|_| self.authenticators.presented().key.fits(&pem))?;
         Some(description.not_before..description.not_after)
     }
 

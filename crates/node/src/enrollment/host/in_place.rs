@@ -10,12 +10,13 @@ use super::credentials::Credentials;
 use crate::enrollment::names::server_name;
 use crate::error::Result;
 use crate::raft;
+use crate::rpc::authenticator::InPlace;
 use crate::rpc::enrollment::hosts::HostTrustStore;
-use crate::rpc::guard::InPlace;
 use crate::tls::issue;
 
-/// What the guards need of such a host. Its peers could not verify it before it has a certificate, so it has no CA then.
-pub(super) fn for_guards(credentials: &Credentials, has_certificate: bool) -> Result<Option<InPlace>> {
+/// What the authenticators need of such a host. Its peers could not verify it before it has a certificate, so it has no
+/// CA then.
+pub(super) fn for_authenticators(credentials: &Credentials, has_certificate: bool) -> Result<Option<InPlace>> {
     let ca = credentials.ca.as_deref().filter(|_| credentials.in_place && has_certificate);
     let (ca, server_name) = (ca.map(issue::parse).transpose()?, server_name(&credentials.identity.datacenter));
     Ok(credentials.in_place.then_some(InPlace { ca, server_name, expects_servers: false }))
@@ -27,12 +28,12 @@ impl Host {
     }
 
     pub fn hosts(&self) -> HostTrustStore {
-        self.guards.hosts.clone()
+        self.authenticators.hosts.clone()
     }
 
     /// Whether the cluster may still have servers that serve no enrollment.
     pub(super) fn is_moving(&self) -> bool {
-        self.is_in_place() && self.guards.hosts.roll().is_none()
+        self.is_in_place() && self.authenticators.hosts.roll().is_none()
     }
 
     /// The cluster whose data this host has, until it has enrolled. It is nil if the host knows none.

@@ -144,7 +144,8 @@ impl Host {
         config.bootstrap = true;
         if let Some(signer) = self.rebuild_key().filter(|_| self.settings.init_from.is_some()) {
             probe!("a server rebuilds a cluster with the CA of a backup");
-            let own = EndorsementChain::default().extended(&signer, self.id, self.guards.presented().key.public(), 0);
+            let own =
+                EndorsementChain::default().extended(&signer, self.id, self.authenticators.presented().key.public(), 0);
             self.update(|credentials| credentials.endorsements = Some(Base64Encoded(own))).await?;
         }
         let mut key = vec![0; 32];
@@ -167,7 +168,8 @@ impl Host {
         let world = &self.world;
         let ca = CaRow { certificate: ca.clone(), key: key.clone(), admin: admin.0 };
         let host = messages::new_host(world, identity, self.id, secret);
-        let (name, hash, key) = (host.row.name.clone(), host.row.hash, Some(self.guards.presented().key.public()));
+        let (name, hash, key) =
+            (host.row.name.clone(), host.row.hash, Some(self.authenticators.presented().key.public()));
         commit(store, Command::Enrollment(Change::Init(ca, host).into())).await?;
         probe!("a new cluster has its CA, but no roll and no admin token");
         if let Some(rebuild_key) = self.rebuild_key() {

@@ -70,8 +70,8 @@ impl Host {
         let roll = response.roll.clone().map(|roll| roll.0);
         // Before any write, because a full disk must not keep a revoked server trusted.
         if let Some(roll) = &roll {
-            self.guards.hosts.set_issued(roll.clone());
-            self.guards.hosts.set_cluster(response.cluster);
+            self.authenticators.hosts.set_issued(roll.clone());
+            self.authenticators.hosts.set_cluster(response.cluster);
         }
         if let Some(new) = response.cluster
             && self.credentials.cluster.is_some_and(|own| own != new)
@@ -84,7 +84,7 @@ impl Host {
             Grant::Client { .. } if roll.is_some() => adopt_keys(keyring, &response.keyring).await?,
             _ => keyring.merge(&response.keyring).await?,
         }
-        let is_new_key = key.public() != self.guards.presented().key.public();
+        let is_new_key = key.public() != self.authenticators.presented().key.public();
         if let Grant::Client { certificate } = &response.grant
             && (is_new_key
                 || self.is_certificate_due().await
@@ -95,7 +95,7 @@ impl Host {
         probe!("an enrolled host has its keys, but has not stored its credentials");
         let (address, token, pinned) = (self.advertise, self.join_token_hash(), self.pinned_ca());
         let token_addresses = self.token_addresses().to_vec();
-        let own = &self.guards.presented().endorsements;
+        let own = &self.authenticators.presented().endorsements;
         let is_endorsed = own.are_for(&key.public()) && own.subject() == Some(self.id);
         let stored = self.update(|credentials| {
             (credentials.secret, credentials.next_secret) = (secret, None);
@@ -126,7 +126,7 @@ impl Host {
         stored.await?;
         self.renew_presented().await?;
         debug_assert!(
-            self.guards.presented().key.public() == key.public(),
+            self.authenticators.presented().key.public() == key.public(),
             "a host shows the key that it has enrolled"
         );
         Ok(roll.map_or(0, |roll| roll.version))
@@ -149,7 +149,8 @@ impl Host {
     /// key, because the old ones would make its revoked ACL token valid again, and every copy of its disk.
     async fn authenticate(&mut self, via: Via) -> Result<(Claim, EnrollResponse), EnrollError> {
         let mut join_secret = self.settings.join_token.as_ref().map(|token| token.secret.clone());
-        let mut claim = Claim { secret: self.credentials.secret.clone(), key: self.guards.presented().key.clone() };
+        let mut claim =
+            Claim { secret: self.credentials.secret.clone(), key: self.authenticators.presented().key.clone() };
         if self.credentials.ca.is_some() {
             let pending = self.credentials.next_secret.clone();
             let error = match self.request(via, &claim, None).await {

@@ -28,8 +28,8 @@ use quorate_base::probe;
 use uuid::Uuid;
 
 use self::credentials::Credentials;
+use super::authenticators::{Inviter, PortAuthenticators};
 use super::datacenters::OtherDatacenters;
-use super::guards::{Guards, Inviter};
 use super::issuer::Issuer;
 use super::rivals::Rivals;
 use super::{leader, messages};
@@ -43,7 +43,7 @@ use crate::gossip::{Gossip, GossipKeyring};
 use crate::http::OriginalCheck;
 use crate::raft::membership::cluster::NODE_ID_FILE;
 use crate::raft::{self, StateViewObserver};
-use crate::rpc::Guard;
+use crate::rpc::PeerAuthenticator;
 use crate::rpc::enrollment::hosts::HostTrustStore;
 use crate::secret::Secret;
 use crate::storage::small;
@@ -66,7 +66,7 @@ pub(crate) struct Host {
     domain: String,
     /// The addresses in the configuration, where servers may be.
     retry_join: Vec<String>,
-    guards: Arc<Guards>,
+    authenticators: Arc<PortAuthenticators>,
     /// That of this server, once it runs.
     issuer: Option<Arc<Issuer>>,
     datacenters: Option<Arc<OtherDatacenters>>,
@@ -110,7 +110,8 @@ impl Host {
             }
             let mut host = Box::new(Host {
                 world: world.clone(),
-                guards: Guards::new(world, hosts, certificate::presented(&credentials, &chain)?).into(),
+                authenticators: PortAuthenticators::new(world, hosts, certificate::presented(&credentials, &chain)?)
+                    .into(),
                 issuer: None,
                 datacenters: None,
                 credentials,
@@ -157,26 +158,26 @@ impl Host {
     }
 
     pub fn inviter(&self) -> Inviter {
-        Inviter(self.guards.clone())
+        Inviter(self.authenticators.clone())
     }
 
     pub fn original_check(&self, store: &Store) -> Box<dyn OriginalCheck> {
-        Box::new(Rivals { store: store.clone(), guards: self.guards.clone() })
+        Box::new(Rivals { store: store.clone(), authenticators: self.authenticators.clone() })
     }
 
-    /// Makes the guards of the port for servers and of gossip admit only hosts. It comes before the ports open.
-    pub fn guard(&self, server: &Guard, keyring: &GossipKeyring) -> Result<()> {
-        self.guards.set_ports(server.clone(), keyring.guard())
+    /// Makes the authenticators of the port for servers and of gossip admit only hosts. It comes before the ports open.
+    pub fn protect_ports(&self, server: &PeerAuthenticator, keyring: &GossipKeyring) -> Result<()> {
+        self.authenticators.set_ports(server.clone(), keyring.authenticator())
     }
 
     /// The same for the WAN port of a server.
-    pub fn guard_wan(&self, guard: &Guard) -> Result<()> {
-        self.guards.set_wan_port(guard.clone())
+    pub fn protect_wan_port(&self, authenticator: &PeerAuthenticator) -> Result<()> {
+        self.authenticators.set_wan_port(authenticator.clone())
     }
 
-    /// Lets the guards of a server follow its state.
+    /// Lets the authenticators of a server follow its state.
     pub fn observer(&self) -> Arc<dyn StateViewObserver> {
-        self.guards.clone()
+        self.authenticators.clone()
     }
 
     /// Lets this server enroll hosts, and serve other datacenters. There is no issuer unless the server has the CA's
@@ -188,19 +189,20 @@ impl Host {
         (gossip, wan, keyring): (&Gossip, &Wan, &GossipKeyring),
     ) {
         self.datacenters =
-            Some(OtherDatacenters::start(store, wan, keyring, &self.guards, config.other_primary.clone()));
+            Some(OtherDatacenters::start(store, wan, keyring, &self.authenticators, config.other_primary.clone()));
         if self.credentials.signer().is_some() || self.is_in_place() {
             let location = (self.domain.clone(), self.credentials.primary.clone());
-            self.issuer = Some(Issuer::start(store, gossip, keyring, &self.guards, location));
+            self.issuer = Some(Issuer::start(store, gossip, keyring, &self.authenticators, location));
         }
     }
 
     /// The background work of a running host. Runs until it is dropped.
     pub async fn run(self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, context: Arc<Context>) {
-        let (guards, datacenters, ttl) = (self.guards.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
+        let (authenticators, datacenters, ttl) =
+            (self.authenticators.clone(), self.datacenters.clone(), self.settings.absent_host_ttl);
         let as_server = async {
             if let Some((store, datacenters)) = context.backend.store().zip(datacenters.as_deref()) {
-                let rivals = Rivals { store: store.clone(), guards: guards.clone() };
+                let rivals = Rivals { store: store.clone(), authenticators: authenticators.clone() };
                 tokio::join!(
                     Box::pin(rivals.run(&gossip)),
                     Box::pin(leader::run(store, &gossip, datacenters, ttl)),
@@ -210,7 +212,7 @@ impl Host {
         };
         tokio::join!(
             Box::pin(self.renew(gossip.clone(), keyring, context.tokens.clone())),
-            Box::pin(guards.follow(&gossip)),
+            Box::pin(authenticators.follow(&gossip)),
             as_server,
         );
     }

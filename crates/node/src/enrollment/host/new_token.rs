@@ -25,7 +25,7 @@ impl Host {
         let Some(token) = self.settings.join_token.as_ref().filter(|token| self.is_doubtful(token)) else {
             return Ok(());
         };
-        if let Some(cluster) = self.guards.hosts.cluster().or(self.credentials.cluster) {
+        if let Some(cluster) = self.authenticators.hosts.cluster().or(self.credentials.cluster) {
             for text in &token.addresses {
                 for server in self.world.addresses(text, limits::SERVER_PORT).await.unwrap_or_default() {
                     if self.is_server_of(cluster, server).await? {
@@ -52,7 +52,7 @@ impl Host {
 
     /// Sends no secret. A server judges an enrollment only if that names its own cluster.
     async fn is_server_of(&self, cluster: Uuid, server: SocketAddr) -> Result<bool> {
-        let own = self.guards.presented();
+        let own = self.authenticators.presented();
         let mut request = self.enroll_request(Secret::default(), &own.key, None).await?;
         (request.cluster, request.revocations) = (Some(cluster), None);
         let request = serde_json::to_vec(&request).map_err(|error| Error::Bug(error.to_string()))?;

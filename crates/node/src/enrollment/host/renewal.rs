@@ -17,7 +17,7 @@ use crate::world::{Instant, ProblemKind};
 impl Host {
     /// Runs until it is dropped.
     pub(super) async fn renew(mut self: Box<Self>, gossip: Gossip, keyring: GossipKeyring, tokens: Arc<Tokens>) {
-        let (world, mut notices) = (self.world.clone(), self.guards.hosts.notices());
+        let (world, mut notices) = (self.world.clone(), self.authenticators.hosts.notices());
         notices.mark_changed();
         // Until when it counts that other servers have recognized this host.
         let mut confirmed = None;
@@ -29,7 +29,7 @@ impl Host {
                 tokens.set_issued(&self.agent_token());
             }
             if let Ok(Some(version)) = outcome {
-                self.guards.hosts.acknowledge(version);
+                self.authenticators.hosts.acknowledge(version);
             }
             world.problems().observe(ProblemKind::RenewalFailed, "the credentials of this host", &outcome);
             // Whoever has the gossip key may be able to send notices.

@@ -31,7 +31,7 @@ impl Host {
         let own = HostCertificate::new(key, "", &EndorsementChain::default().encode(), true)?;
         let (mut failures, mut round) = (Vec::new(), Round::default());
         let dialed = self.dialed_addresses(&mut failures).await;
-        let invitation = self.guards.hosts.invitation();
+        let invitation = self.authenticators.hosts.invitation();
         let invited = invitation.servers.into_iter().filter(|server| !dialed.contains(server));
         let mut servers = Vec::from_iter(dialed.iter().copied().chain(invited));
         servers.sort_by_key(|server| Some(server.ip()) != first);
@@ -71,8 +71,8 @@ impl Host {
 
     /// The cluster of a host that has a roll.
     fn cluster(&self) -> Option<Uuid> {
-        self.guards.hosts.roll()?;
-        self.issuer.as_ref().and_then(|issuer| issuer.cluster()).or(self.guards.hosts.cluster())
+        self.authenticators.hosts.roll()?;
+        self.issuer.as_ref().and_then(|issuer| issuer.cluster()).or(self.authenticators.hosts.cluster())
     }
 
     /// `None` if this server does not decide. The round then has the reason.
@@ -89,8 +89,12 @@ impl Host {
         let trusts_ca = is_dialed && self.has_new_join_token();
         let vouched = OnceLock::new();
         let check = |proof: &Proof| {
-            let found =
-                voucher(self.guards.hosts.roll().as_deref(), proof, self.credentials.identity.server, trusts_ca)?;
+            let found = voucher(
+                self.authenticators.hosts.roll().as_deref(),
+                proof,
+                self.credentials.identity.server,
+                trusts_ca,
+            )?;
             match (vouched.get_or_init(|| found), wanted) {
                 (Voucher::RebuildKey, Wanted::Original) => Err("it belongs to a rebuilt cluster".to_owned()),
                 _ => Ok(()),
@@ -120,7 +124,7 @@ impl Host {
 
     /// Two recoveries from the same data get their ids in a random order, so their rolls tell which is the later one.
     fn is_from_lost_cluster(&self, response: &EnrollResponse) -> bool {
-        let rolls = self.guards.hosts.roll().zip(response.roll.as_ref());
+        let rolls = self.authenticators.hosts.roll().zip(response.roll.as_ref());
         let is_current = rolls.is_some_and(|(ours, theirs)| theirs.0.recovered_at >= ours.recovered_at.max(1));
         !is_current && self.cluster().zip(response.cluster).is_some_and(|(ours, theirs)| rpc::supersedes(ours, theirs))
     }

@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use self::decision::{Applicant, Decision, HostRecord, decide, missed_revocations};
 use super::attestation::Attestation;
-use super::guards::Guards;
+use super::authenticators::PortAuthenticators;
 use super::messages::{self, Base64Encoded, EnrollError, EnrollRequest, EnrollResponse, Grant};
 use super::names::{common_names, other_servers};
 use crate::gossip::{Gossip, GossipKeyring, GossipMember, GossipMembers};
@@ -38,7 +38,7 @@ pub(crate) struct Issuer {
     keyring: GossipKeyring,
     domain: String,
     primary: Option<String>,
-    guards: Arc<Guards>,
+    authenticators: Arc<PortAuthenticators>,
 }
 
 #[async_trait]
@@ -62,12 +62,13 @@ impl Issuer {
         store: &Store,
         gossip: &Gossip,
         keyring: &GossipKeyring,
-        guards: &Arc<Guards>,
+        authenticators: &Arc<PortAuthenticators>,
         (domain, primary): (String, Option<String>),
     ) -> Arc<Issuer> {
         let (store, members, keyring) = (store.clone(), gossip.follow(), keyring.clone());
-        let issuer = Arc::new(Issuer { store, members, keyring, domain, primary, guards: guards.clone() });
-        guards.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn EnrollmentHandler>)));
+        let issuer =
+            Arc::new(Issuer { store, members, keyring, domain, primary, authenticators: authenticators.clone() });
+        authenticators.hosts.set_registrar(Arc::downgrade(&(issuer.clone() as Arc<dyn EnrollmentHandler>)));
         issuer
     }
 
@@ -102,7 +103,7 @@ impl Issuer {
         }
         let (HostRecord { roll, agent_token, since }, ca, other_cas) =
             Box::pin(self.authenticate(source, &key, &request)).await?;
-        let own = self.guards.presented();
+        let own = self.authenticators.presented();
         // A server that has joined after the first roll needs this one's word for the hosts that have an older roll.
         let needs_word = since > 0 && key != own.key.public();
         let endorsements =

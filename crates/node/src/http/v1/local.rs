@@ -263,21 +263,22 @@ pub async fn register(call: Call, body: Body) -> Outcome {
     let mut all = all.map_err(|reason| Failure::bad_request(format!("Request decode failed: {reason}")))?;
     all.service.check_proxy().map_err(|reason| Failure::bad_request(format!("Validation failed: {reason}")))?;
     let asked = Vec::from_iter(all.clone().definitions());
-    let guarded = authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
+    let authorized =
+        authorize(&call, move |authorizer| asked.iter().try_for_each(|one| authorizer.service(one))).await?;
     for definition in [&mut all.service].into_iter().chain(&mut all.sidecar) {
         definition.token = call.caller.token().into();
         // The checks get the token of their service.
         definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
     }
     admit_work(&call.edge.budgets, "a registration")?;
-    guarded.respond(guarded.agent.register_all(all, replace).await)
+    authorized.respond(authorized.agent.register_all(all, replace).await)
 }
 
 /// `PUT /v1/agent/service/deregister/:id`
 pub async fn deregister(call: Call) -> Outcome {
     let id = named(&call, "/v1/agent/service/deregister/", "service ID")?;
-    let guarded = demand(&call, Owner::Service(id.clone())).await?;
-    guarded.respond(guarded.agent.deregister(&id).await)
+    let authorized = demand(&call, Owner::Service(id.clone())).await?;
+    authorized.respond(authorized.agent.deregister(&id).await)
 }
 
 /// `PUT /v1/agent/service/maintenance/:id`
@@ -296,27 +297,27 @@ async fn maintain(call: &Call, service: Option<&str>) -> Outcome {
     if query.bytes("enable").is_none() {
         return Err(Failure::bad_request("Missing value for enable: use true or false"));
     }
-    let guarded = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
+    let authorized = demand(call, service.map_or(Owner::Node, |id| Owner::Service(id.into()))).await?;
     let reason = query.text("reason").unwrap_or_default();
     let reason = query.switch("enable")?.then_some(&*reason);
-    guarded.respond(guarded.agent.maintain_with(service, reason, call.caller.token().into()).await)
+    authorized.respond(authorized.agent.maintain_with(service, reason, call.caller.token().into()).await)
 }
 
 /// `PUT /v1/agent/check/register`
 pub async fn register_check(call: Call, body: Body) -> Outcome {
     let mut definition: CheckDefinition = read(&call, body).await?;
     let asked = definition.clone();
-    let guarded = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
+    let authorized = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
     definition.token = call.caller.token().into();
     admit_work(&call.edge.budgets, "a registration")?;
-    guarded.respond(guarded.agent.register_check(definition).await)
+    authorized.respond(authorized.agent.register_check(definition).await)
 }
 
 /// `PUT /v1/agent/check/deregister/:id`
 pub async fn deregister_check(call: Call) -> Outcome {
     let id = named(&call, "/v1/agent/check/deregister/", "check ID")?;
-    let guarded = demand(&call, Owner::Check(id.clone())).await?;
-    guarded.respond(guarded.agent.deregister_check(&id).await)
+    let authorized = demand(&call, Owner::Check(id.clone())).await?;
+    authorized.respond(authorized.agent.deregister_check(&id).await)
 }
 
 /// `PUT /v1/agent/check/pass/:id`
@@ -336,21 +337,21 @@ pub async fn fail(call: Call) -> Outcome {
 
 async fn report(call: &Call, route: &str, status: Status) -> Outcome {
     let (query, id) = (&call.query, named(call, route, "check ID")?);
-    let guarded = demand(call, Owner::Check(id.clone())).await?;
+    let authorized = demand(call, Owner::Check(id.clone())).await?;
     let note = query.text("note").unwrap_or_default();
-    guarded.respond(guarded.agent.report(&id, status, &note).await)
+    authorized.respond(authorized.agent.report(&id, status, &note).await)
 }
 
 /// `PUT /v1/agent/check/update/:id`
 pub async fn update(call: Call, body: Body) -> Outcome {
     let id = named(&call, "/v1/agent/check/update/", "check ID")?;
     let CheckUpdate { status, output } = read(&call, body).await?;
-    let guarded = demand(&call, Owner::Check(id.clone())).await?;
+    let authorized = demand(&call, Owner::Check(id.clone())).await?;
     let known = to_api::status_named(&status);
     let status = known.ok_or_else(|| {
         Failure::bad_request(format!("Invalid check status {status:?}: use passing, warning or critical"))
     })?;
-    guarded.respond(guarded.agent.report(&id, status, &output).await)
+    authorized.respond(authorized.agent.report(&id, status, &output).await)
 }
 
 /// `GET /v1/agent/health/service/id/:id`
@@ -460,7 +461,7 @@ fn service_of(edge: &Edge, own: &OwnService) -> AgentService {
 }
 
 /// Checks the client's permission to something of this node. If that does not exist, the handler says so.
-async fn demand(call: &Call, owner: Owner) -> Result<Guarded, Failure> {
+async fn demand(call: &Call, owner: Owner) -> Result<AuthorizedAgent, Failure> {
     authorize(call, move |authorizer| authorizer.item(&owner, AccessLevel::Write)).await
 }
 
@@ -469,7 +470,7 @@ async fn demand(call: &Call, owner: Owner) -> Result<Guarded, Failure> {
 async fn authorize(
     call: &Call,
     check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), PermissionDenied> + Send + Sync + 'static,
-) -> Result<Guarded, Failure> {
+) -> Result<AuthorizedAgent, Failure> {
     let edge = call.edge.clone();
     let check = move |authorizer: &Authorizer, local: &Local| {
         check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &edge.identity, local })
@@ -477,20 +478,20 @@ async fn authorize(
     let authorizer = call.demand(&|authorizer| call.edge.node.agent.look(|local| check(authorizer, local))).await?;
     let denied = Arc::new(OnceLock::new());
     let noted = denied.clone();
-    let guard = move |local: &Local| {
+    let precondition = move |local: &Local| {
         check(&authorizer, local).map_err(|denied| Refused::Denied(noted.get_or_init(|| denied).to_string()))
     };
-    Ok(Guarded { agent: call.edge.node.agent.guarded(guard), denied })
+    Ok(AuthorizedAgent { agent: call.edge.node.agent.with_precondition(precondition), denied })
 }
 
 /// The agent, for one change of one client.
-struct Guarded {
+struct AuthorizedAgent {
     agent: Agent,
     /// The permission that the client lacked at the moment of the change. [`Refused`] has no variant for it.
     denied: Arc<OnceLock<PermissionDenied>>,
 }
 
-impl Guarded {
+impl AuthorizedAgent {
     fn respond(&self, result: Result<(), Refused>) -> Outcome {
         self.denied.get().map_or_else(|| done(result), |denied| Err(denied.clone().into()))
     }

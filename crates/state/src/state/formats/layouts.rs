@@ -31,9 +31,9 @@ impl Stored for Entry {
     const VERSION: u8 = 10;
     const GROWN: &'static [Grown] = GROWN;
 
-    /// An entry without a guard ends before that field. An annotation contains such an entry, whose size counts.
+    /// An entry without a caller ends before that field. An annotation contains such an entry, whose size counts.
     fn written_version(&self) -> u8 {
-        if self.guard.is_some() { Self::VERSION } else { 4 }
+        if self.caller.is_some() { Self::VERSION } else { 4 }
     }
 }
 

@@ -9,7 +9,7 @@
 //! | 7 | a header with any number of subjects |
 //! | 8 | a stored cluster version and the quota, config entries, auth methods, replicas, and etcd's keys |
 //! | 9 | the metadata of the cluster, semaphores, folders, and ZooKeeper's nodes |
-//! | 10 | codes of refusals, guards, a quota that counts memory, join tokens, etcd's users, and imports |
+//! | 10 | codes of refusals, the callers of entries, a quota that counts memory, join tokens, etcd's users, and imports |
 //! | 11 | one ceiling for all tables, request ids that a token can only evict itself, and the roll of hosts |
 //! | 12 | forks that know that they are one, and labels of join tokens |
 //! | 13 | revoked holds of locks, changes of folders that obey fences and spare locks, timelines, rivals, departed services, and protections that add up |

@@ -1,7 +1,7 @@
 //! The remembered responses, each with the caller and the request that it belongs to.
 //!
-//! The key of a row is the incarnation, the sequence, and then the fingerprint and the token of the [`Guard`], as far as it has
-//! them. The sequence is big-endian, so that the order of the keys is the order of the numbers.
+//! The key of a row is the incarnation, the sequence, and then the fingerprint and the token of the [`EntryCaller`], as
+//! far as it has them. The sequence is big-endian, so that the order of the keys is the order of the numbers.
 
 use std::cmp::Reverse;
 
@@ -12,7 +12,7 @@ use crate::limits::{MAX_RESPONSE_BYTES, SMALL_RESPONSE};
 use crate::state::formats::Semantics;
 use crate::state::index::{OrdMap, OrdSet};
 use crate::state::table::Table;
-use crate::state::{EncodedResponse, Guard, Key, Reply, RequestId, Response};
+use crate::state::{EncodedResponse, EntryCaller, Key, Reply, RequestId, Response};
 
 /// The length of an incarnation and a sequence.
 const ID: usize = 24;
@@ -36,32 +36,32 @@ fn id_bytes(id: &RequestId) -> [u8; ID] {
     bytes
 }
 
-pub(super) fn key(id: &RequestId, guard: Guard) -> Key {
-    let Some(fingerprint) = guard.fingerprint else { return Key::from(&id_bytes(id)[..]) };
-    let token = guard.token.as_ref().map_or(&[][..], |accessor| accessor.as_bytes());
+pub(super) fn key(id: &RequestId, caller: EntryCaller) -> Key {
+    let Some(fingerprint) = caller.fingerprint else { return Key::from(&id_bytes(id)[..]) };
+    let token = caller.token.as_ref().map_or(&[][..], |accessor| accessor.as_bytes());
     Key::from(&[&id_bytes(id)[..], &fingerprint.to_be_bytes(), token].concat()[..])
 }
 
-fn guard(key: &Key) -> Guard {
-    let guard = key.as_bytes().get(ID..).and_then(<[u8]>::split_first_chunk).map(|(fingerprint, token)| Guard {
+fn caller_of(key: &Key) -> EntryCaller {
+    let caller = key.as_bytes().get(ID..).and_then(<[u8]>::split_first_chunk).map(|(fingerprint, token)| EntryCaller {
         token: Uuid::from_slice(token).ok(),
         fingerprint: Some(u64::from_be_bytes(*fingerprint)),
     });
-    guard.unwrap_or_default()
+    caller.unwrap_or_default()
 }
 
 impl Responses {
-    /// The response to the first request with this id, and the guard of that request.
-    pub fn get(&self, id: &RequestId) -> Option<(Guard, &EncodedResponse)> {
+    /// The response to the first request with this id, and the caller of that request.
+    pub fn get(&self, id: &RequestId) -> Option<(EntryCaller, &EncodedResponse)> {
         let (key, row) = self.rows.prefix(&id_bytes(id), None).next()?;
-        Some((guard(key), row))
+        Some((caller_of(key), row))
     }
 
     /// The sequences and tokens of an incarnation's responses. None if the incarnation is a server's own.
     pub(super) fn of_client(&self, incarnation: &[u8]) -> impl Iterator<Item = (u64, Owner)> {
         self.rows.prefix(incarnation, None).map_while(|(key, _)| {
             let sequence = key.as_bytes().get(..ID)?.last_chunk()?;
-            let Guard { token, fingerprint } = guard(key);
+            let EntryCaller { token, fingerprint } = caller_of(key);
             fingerprint.map(|_| (u64::from_be_bytes(*sequence), token))
         })
     }
@@ -72,7 +72,7 @@ impl Responses {
         self.rows.insert(key.clone(), row);
         let size = self.rows.bytes().saturating_sub(before);
         if size > SMALL_RESPONSE {
-            let owner = guard(&key).token;
+            let owner = caller_of(&key).token;
             self.large.insert((size, key.clone()));
             self.large_by_owner.insert((owner, Reverse(size), key));
             self.count(owner, |bytes| bytes + size);
@@ -124,7 +124,7 @@ impl Responses {
 
     fn unindex(&mut self, size: u64, key: Key) {
         if let Some((_, key)) = self.large.remove(&(size, key)) {
-            let owner = guard(&key).token;
+            let owner = caller_of(&key).token;
             self.large_by_owner.remove(&(owner, Reverse(size), key));
             self.count(owner, |bytes| bytes - size);
         }
@@ -144,7 +144,7 @@ impl Responses {
 impl Responses {
     pub(super) fn assert_consistent(&self) {
         self.large_by_owner
-            .assert_entries(self.large.iter().map(|(size, key)| (guard(key).token, Reverse(*size), key.clone())));
+            .assert_entries(self.large.iter().map(|(size, key)| (caller_of(key).token, Reverse(*size), key.clone())));
         self.owners_by_bytes.assert_entries(self.large_bytes.iter().map(|(owner, bytes)| (*bytes, *owner)));
         let bytes: u64 = self.large.iter().map(|(size, _)| size).sum();
         debug_assert_eq!(self.large_bytes.values().sum::<u64>(), bytes, "the large responses are miscounted");

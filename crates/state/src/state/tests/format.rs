@@ -58,7 +58,7 @@ fn entries_keep_their_format() {
     let request = RequestId { incarnation: id(), born: 300, sequence: 7, acknowledged_below: 5 };
     let set = Command::KvSet { key: "web/a".into(), value: Bytes::from_static(b"v"), flags: 42, cas: Some(0) };
     since_the_first(
-        Entry { time: LogTime(1000), request: Some(request), command: set, permissions_index: None, guard: None },
+        Entry { time: LogTime(1000), request: Some(request), command: set, permissions_index: None, caller: None },
         "01f500e39efbe80301100102030405060708090a0b0c0d0e0f10fb2c01070500057765622f6101762a0100",
     );
     let delete = Command::KvDelete { key: "web/a".into(), cas: Some(9) };
@@ -279,7 +279,7 @@ fn digests_keep_their_meaning() {
             request: Some(request),
             command: set("a", "1"),
             permissions_index: None,
-            guard: None,
+            caller: None,
         },
         &mut Vec::new(),
     );

@@ -2,11 +2,11 @@
 //! bytes of the stored formats.
 
 mod bounds;
+mod callers;
 mod ceiling;
 mod folder;
 mod footprint;
 mod format;
-mod guards;
 mod heavy;
 mod kept_token;
 mod lifecycle;

@@ -535,7 +535,7 @@ fn compare(draws: Vec<Draw>, reload: usize) {
             request,
             command: draw.command,
             permissions_index: None,
-            guard: None,
+            caller: None,
         };
         let before = indexes(&state);
         let mut touched = Vec::new();

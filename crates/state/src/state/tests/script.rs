@@ -278,7 +278,7 @@ impl Runner {
         let mut touched = Vec::new();
         let response = self.state.apply(
             self.term.max(1),
-            &Entry { time: self.time, request, command, permissions_index: None, guard: None },
+            &Entry { time: self.time, request, command, permissions_index: None, caller: None },
             &mut touched,
         );
         let mut output = match response.reply {

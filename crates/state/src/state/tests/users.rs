@@ -49,8 +49,8 @@ fn a_change_refuses_the_writes_under_way_of_the_users_that_it_concerns() {
     let is_outdated = |change: &Change, token| {
         let mut state = changed(state.clone(), [change.clone()]);
         assert!(state == load(rows(&state)).unwrap(), "{change:?}");
-        let guard = Some(Guard { token, fingerprint: None });
-        state.apply(1, &Entry { guard, ..write.clone() }, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
+        let caller = Some(EntryCaller { token, fingerprint: None });
+        state.apply(1, &Entry { caller, ..write.clone() }, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
     };
     for change in revocations("shop") {
         assert!(is_outdated(&change, Some(SHOP)) && !is_outdated(&change, Some(ADMIN)), "{change:?}");

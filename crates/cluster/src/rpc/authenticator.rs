@@ -8,7 +8,7 @@
 //! unencrypted connections, or to open them ([`PeerSecurityRules`]). An operator's own certificates are introduced in
 //! the same way ([`Own`]): first they are accepted besides the key, and when verification is on, they replace it.
 //!
-//! The guard of an enrolled host ends the handshake with a [`Proof`], which `Guard::admit` judges.
+//! The authenticator of an enrolled host ends the handshake with a [`Proof`], which `PeerAuthenticator::admit` judges.
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -79,13 +79,14 @@ pub struct InPlace {
     pub ca: Option<CertificateDer<'static>>,
     /// The name that this CA gives only to servers.
     pub server_name: String,
-    /// Whether the guard connects only to servers.
+    /// Whether the authenticator connects only to servers.
     pub expects_servers: bool,
 }
 
-/// Guards the connections of a node. The rules can change while it runs. Clones share them.
+/// Authenticates the peers, and encrypts the connections of a node. The rules can change while it runs. Clones share
+/// them.
 #[derive(Clone, Default)]
-pub struct Guard(Arc<Inner>, pub(super) Arc<Mutex<FollowedCluster>>, pub(super) super::PeerAdmission);
+pub struct PeerAuthenticator(Arc<Inner>, pub(super) Arc<Mutex<FollowedCluster>>, pub(super) super::PeerAdmission);
 
 /// The cluster that has replaced the first one of a client agent, and the number of such changes.
 #[derive(Default)]
@@ -97,13 +98,13 @@ pub(super) struct FollowedCluster {
 #[derive(Default)]
 struct Inner {
     rules: Mutex<PeerSecurityRules>,
-    /// See [`Guard::admit_agents`].
+    /// See [`PeerAuthenticator::admit_agents`].
     agents: Mutex<Vec<CertificateDer<'static>>>,
-    /// See [`Guard::set_host`].
+    /// See [`PeerAuthenticator::set_host`].
     host: Mutex<Option<(HostTrustStore, HostCertificate)>>,
-    /// See [`Guard::set_in_place`].
+    /// See [`PeerAuthenticator::set_in_place`].
     in_place: Mutex<Option<InPlace>>,
-    /// Set only on a server, all of whose guards share it.
+    /// Set only on a server, all of whose authenticators share it.
     original: OnceLock<MetOriginal>,
     /// `None` if connections are not encrypted.
     made: watch::Sender<Option<Arc<PeerTlsConfig>>>,
@@ -139,23 +140,23 @@ struct HostTlsConfig {
     of_servers: Arc<Verifier>,
 }
 
-/// A peer that [`Guard::admit`] has yet to judge. `None` if the handshake has decided.
+/// A peer that [`PeerAuthenticator::admit`] has yet to judge. `None` if the handshake has decided.
 pub(super) type Unjudged = Option<(HostTrustStore, Proof)>;
 
-impl Guard {
+impl PeerAuthenticator {
     /// Makes new connections show this certificate to enrolled hosts, and lets `hosts` judge their peers.
     ///
     /// # Errors
-    /// As [`Guard::change`].
+    /// As [`PeerAuthenticator::change`].
     pub fn set_host(&self, world: &World, hosts: &HostTrustStore, certificate: &HostCertificate) -> Result<()> {
         let old = hold(&self.0.host).replace((hosts.clone(), certificate.clone()));
         if old.is_some_and(|(_, old)| old.is_same(certificate)) { Ok(()) } else { self.change(world, |_| {}) }
     }
 
-    /// Comes before [`Guard::set_host`] on a host that has moved in place.
+    /// Comes before [`PeerAuthenticator::set_host`] on a host that has moved in place.
     ///
     /// # Errors
-    /// As [`Guard::change`].
+    /// As [`PeerAuthenticator::change`].
     pub fn set_in_place(&self, world: &World, in_place: InPlace) -> Result<()> {
         let old = hold(&self.0.in_place).replace(in_place.clone());
         if old == Some(in_place) { Ok(()) } else { self.change(world, |_| {}) }
@@ -192,7 +193,7 @@ pub(super) struct AcceptedConnection {
     pub(super) unjudged: Unjudged,
 }
 
-impl Guard {
+impl PeerAuthenticator {
     /// Changes the rules. They apply to new connections. Those with a key that was removed, or from before a change
     /// of what is verified, end after [`limits::OLD_KEY_GRACE`].
     ///
@@ -229,7 +230,7 @@ impl Guard {
     /// Also accepts connections with a certificate of these authorities, as those of client agents.
     ///
     /// # Errors
-    /// As [`Guard::change`].
+    /// As [`PeerAuthenticator::change`].
     pub fn admit_agents(&self, world: &World, authorities: Vec<CertificateDer<'static>>) -> Result<()> {
         let is_new = std::mem::replace(&mut *hold(&self.0.agents), authorities.clone()) != authorities;
         if is_new { self.change(world, |_| {}) } else { Ok(()) }
@@ -246,13 +247,13 @@ impl Guard {
         Ok(Box::new(stream))
     }
 
-    /// Makes this the guard of a server.
+    /// Makes this the authenticator of a server.
     pub(crate) fn serve_as_server(&self) {
         self.0.original.get_or_init(MetOriginal::default);
     }
 
-    /// Makes this the guard of another port of the same node.
-    pub(crate) fn share_node_with(&self, other: &Guard) {
+    /// Makes this the authenticator of another port of the same node.
+    pub(crate) fn share_node_with(&self, other: &PeerAuthenticator) {
         if let Some(original) = other.0.original.get() {
             let _ = self.0.original.set(original.clone());
         }
@@ -293,7 +294,7 @@ impl Guard {
         Ok((Box::new(RevocableStream { first: None, ended: Some(ended.boxed()), stream }), is_server))
     }
 
-    /// Whether this guard connects only to servers.
+    /// Whether this authenticator connects only to servers.
     pub(super) fn expects_servers(&self) -> bool {
         let expects =
             |made: &PeerTlsConfig| made.in_place.as_ref().map_or(made.server_name.is_some(), |it| it.expects_servers);
@@ -426,7 +427,7 @@ fn handshake_error(error: io::Error) -> DisconnectReason {
     }
 }
 
-impl fmt::Debug for Guard {
+impl fmt::Debug for PeerAuthenticator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Guard(closed: {})", self.is_closed())
     }

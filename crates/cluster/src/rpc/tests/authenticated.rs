@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 
 use super::*;
-use crate::rpc::guard::{InPlace, PeerSecurityRules};
+use crate::rpc::authenticator::{InPlace, PeerSecurityRules};
 use crate::tls::Credential;
 
 fn rules(keys: &[&str]) -> PeerSecurityRules {
@@ -21,7 +21,7 @@ fn with(world: &World, node: u128, keys: &[&str]) -> RpcIdentity {
 }
 
 fn set(world: &World, identity: &RpcIdentity, rules: PeerSecurityRules) {
-    identity.guard.change(world, |current| *current = rules).unwrap();
+    identity.authenticator.change(world, |current| *current = rules).unwrap();
 }
 
 async fn ask(world: &World, from: &RpcIdentity, server: &RpcServer) -> Result<Bytes, RpcError> {
@@ -68,10 +68,10 @@ fn a_server_that_is_late_with_an_enrollment_does_not_blame_the_host() {
         let world = world.with_problems();
         let (node, host) = (with(&world, 1, &["a"]), with(&world, 2, &["a"]));
         let in_place = InPlace { ca: None, server_name: "server.dc1.consul".into(), expects_servers: true };
-        node.guard.set_in_place(&world, in_place).unwrap();
+        node.authenticator.set_in_place(&world, in_place).unwrap();
         let (service, server) = start(&world, &node).await;
         let (response, ()) = tokio::join!(
-            crate::rpc::enroll(&world, &host.guard, server.addr, b"request"),
+            crate::rpc::enroll(&world, &host.authenticator, server.addr, b"request"),
             until(&world, || service.running.load(SeqCst) == 1)
         );
         assert!(response.is_err());
@@ -231,11 +231,14 @@ fn what_was_recorded_says_nothing_a_second_time() {
 #[test]
 fn a_peer_that_closes_a_new_connection_is_not_said_to_lack_the_key() {
     run(|world| async move {
-        let guard = with(&world, 1, &["a"]).guard;
+        let authenticator = with(&world, 1, &["a"]).authenticator;
         let closed = || Box::new(tokio::io::duplex(64).0);
-        let connecting = guard.connect(&world, closed()).await.err().unwrap().to_string();
+        let connecting = authenticator.connect(&world, closed()).await.err().unwrap().to_string();
         assert!(connecting.contains("while it stops") && !connecting.contains("does not encrypt"), "{connecting}");
-        assert_eq!(guard.accept(&world, closed()).await.err(), Some(crate::rpc::error::DisconnectReason::Closed));
+        assert_eq!(
+            authenticator.accept(&world, closed()).await.err(),
+            Some(crate::rpc::error::DisconnectReason::Closed)
+        );
     });
 }
 

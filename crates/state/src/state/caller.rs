@@ -7,7 +7,7 @@ use super::RequestId;
 
 /// The caller of a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Guard {
+pub struct EntryCaller {
     /// The accessor id of the token that allowed the write. `None` if no token was needed.
     pub token: Option<Uuid>,
     /// See [`IdempotencyKey::fingerprint`]. `None` if the request id is a server's own.

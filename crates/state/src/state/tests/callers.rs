@@ -13,7 +13,7 @@ const ROLE: Uuid = Uuid::from_u128(12);
 const POLICY_OF_ROLE: Uuid = Uuid::from_u128(13);
 /// A token, a policy and a role that have nothing to do with [`TOKEN`].
 const OTHER: Uuid = Uuid::from_u128(20);
-const GUARD: Guard = Guard { token: Some(TOKEN), fingerprint: Some(1) };
+const CALLER: EntryCaller = EntryCaller { token: Some(TOKEN), fingerprint: Some(1) };
 
 fn acl(change: Change) -> Command {
     Command::Acl(change.into())
@@ -55,7 +55,8 @@ fn cluster(version: u8) -> State {
 
 /// Whether a write of [`TOKEN`] is refused if these commands overtake it.
 fn is_outdated(mut state: State, write: Command, overtaking: impl IntoIterator<Item = Command>) -> bool {
-    let write = Entry { permissions_index: Some(state.index_of(Subject::Revoked)), guard: Some(GUARD), ..entry(write) };
+    let write =
+        Entry { permissions_index: Some(state.index_of(Subject::Revoked)), caller: Some(CALLER), ..entry(write) };
     apply_all(&mut state, overtaking);
     load(rows(&state)).unwrap().apply(1, &write, &mut Vec::new()).reply == Ok(Reply::PermissionsChanged)
 }
@@ -128,17 +129,17 @@ fn a_rule_drops_only_the_uploads_with_its_keys() {
 fn a_request_id_belongs_to_one_request_and_one_token() {
     let request = Some(RequestId { incarnation: OTHER, born: 0, sequence: 1, acknowledged_below: 1 });
     let mut state = cluster(STATE_FORMAT);
-    let first = state.apply(1, &Entry { request, guard: Some(GUARD), ..entry(set("a", "")) }, &mut Vec::new());
+    let first = state.apply(1, &Entry { request, caller: Some(CALLER), ..entry(set("a", "")) }, &mut Vec::new());
     let mut state = load(rows(&state)).unwrap();
-    for (guard, reply) in [
-        (Some(Guard { fingerprint: Some(2), ..GUARD }), Err(Refusal::RequestIdReused)),
-        (Some(Guard { token: Some(OTHER), ..GUARD }), Err(Refusal::RequestIdOfAnotherToken)),
-        (Some(Guard { token: None, ..GUARD }), first.reply.clone()),
-        (Some(GUARD), first.reply.clone()),
+    for (caller, reply) in [
+        (Some(EntryCaller { fingerprint: Some(2), ..CALLER }), Err(Refusal::RequestIdReused)),
+        (Some(EntryCaller { token: Some(OTHER), ..CALLER }), Err(Refusal::RequestIdOfAnotherToken)),
+        (Some(EntryCaller { token: None, ..CALLER }), first.reply.clone()),
+        (Some(CALLER), first.reply.clone()),
         (None, first.reply.clone()),
     ] {
-        let second = state.apply(1, &Entry { request, guard, ..entry(set("b", "")) }, &mut Vec::new());
-        assert_eq!(second, Response { revision: first.revision, reply }, "{guard:?}");
+        let second = state.apply(1, &Entry { request, caller, ..entry(set("b", "")) }, &mut Vec::new());
+        assert_eq!(second, Response { revision: first.revision, reply }, "{caller:?}");
     }
     assert!(state.kv().get(b"b").is_none());
 }
@@ -147,8 +148,8 @@ fn a_request_id_belongs_to_one_request_and_one_token() {
 fn a_guard_follows_the_bytes_of_its_entry() {
     let plain = codec::encode(&entry(set("a", "1"))).unwrap();
     let pinned = "0101100000000000000000000000000000000a0101";
-    for (guard, version, tail) in [(None, 4, ""), (Some(GUARD), 10, pinned)] {
-        let guarded = Entry { guard, ..entry(set("a", "1")) };
+    for (caller, version, tail) in [(None, 4, ""), (Some(CALLER), 10, pinned)] {
+        let guarded = Entry { caller, ..entry(set("a", "1")) };
         let bytes = codec::encode(&guarded).unwrap();
         assert_eq!((bytes[0], codec::hex(&bytes[5..])), (version, codec::hex(&plain[5..]) + tail));
         assert_eq!(codec::decode(&bytes), Ok(guarded));

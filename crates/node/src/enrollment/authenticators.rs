@@ -1,4 +1,4 @@
-//! Tells the guards of a host's ports what it shows to other hosts, and who those are.
+//! Tells the authenticators of a host's ports what it shows to other hosts, and who those are.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -6,11 +6,11 @@ use std::sync::Arc;
 use crate::error::Result;
 use crate::gossip::Gossip;
 use crate::raft::{StateView, StateViewObserver};
-use crate::rpc::Guard;
+use crate::rpc::PeerAuthenticator;
+use crate::rpc::authenticator::InPlace;
 use crate::rpc::enrollment::endorsements::EndorsementChain;
 use crate::rpc::enrollment::exchange::invite_host;
 use crate::rpc::enrollment::hosts::HostTrustStore;
-use crate::rpc::guard::InPlace;
 use crate::state::Touched;
 use crate::sync::{Mutex, MutexExt};
 use crate::tls::enrollment::host::{HostCertificate, HostKey};
@@ -24,7 +24,7 @@ pub(super) struct PresentedIdentity {
     pub in_place: Option<InPlace>,
 }
 
-pub(super) struct Guards {
+pub(super) struct PortAuthenticators {
     world: World,
     pub hosts: HostTrustStore,
     inner: Mutex<Inner>,
@@ -33,13 +33,13 @@ pub(super) struct Guards {
 struct Inner {
     presented: Arc<PresentedIdentity>,
     /// Those of the port for servers and of gossip. `None` until the node has made them.
-    ports: Option<[Guard; 2]>,
-    wan: Option<Guard>,
+    ports: Option<[PeerAuthenticator; 2]>,
+    wan: Option<PeerAuthenticator>,
 }
 
-impl Guards {
-    pub fn new(world: &World, hosts: HostTrustStore, presented: PresentedIdentity) -> Guards {
-        Guards {
+impl PortAuthenticators {
+    pub fn new(world: &World, hosts: HostTrustStore, presented: PresentedIdentity) -> PortAuthenticators {
+        PortAuthenticators {
             world: world.clone(),
             hosts,
             inner: Mutex::new(Inner { presented: presented.into(), ports: None, wan: None }),
@@ -54,12 +54,12 @@ impl Guards {
         self.change(|inner| inner.presented = presented.into())
     }
 
-    pub fn set_ports(&self, server: Guard, gossip: Guard) -> Result<()> {
+    pub fn set_ports(&self, server: PeerAuthenticator, gossip: PeerAuthenticator) -> Result<()> {
         self.change(|inner| inner.ports = Some([server, gossip]))
     }
 
-    pub fn set_wan_port(&self, guard: Guard) -> Result<()> {
-        self.change(|inner| inner.wan = Some(guard))
+    pub fn set_wan_port(&self, authenticator: PeerAuthenticator) -> Result<()> {
+        self.change(|inner| inner.wan = Some(authenticator))
     }
 
     /// Gossip trusts no CA, so without a roll it could verify no host's certificate.
@@ -69,11 +69,13 @@ impl Guards {
         if let Some(in_place) = &inner.presented.in_place {
             return self.apply_in_place(&inner, in_place);
         }
-        if let Some(guard) = &inner.wan {
-            guard.set_host(&self.world, &self.hosts.for_wan(), &inner.presented.certificate)?;
+        if let Some(authenticator) = &inner.wan {
+            authenticator.set_host(&self.world, &self.hosts.for_wan(), &inner.presented.certificate)?;
         }
-        let mut guards = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
-        guards.try_for_each(|guard| guard.set_host(&self.world, &self.hosts, &inner.presented.certificate))
+        let mut authenticators = inner.ports.iter().flatten().take(if self.hosts.roll().is_some() { 2 } else { 1 });
+        authenticators.try_for_each(|authenticator| {
+            authenticator.set_host(&self.world, &self.hosts, &inner.presented.certificate)
+        })
     }
 
     /// All ports use the host's key from its enrollment on, so that the start of the roll ends no connection of a host.
@@ -84,10 +86,12 @@ impl Guards {
         }
         let (lan, wan) = (&self.hosts, &self.hosts.for_wan());
         let ports = inner.ports.iter().flat_map(|[server, gossip]| [(server, lan, true), (gossip, lan, false)]);
-        for (guard, hosts, expects_servers) in ports.chain(inner.wan.iter().map(|guard| (guard, wan, true))) {
+        for (authenticator, hosts, expects_servers) in
+            ports.chain(inner.wan.iter().map(|authenticator| (authenticator, wan, true)))
+        {
             let ca = in_place.ca.clone().filter(|_| !has_roll);
-            guard.set_in_place(&self.world, InPlace { ca, expects_servers, ..in_place.clone() })?;
-            guard.set_host(&self.world, hosts, &inner.presented.certificate)?;
+            authenticator.set_in_place(&self.world, InPlace { ca, expects_servers, ..in_place.clone() })?;
+            authenticator.set_host(&self.world, hosts, &inner.presented.certificate)?;
         }
         Ok(())
     }
@@ -106,14 +110,14 @@ impl Guards {
 }
 
 /// A server refuses a host as soon as it has applied the revocation, before it responds to any client.
-impl StateViewObserver for Guards {
+impl StateViewObserver for PortAuthenticators {
     fn published(&self, view: &Arc<StateView>, _: Option<&[Touched]>) {
         self.hosts.set_state(&view.state);
     }
 }
 
 /// Lets the server of a fork invite the client agents of its original.
-pub(crate) struct Inviter(pub(super) Arc<Guards>);
+pub(crate) struct Inviter(pub(super) Arc<PortAuthenticators>);
 
 impl Inviter {
     /// `host` is a gossip address.
