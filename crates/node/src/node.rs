@@ -11,12 +11,12 @@ mod certificate_files;
 mod consul;
 mod data;
 mod details;
-mod edges;
 mod mesh;
 mod monitor;
 mod obstacles;
 pub mod preflight;
 mod protection;
+mod protocols;
 mod recovery;
 mod server;
 mod service;
@@ -59,8 +59,8 @@ use crate::world::problems::Cures;
 use crate::world::{Lock, MemoryDisk, Pool, ProblemKind, Task, World};
 use crate::{backup, limits, rpc};
 
-use edges::Joined;
 use protection::Protection;
+use protocols::Joined;
 use server::Server;
 
 pub use crate::http::Ask;
@@ -301,7 +301,7 @@ fn pool(world: &World, config: &Config, pool: Pool) -> Result<World> {
 /// a client that gets a response can also stop it in order.
 async fn serve_on(world: &World, workers: World, config: Config, joined: Joined) -> Result<Node> {
     let (open, opened) = watch::channel(());
-    let started = workers.run(Box::pin(edges::start(workers.clone(), config, joined, opened))).await;
+    let started = workers.run(Box::pin(protocols::start(workers.clone(), config, joined, opened))).await;
     world.spawn(async move { drop(open) });
     let mut node = started.map_err(|lost| Error::Bug(format!("starting: {lost}")))??;
     let budgets = node.context.budgets.clone();

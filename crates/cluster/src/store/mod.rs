@@ -1,6 +1,6 @@
-//! The data of one cluster, as the edges use it: write, read, wait, stream.
+//! The data of one cluster, as the protocols use it: write, read, wait, stream.
 //!
-//! An edge reads a request, calls [`Store`], and writes the response. This module does the rest. It knows nothing of
+//! A protocol reads a request, calls [`Store`], and writes the response. This module does the rest. It knows nothing of
 //! HTTP and DNS, does not use the operating system, and changes the state only through the log.
 //!
 //! Start with [`Store`]. Then read `query.rs` for reads that wait, and `watch.rs` for what wakes them. [`Store`]

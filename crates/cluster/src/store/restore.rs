@@ -1,4 +1,4 @@
-//! Backup and restore for the edges, on any server (R4).
+//! Backup and restore for the protocols, on any server (R4).
 //!
 //! A backup is a published state, so making one delays nobody. A restore goes through the log in parts
 //! ([`state::restore`](crate::state::restore)). So any server can run it, and it survives a change of leader. Until its

@@ -1,4 +1,4 @@
-//! Sessions for the edges, on any server. The log creates and ends them, the leader renews them.
+//! Sessions for the protocols, on any server. The log creates and ends them, the leader renews them.
 
 use std::time::Duration;
 

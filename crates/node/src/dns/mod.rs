@@ -1,4 +1,4 @@
-//! The DNS edge: names of nodes and services, for programs that can only resolve names.
+//! The DNS protocol: names of nodes and services, for programs that can only resolve names.
 //!
 //! `question.rs` reads a message, `answer.rs` answers it from the state, and `wire.rs` encodes as much of the answer as
 //! fits. These three are pure. `server.rs` has the sockets. `outside.rs` asks other name servers about names outside

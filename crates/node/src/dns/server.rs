@@ -36,7 +36,7 @@ use crate::world::{BoxListener, BoxStream, FaultPoint, Requester, Socket, World}
 /// A running DNS server.
 pub(crate) struct Server {
     addrs: Vec<SocketAddr>,
-    edge: Arc<Edge>,
+    context: Arc<DnsContext>,
     port: Port,
 }
 
@@ -65,36 +65,36 @@ impl Setup {
 /// # Errors
 /// [`Error::Operator`] if one of the addresses cannot be used. Then the server uses none.
 pub(crate) async fn start(ports: &mut Ports, setup: Setup) -> Result<Server> {
-    let (Setup { listen, dns, cache, translate, wan, answered }, context) = (setup, ports.context.clone());
+    let (Setup { listen, dns, cache, translate, wan, answered }, common) = (setup, ports.context.clone());
     let mut open = Vec::new();
     for addr in listen {
         let cure = "choose another port with ports.dns (-dns-port), or -1 for no DNS";
-        let both = both(&context.world, addr).await;
+        let both = both(&common.world, addr).await;
         open.push(both.map_err(|error| Error::Operator(format!("cannot listen on {addr} for DNS: {error}; {cure}")))?);
     }
     let addrs: Vec<SocketAddr> = open.iter().map(|(addr, ..)| *addr).collect();
-    let edge = Arc::new(Edge {
-        settings: ArcSwap::from_pointee(Settings { translate, ..settings(&context.identity, &addrs, dns)? }),
+    let context = Arc::new(DnsContext {
+        settings: ArcSwap::from_pointee(Settings { translate, ..settings(&common.identity, &addrs, dns)? }),
         cache: ArcSwapOption::empty(),
         pending: Arc::new(Semaphore::new(limits::DNS_PENDING)),
         recursions: Semaphore::new(limits::DNS_RECURSIONS),
-        context,
+        common,
         wan,
         answered,
     });
-    edge.configure_cache(cache);
+    context.configure_cache(cache);
     let (connections, per_client) = (limits::DNS_CONNECTIONS, limits::DNS_CONNECTIONS_PER_CLIENT);
     let port = ports.open(
         "DNS",
         Capacity { port: "dns", per_client_setting: None, connections, per_client, files: limits::DNS_FILES },
     );
     for (_, socket, listener) in open {
-        edge.world.spawn(datagrams(edge.clone(), socket, port.stopping()));
+        context.world.spawn(datagrams(context.clone(), socket, port.stopping()));
         // DNS has no way to refuse a client but to close its connection.
-        let edge = edge.clone();
-        port.accept(listener, None, move |accepted| connection(edge.clone(), accepted));
+        let context = context.clone();
+        port.accept(listener, None, move |accepted| connection(context.clone(), accepted));
     }
-    Ok(Server { addrs, edge, port })
+    Ok(Server { addrs, context, port })
 }
 
 /// Opens both kinds of sockets on one port. If the system chooses the port, it can be free for one kind and used for
@@ -128,12 +128,12 @@ impl Server {
     /// # Errors
     /// [`Error::Operator`] if they are invalid.
     pub fn prepare(&self, dns: Dns, cache: Option<DnsCache>) -> Result<Reload<'_>> {
-        let edge = &self.edge;
+        let context = &self.context;
         let settings =
-            Settings { translate: edge.settings.load().translate, ..settings(&edge.identity, &self.addrs, dns)? };
+            Settings { translate: context.settings.load().translate, ..settings(&context.identity, &self.addrs, dns)? };
         Ok(Box::new(move || {
-            edge.settings.store(Arc::new(settings));
-            edge.configure_cache(cache);
+            context.settings.store(Arc::new(settings));
+            context.configure_cache(cache);
             Ok(())
         }))
     }
@@ -159,8 +159,8 @@ impl Protocol for Server {
     }
 }
 
-struct Edge {
-    context: Arc<Context>,
+struct DnsContext {
+    common: Arc<Context>,
     wan: Option<Wan>,
     settings: ArcSwap<Settings>,
     cache: ArcSwapOption<Cache>,
@@ -170,11 +170,11 @@ struct Edge {
     answered: Arc<LatencyMeter>,
 }
 
-impl std::ops::Deref for Edge {
+impl std::ops::Deref for DnsContext {
     type Target = Context;
 
     fn deref(&self) -> &Context {
-        &self.context
+        &self.common
     }
 }
 
@@ -189,7 +189,7 @@ struct Lookup<'a> {
     seed: u64,
 }
 
-impl Edge {
+impl DnsContext {
     /// Switches the cache of a client agent on or off. Its answers stay if no setting has changed, because a reload can
     /// happen during an outage.
     fn configure_cache(&self, cache: Option<DnsCache>) {
@@ -249,7 +249,7 @@ impl Edge {
         }
     }
 
-    /// Like [`Edge::resolve`], with a cache.
+    /// Like [`DnsContext::resolve`], with a cache.
     async fn resolve_cached(&self, cache: &Cache, lookup: Lookup<'_>, has_fallback: bool) -> Option<Reply> {
         let generation = self.backend.generation();
         let key = Key::new(lookup.question, lookup.settings, lookup.client, lookup.token, generation);
@@ -319,11 +319,11 @@ impl Edge {
 }
 
 /// Answers datagrams. An answer that has to wait gets its own task.
-async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch::Receiver<bool>) {
+async fn datagrams(context: Arc<DnsContext>, socket: Arc<dyn Socket>, mut stopping: watch::Receiver<bool>) {
     // One more byte than allowed shows that a question is too long.
     let mut buffer = vec![0; limits::DNS_QUESTION + 1];
     let mut busy = Duration::ZERO;
-    let mut retry = Retry::new(&edge.world, "reception of DNS questions", limits::ACCEPT_PAUSE);
+    let mut retry = Retry::new(&context.world, "reception of DNS questions", limits::ACCEPT_PAUSE);
     loop {
         if busy >= limits::DNS_TIME_SLICE {
             // The runtime then looks at the other sockets of this thread, which a task that only wakes itself prevents.
@@ -344,17 +344,17 @@ async fn datagrams(edge: Arc<Edge>, socket: Arc<dyn Socket>, mut stopping: watch
             }
         };
         retry.succeed();
-        let mut reply = Box::pin(edge.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
-        let begun = edge.world.clock.now();
+        let mut reply = Box::pin(context.clone().reply(buffer[..len].to_vec(), Way::Udp, from.address.ip()));
+        let begun = context.world.clock.now();
         let polled = poll_fn(|cx| Poll::Ready(reply.as_mut().poll(cx))).await;
-        busy += edge.world.clock.now().since(begun);
+        busy += context.world.clock.now().since(begun);
         match polled {
             Poll::Ready(reply) => send(&socket, reply, from).await,
             Poll::Pending => {
                 // If too many answers are waiting, the question counts as lost, and the client asks again.
-                let Ok(permit) = edge.pending.clone().try_acquire_owned() else { continue };
+                let Ok(permit) = context.pending.clone().try_acquire_owned() else { continue };
                 let (socket, mut stopping) = (socket.clone(), stopping.clone());
-                edge.world.spawn(async move {
+                context.world.spawn(async move {
                     let answered = async { send(&socket, reply.await, from).await };
                     tokio::select! {
                         _ = stopping.wait_for(|stopping| *stopping) => {}
@@ -374,24 +374,25 @@ async fn send(socket: &Arc<dyn Socket>, reply: Option<Vec<u8>>, to: Requester) {
     }
 }
 
-async fn connection(edge: Arc<Edge>, accepted: Accepted) {
+async fn connection(context: Arc<DnsContext>, accepted: Accepted) {
     let Accepted { stream, client, mut stopping, permit, late, connection, .. } = accepted;
     tokio::select! {
         _ = stopping.wait_for(|stopping| *stopping) => {}
         () = crate::budget::eviction::evicted(&connection) => {}
         // An error on a connection concerns only its client.
-        _ = converse(edge, stream, client) => {}
+        _ = converse(context, stream, client) => {}
     }
     drop((permit, late));
 }
 
 /// Answers the questions on a connection, until there is none for a while.
-async fn converse(edge: Arc<Edge>, mut stream: BoxStream, client: IpAddr) -> io::Result<()> {
+async fn converse(context: Arc<DnsContext>, mut stream: BoxStream, client: IpAddr) -> io::Result<()> {
     loop {
-        let message = edge.world.timeout(limits::DNS_IDLE, outside::receive(&mut stream, limits::DNS_QUESTION)).await;
+        let message =
+            context.world.timeout(limits::DNS_IDLE, outside::receive(&mut stream, limits::DNS_QUESTION)).await;
         let Some(Some(message)) = message.transpose()? else { return Ok(()) };
-        let Some(reply) = edge.clone().reply(message, Way::Tcp, client).await else { return Ok(()) };
-        if edge.world.timeout(limits::DNS_IDLE, outside::send(&mut stream, &reply)).await.transpose()?.is_none() {
+        let Some(reply) = context.clone().reply(message, Way::Tcp, client).await else { return Ok(()) };
+        if context.world.timeout(limits::DNS_IDLE, outside::send(&mut stream, &reply)).await.transpose()?.is_none() {
             return Ok(());
         }
     }

@@ -16,7 +16,7 @@ use super::middleware::gate;
 use super::routes::{Content, Route};
 use super::server::body::{self, Limit};
 use super::server::reply::Failure;
-use super::{Call, Edge, Incoming};
+use super::{Call, HttpContext, Incoming};
 use crate::acl::{AccessLevel, AclResource, Authorizer, Permission, PermissionDenied};
 use crate::api::decode;
 use crate::budget::{self, BudgetAccount, BudgetConnection, BudgetPermit};
@@ -37,7 +37,7 @@ pub(super) struct Source {
 /// The permits for the bytes of a body, and for what is made of them.
 pub(super) type BodyPermits = [BudgetPermit; 2];
 
-impl Edge {
+impl HttpContext {
     /// Reads a body that another node may respond. That node decides about the permissions.
     pub(super) async fn read_in_transit(
         &self,
@@ -139,18 +139,18 @@ impl Call {
         limit: &Limit,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Bytes, Failure> {
-        let (edge, headers) = (&self.edge, &self.head.headers);
-        let body = body::measured(&edge.world, body, limit).await?;
+        let (context, headers) = (&self.context, &self.head.headers);
+        let body = body::measured(&context.world, body, limit).await?;
         if is_large(&body, limit)
             && !self.route.needs.is_empty()
             && let Err(refused) = Box::pin(self.check_early(may)).await
         {
-            return Err(body::refuse(&edge.world, headers, body, refused).await);
+            return Err(body::refuse(&context.world, headers, body, refused).await);
         }
         if self.is_charged {
-            return body::read(&edge.world, headers, body, limit).await.inspect(|bytes| self.record_body(bytes));
+            return body::read(&context.world, headers, body, limit).await.inspect(|bytes| self.record_body(bytes));
         }
-        let (bytes, permits) = edge.read_charged(&self.account, (self.route, headers), body, limit).await?;
+        let (bytes, permits) = context.read_charged(&self.account, (self.route, headers), body, limit).await?;
         self.record_body(&bytes);
         // A call has one body.
         let _ = self.body_permits.set(permits);
@@ -162,7 +162,7 @@ impl Call {
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<(), Failure> {
-        match &self.edge.backend {
+        match &self.context.backend {
             Backend::Server(store) if store.local_authorizer(&self.caller).is_ok_and(|it| may(&it).is_ok()) => Ok(()),
             _ => self.demand(may).await.map(drop),
         }

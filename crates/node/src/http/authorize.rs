@@ -14,24 +14,24 @@ impl Call {
     /// Checks that the cluster has its data, and the permissions that the route declares, unless they depend on a key,
     /// a node or a service.
     pub async fn admit(&self) -> Result<(), Failure> {
-        if let Some(store) = self.edge.backend.store()
+        if let Some(store) = self.context.backend.store()
             && !store.has_data()
             && self.route.needs_data()
             && let Err(error) = store.require_data().await
         {
             return Err(if store.awaits_restore() { Failure::unavailable(error) } else { error.into() });
         }
-        if self.edge.enforces_tokens() == Some(false) && !self.edge.requires_login(&self.caller) {
+        if self.context.enforces_tokens() == Some(false) && !self.context.requires_login(&self.caller) {
             return Ok(());
         }
-        let (needs, agent) = (self.route.needs, &self.edge.identity.name);
+        let (needs, agent) = (self.route.needs, &self.context.identity.name);
         // Routes that neither need a permission nor read the state, such as `/v1/status/leader`, ignore the token.
-        if let Backend::Server(store) = &self.edge.backend
+        if let Backend::Server(store) = &self.context.backend
             && (store.lacks_acl_state(&self.caller) || store.needs_primary(self.caller.token()))
             && (!needs.is_empty() || self.route.declares("consistent"))
         {
             // The futures are boxed, so that the future of every other request stays small.
-            let lacks_copy = store.lacks_acl_state(&self.caller) || self.edge.access.primary_refuses();
+            let lacks_copy = store.lacks_acl_state(&self.caller) || self.context.access.primary_refuses();
             if lacks_copy && self.route.path.starts_with("/v1/agent/token/") && Box::pin(self.manages_primary()).await {
                 return Ok(());
             }
@@ -49,10 +49,10 @@ impl Call {
         &self,
         may: &(dyn Fn(&Authorizer) -> Result<(), PermissionDenied> + Sync),
     ) -> Result<Authorizer, Failure> {
-        let authorizer = self.edge.authorize(&self.caller, may).await?;
+        let authorizer = self.context.authorize(&self.caller, may).await?;
         // Else a list of a client agent would look empty.
         if authorizer.permissions().is_unconfirmed() {
-            authorizer.authorize_endpoint(self.route.needs, &self.edge.identity.name)?;
+            authorizer.authorize_endpoint(self.route.needs, &self.context.identity.name)?;
         }
         Ok(authorizer)
     }
@@ -60,16 +60,16 @@ impl Call {
     /// Returns a function that turns a failure of this request into its response, and reports it if access control is
     /// the cause.
     pub(super) fn refuser(&self) -> impl FnOnce(Failure) -> Response + use<> {
-        let may_deny = self.edge.enforces_tokens() != Some(false) || !self.caller.token().is_empty();
-        let reporter = may_deny.then(|| (self.edge.clone(), DenialReporter::new(&self.caller)));
+        let may_deny = self.context.enforces_tokens() != Some(false) || !self.caller.token().is_empty();
+        let reporter = may_deny.then(|| (self.context.clone(), DenialReporter::new(&self.caller)));
         let (route, has_token) = (self.route, !self.caller.token().is_empty());
         move |failure| {
-            if let Some(((edge, reporter), denial)) = reporter.zip(failure.denial.as_deref()) {
+            if let Some(((context, reporter), denial)) = reporter.zip(failure.denial.as_deref()) {
                 // The path of the request itself can contain a secret.
                 let operation = format!("{} {}", route.method, route.path);
                 match denial {
-                    AccessError::Denied(denied) => reporter.missing_permission(&edge.world, &operation, denied),
-                    AccessError::UnknownToken(_) if has_token => reporter.unknown_token(&edge.world, &operation),
+                    AccessError::Denied(denied) => reporter.missing_permission(&context.world, &operation, denied),
+                    AccessError::UnknownToken(_) if has_token => reporter.unknown_token(&context.world, &operation),
                     _ => {}
                 }
             }
@@ -85,7 +85,7 @@ impl Call {
         {
             return false;
         }
-        let authorizer = match &self.edge.backend {
+        let authorizer = match &self.context.backend {
             Backend::Server(store) => store.local_authorizer(&self.caller).ok(),
             Backend::Client(_) => self.demand(&|_| Ok(())).await.ok(),
         };
@@ -102,11 +102,11 @@ impl Call {
         wanted: AccessLevel,
     ) -> Result<(), Failure> {
         let authorizer = self.demand(&|authorizer| authorizer.demand(resource, name, wanted)).await?;
-        if let Backend::Client(forwarder) = &self.edge.backend
+        if let Backend::Client(forwarder) = &self.context.backend
             && !authorizer.is_open()
         {
             let asked = Box::pin(remote_permissions::resolve(forwarder.clone(), Secret(self.caller.token().into())));
-            if let Some(Ok(resolution)) = self.edge.world.timeout(crate::limits::LEAF_RETRY, asked).await {
+            if let Some(Ok(resolution)) = self.context.world.timeout(crate::limits::LEAF_RETRY, asked).await {
                 resolution.permissions.ok_or(UnknownToken)?.demand(resource, name, wanted)?;
             }
         }
@@ -116,7 +116,7 @@ impl Call {
     /// Whether the primary datacenter gives the client `acl:write`. With that, an operator sets the replication token of
     /// a server that cannot copy the tokens.
     async fn manages_primary(&self) -> bool {
-        let primary = self.edge.node.wan.as_ref().zip(self.edge.access.primary.as_ref());
+        let primary = self.context.node.wan.as_ref().zip(self.context.access.primary.as_ref());
         let Some(link) = primary.and_then(|(wan, primary)| wan.known_link(primary)) else { return false };
         let permissions = remote_permissions::resolve(link, Secret(self.caller.token().into())).await;
         // A datacenter without access control gives that permission to anybody, as nobody's.

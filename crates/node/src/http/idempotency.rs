@@ -46,7 +46,7 @@ impl ServerCall {
     /// The id for a row that the request creates. A repeated request gets the same one, also at another server. The id of
     /// a row is public, so it must not reveal the request id.
     pub(super) fn new_id(&self) -> Result<Uuid, Failure> {
-        let Some(key) = self.request_id()? else { return Ok(self.edge.world.entropy.uuid()) };
+        let Some(key) = self.request_id()? else { return Ok(self.context.world.entropy.uuid()) };
         let RequestId { incarnation, sequence, .. } = key.id;
         let digest = Sha256::new_with_prefix(incarnation).chain_update(sequence.to_be_bytes()).finalize();
         Ok(uuid::Builder::from_random_bytes(std::array::from_fn(|at| digest[at])).into_uuid())

@@ -116,8 +116,8 @@ pub(crate) struct NodeParts {
 }
 
 /// What all requests share.
-pub(crate) struct Edge {
-    context: Arc<Context>,
+pub(crate) struct HttpContext {
+    common: Arc<Context>,
     node: NodeParts,
     config: Settings,
     /// See [`Settings::domain`].
@@ -150,15 +150,15 @@ pub(crate) struct Edge {
     canaries: Arc<v1::folder::Canaries>,
 }
 
-impl std::ops::Deref for Edge {
+impl std::ops::Deref for HttpContext {
     type Target = Context;
 
     fn deref(&self) -> &Context {
-        &self.context
+        &self.common
     }
 }
 
-impl Edge {
+impl HttpContext {
     /// Whether a request without a token may get more than the anonymous token allows.
     fn is_open(&self) -> bool {
         self.default_acl_policy() != "deny" || !self.tokens.get(crate::acl::AgentTokenPurpose::Default).is_empty()
@@ -192,7 +192,7 @@ impl Incoming {
 
 /// A request on its way to its handler. The body is separate, because it cannot be shared between threads.
 pub(crate) struct Call {
-    edge: Opaque<Edge>,
+    context: Opaque<HttpContext>,
     route: &'static Route,
     head: Parts,
     /// The address of the client, unless a client agent sent the request here.
@@ -225,16 +225,16 @@ fn may_wait(uri: &http::Uri) -> bool {
 pub(crate) type Outcome = Result<Response, Failure>;
 
 impl Call {
-    fn new(edge: Opaque<Edge>, incoming: Incoming, caller: Caller) -> Self {
+    fn new(context: Opaque<HttpContext>, incoming: Incoming, caller: Caller) -> Self {
         let Incoming { route, head, query, source: Source { peer, connection, is_charged } } = incoming;
         let waits = may_wait(&head.uri);
         // A poll has no token of its own, and must not compete with the anonymous clients.
         let is_poll = peer.is_none() && lists::is_poll(&head.headers);
         let client =
-            if is_poll { BudgetClient::Host(ClientHost::new(None, caller.agent())) } else { edge.client(&caller) };
+            if is_poll { BudgetClient::Host(ClientHost::new(None, caller.agent())) } else { context.client(&caller) };
         let (head, account) = (if waits { on_its_own(head) } else { head }, connection.account(client));
         Call {
-            edge,
+            context,
             route,
             head,
             peer,
@@ -271,17 +271,17 @@ impl Call {
     /// Refuses a request that needs the service mesh, if it is off.
     fn require_mesh(&self) -> Result<(), Failure> {
         let text = || format!("{}: see connect.enabled, and the agent's warnings", crate::api::phrase::MESH_DISABLED);
-        if self.edge.config.mesh.enabled { Ok(()) } else { Err(Failure::internal(text())) }
+        if self.context.config.mesh.enabled { Ok(()) } else { Err(Failure::internal(text())) }
     }
 
     /// Whether the client has asked an agent of another datacenter.
     fn is_from_other_datacenter(&self) -> bool {
-        self.caller.datacenter() != self.edge.identity.datacenter
+        self.caller.datacenter() != self.context.identity.datacenter
     }
 
     /// How to lay out the JSON.
     fn style(&self) -> Style {
-        match self.edge.config.pretty {
+        match self.context.config.pretty {
             _ if self.query.has("pretty") => Style::Pretty,
             true => Style::Indented,
             false => Style::Compact,

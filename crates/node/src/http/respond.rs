@@ -96,7 +96,7 @@ impl Call {
 
     /// Whether looking at so many rows would delay the other clients of a worker.
     pub(super) fn is_long(&self, rows: usize) -> bool {
-        rows > self.edge.world.entropy.portion(limits::INLINE_ROWS)
+        rows > self.context.world.entropy.portion(limits::INLINE_ROWS)
     }
 }
 
@@ -110,22 +110,27 @@ impl<'a> Responder<'a> {
         select: Arc<Select>,
     ) -> BoxFuture<'a, Outcome> {
         let gzip = reply::accepts_gzip(&call.head.headers);
-        let chunk = call.edge.world.entropy.portion(limits::LIST_CHUNK);
+        let chunk = call.context.world.entropy.portion(limits::LIST_CHUNK);
         let responder = Responder { call, headers, is_long, sharing, select, gzip, chunk };
         async move { held::make_with(&call.account, || responder.response()).await }.boxed()
     }
 
     async fn response(&self) -> Outcome {
-        let (edge, headers) = (&self.call.edge, self.headers.clone());
+        let (context, headers) = (&self.call.context, self.headers.clone());
         let mut own = None;
         if let Some(Sharing { render_key, index, unchanged, .. }) = &self.sharing {
-            let rendered = edge.bodies.get(render_key, (*index, &**unchanged), self.render(&mut own));
+            let rendered = context.bodies.get(render_key, (*index, &**unchanged), self.render(&mut own));
             // The builder can be a client that waits behind its own work, which is no reason to fail this one.
-            match edge.world.timeout(limits::OFFLOAD_WAIT * 2, rendered).await.unwrap_or(Err(NotRendered::NoCapacity)) {
+            match context
+                .world
+                .timeout(limits::OFFLOAD_WAIT * 2, rendered)
+                .await
+                .unwrap_or(Err(NotRendered::NoCapacity))
+            {
                 Ok(Rendered { body: Some(body), hides }) => {
                     expensive_check(|| self.assert_fresh(&body, hides));
                     self.call.caller.filtered().set(hides);
-                    return Ok(body.response(edge, headers));
+                    return Ok(body.response(context, headers));
                 }
                 Ok(Rendered { body: None, .. }) | Err(NotRendered::NoCapacity) => {}
                 Err(NotRendered::Failed(failure)) => return Err(failure),
@@ -194,7 +199,7 @@ impl<'a> Responder<'a> {
 
     /// Builds the body for all who wait for it. If that is not possible, it leaves its selection in `own`.
     async fn render(&self, own: &mut Option<Long>) -> Result<Rendered, NotRendered> {
-        let Call { edge, account, caller, .. } = self.call;
+        let Call { context, account, caller, .. } = self.call;
         let rendered =
             |body: Option<Encoded>| Rendered { body: body.map(SharedBody::new), hides: caller.filtered().get() };
         let Long { selection, chunks, memory, .. } = match self.begin().await? {
@@ -203,7 +208,7 @@ impl<'a> Responder<'a> {
         };
         let permit = account.try_acquire(BudgetResource::Decoded, memory).ok_or(NotRendered::NoCapacity)?;
         let (reservation, gzip, most) =
-            (Reservation::new(account, BudgetResource::Responses), self.gzip, edge.max_whole_body);
+            (Reservation::new(account, BudgetResource::Responses), self.gzip, context.max_whole_body);
         let body = self.call.offload().run(move || join(chunks, gzip, most, reservation)).await?;
         if !matches!(body, Ok(Some(_))) {
             *own = Some(Long { chunks: selection.chunks(self.call.style(), self.chunk), selection, memory, permit });

@@ -29,7 +29,7 @@ use super::server::body;
 use super::server::held;
 use super::server::reply::{self, Response};
 use super::ui;
-use super::{Call, Edge, Incoming, Source, extract, on_its_own};
+use super::{Call, HttpContext, Incoming, Source, extract, on_its_own};
 use crate::api::intention;
 use crate::api::phrase::INVALID_PATH;
 use crate::client::hidden::ANONYMOUS;
@@ -41,7 +41,7 @@ use crate::world::ProblemKind;
 
 /// Serves the requests to one node.
 pub(crate) struct Router {
-    pub(super) edge: Opaque<Edge>,
+    pub(super) context: Opaque<HttpContext>,
     paths: axum::Router,
     /// The `Date` header of the current second.
     date: ArcSwap<(u64, HeaderValue)>,
@@ -49,25 +49,29 @@ pub(crate) struct Router {
 
 impl Router {
     /// Creates the router of a node.
-    pub fn new(edge: &Opaque<Edge>) -> Self {
+    pub fn new(context: &Opaque<HttpContext>) -> Self {
         let mut endpoints = axum::Router::new();
         let mut patterns: Vec<&'static str> = routes::all().map(|route| route.path).collect();
         patterns.sort_unstable();
         patterns.dedup();
         for pattern in patterns {
             // axum clones the service for each request.
-            let endpoint = Arc::new(Endpoint::new(pattern, edge.clone()));
+            let endpoint = Arc::new(Endpoint::new(pattern, context.clone()));
             let service = service_fn(move |request| endpoint.serve(request).map(Ok::<_, Infallible>));
             // `{*key}` needs at least one byte, but the empty key is valid too: it is the prefix of all keys.
             for path in prefix(pattern).into_iter().chain([pattern]) {
                 endpoints = endpoints.route_service(path, service.clone());
             }
         }
-        let fallback = Fallback { edge: edge.clone(), endpoints: endpoints.clone() };
+        let fallback = Fallback { context: context.clone(), endpoints: endpoints.clone() };
         let paths = endpoints.fallback_service(service_fn(move |request: Request| {
             fallback.clone().serve(request.into_parts().0).map(Ok::<_, Infallible>)
         }));
-        Router { edge: edge.clone(), paths, date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))) }
+        Router {
+            context: context.clone(),
+            paths,
+            date: ArcSwap::from_pointee((u64::MAX, HeaderValue::from_static(""))),
+        }
     }
 }
 
@@ -82,21 +86,21 @@ impl RequestHandler for Router {
         for own in [ITSELF, AGENT, ORIGIN, RELAYED, POLL] {
             request.headers_mut().remove(own);
         }
-        let (config, method, path) = (&self.edge.config, request.method(), request.uri().path());
-        let now = || self.edge.world.clock.now();
+        let (config, method, path) = (&self.context.config, request.method(), request.uri().path());
+        let now = || self.context.world.clock.now();
         let refused = browser::refused(
             method,
             request.headers(),
             client.host_check,
-            || self.edge.is_open(),
+            || self.context.is_open(),
             &config.allowed_hosts,
         )
         .map(|reason| reply::Failure::new(StatusCode::FORBIDDEN, reason))
         .or_else(|| rules::refused(config, method, path, client.address))
         .or_else(|| {
-            let refusal = self.edge.clients.refused(&config.rates, method, client.address, now)?;
+            let refusal = self.context.clients.refused(&config.rates, method, client.address, now)?;
             let cause = format!("{} sends more requests than it allows", client.address);
-            self.edge.world.problems().report(ProblemKind::LimitReached, "limits.request_limits", cause);
+            self.context.world.problems().report(ProblemKind::LimitReached, "limits.request_limits", cause);
             (!config.rates.permissive).then_some(refusal)
         });
         let reply = match refused {
@@ -118,7 +122,7 @@ impl Router {
     }
 
     fn date(&self) -> HeaderValue {
-        let (now, last) = (self.edge.world.clock.wall().0 / 1000, self.date.load());
+        let (now, last) = (self.context.world.clock.wall().0 / 1000, self.date.load());
         if last.0 == now {
             return last.1.clone();
         }
@@ -129,10 +133,10 @@ impl Router {
     }
 
     fn with_common_headers(&self, mut response: Response) -> Response {
-        let (config, headers) = (&self.edge.config, response.headers_mut());
-        headers.insert(reply::DEFAULT_ACL_POLICY, HeaderValue::from_static(self.edge.default_acl_policy()));
+        let (config, headers) = (&self.context.config, response.headers_mut());
+        headers.insert(reply::DEFAULT_ACL_POLICY, HeaderValue::from_static(self.context.default_acl_policy()));
         headers.insert(DATE, self.date());
-        if self.edge.config.mesh.overrides_default()
+        if self.context.config.mesh.overrides_default()
             && let Some(default) = headers.get_mut(intention::DEFAULT_HEADER)
         {
             *default = HeaderValue::from_static(intention::DENY);
@@ -152,7 +156,7 @@ fn dispatch(router: &axum::Router, request: Request) -> impl Future<Output = Res
 /// Serves the paths outside of the table.
 #[derive(Clone)]
 struct Fallback {
-    edge: Opaque<Edge>,
+    context: Opaque<HttpContext>,
     /// The paths of the table alone.
     endpoints: axum::Router,
 }
@@ -160,7 +164,7 @@ struct Fallback {
 impl Fallback {
     /// Responds with the web page, a redirect, or 404.
     async fn serve(self, head: Parts) -> Response {
-        let page = match &self.edge.config.ui {
+        let page = match &self.context.config.ui {
             Some(ui) => ui::handler::get(ui, &head).await,
             None if head.uri.path().split('/').nth(1) == Some("ui") => {
                 Some(reply::text(StatusCode::NOT_FOUND, ui::handler::OFF))
@@ -229,7 +233,7 @@ pub(super) fn prefix(path: &'static str) -> Option<&'static str> {
 
 /// All methods of one path.
 struct Endpoint {
-    edge: Opaque<Edge>,
+    context: Opaque<HttpContext>,
     /// The routes, with their positions in the table.
     routes: Vec<(usize, &'static Route)>,
     /// `OPTIONS,GET,…`
@@ -237,11 +241,11 @@ struct Endpoint {
 }
 
 impl Endpoint {
-    fn new(path: &str, edge: Opaque<Edge>) -> Self {
+    fn new(path: &str, context: Opaque<HttpContext>) -> Self {
         let routes: Vec<(usize, &Route)> = routes::all().enumerate().filter(|(_, route)| route.path == path).collect();
         let allow = routes.iter().fold("OPTIONS".to_string(), |allow, (_, route)| allow + "," + route.method.as_str());
         let allow = HeaderValue::try_from(allow).expect("method names are header text");
-        Endpoint { edge, routes, allow }
+        Endpoint { context, routes, allow }
     }
 
     fn serve(&self, request: Request) -> BoxFuture<'static, Response> {
@@ -250,30 +254,30 @@ impl Endpoint {
         let mut extensions = mem::take(&mut head.extensions);
         let (peer, connection, host_check) = match extensions.remove() {
             Some(Client { address, connection, host_check }) => (Some(address), connection, host_check),
-            None => (None, extensions.remove().unwrap_or_else(|| self.edge.budgets.forwarded()), HostCheck::Nobody),
+            None => (None, extensions.remove().unwrap_or_else(|| self.context.budgets.forwarded()), HostCheck::Nobody),
         };
         let source = Source { peer, connection, is_charged: false };
         let Some(&(route_index, route)) = self.routes.iter().find(|(_, route)| route.method == head.method) else {
             return ready(self.other_method(&head.method)).boxed();
         };
         let body = if route.body == Content::Nothing { Body::empty() } else { body };
-        let checked = |incoming| gate::check_page(&self.edge, &incoming, host_check).map(|()| incoming);
+        let checked = |incoming| gate::check_page(&self.context, &incoming, host_check).map(|()| incoming);
         let incoming = match Incoming::parse(route, head, source).and_then(checked) {
             Ok(incoming) => incoming,
-            Err(refused) => return refuse(&self.edge, route_index, refused),
+            Err(refused) => return refuse(&self.context, route_index, refused),
         };
-        if !datacenter::may_leave(&self.edge, &incoming) {
-            return serve_locally(&self.edge, route_index, incoming, body);
+        if !datacenter::may_leave(&self.context, &incoming) {
+            return serve_locally(&self.context, route_index, incoming, body);
         }
         // A response of this datacenter counts itself.
-        let (edge, count) = (self.edge.clone(), counter(&self.edge, route_index, true));
+        let (context, count) = (self.context.clone(), counter(&self.context, route_index, true));
         async move {
             let mut is_local = false;
             let serve_local = Box::new(|incoming, body| {
                 is_local = true;
-                serve_locally(&edge, route_index, incoming, body)
+                serve_locally(&context, route_index, incoming, body)
             });
-            let response = datacenter::serve(&edge, incoming, body, serve_local).await;
+            let response = datacenter::serve(&context, incoming, body, serve_local).await;
             let response = response.unwrap_or_else(reply::Failure::into_response);
             if !is_local {
                 count(&response);
@@ -296,73 +300,78 @@ impl Endpoint {
 
 /// Serves a request in this datacenter. `route_index` is that of the route in the table.
 pub(super) fn serve_locally(
-    edge: &Opaque<Edge>,
+    context: &Opaque<HttpContext>,
     route_index: usize,
     incoming: Incoming,
     body: Body,
 ) -> BoxFuture<'static, Response> {
-    match gate::relayable_wait(edge, &incoming) {
-        None => start(edge, route_index, incoming, body),
-        Some(wait) => wait_or_relay(edge.clone(), route_index, incoming, wait),
+    match gate::relayable_wait(context, &incoming) {
+        None => start(context, route_index, incoming, body),
+        Some(wait) => wait_or_relay(context.clone(), route_index, incoming, wait),
     }
 }
 
 /// Serves a blocking query here, until this server lags and another one must do it.
 fn wait_or_relay(
-    edge: Opaque<Edge>,
+    context: Opaque<HttpContext>,
     route_index: usize,
     incoming: Incoming,
     wait: Duration,
 ) -> BoxFuture<'static, Response> {
-    let (route, source, until) = (incoming.route, incoming.source.clone(), edge.world.clock.now() + wait);
+    let (route, source, until) = (incoming.route, incoming.source.clone(), context.world.clock.now() + wait);
     let head = on_its_own(incoming.head.clone());
-    let serve_local = start(&edge, route_index, incoming, Body::empty());
+    let serve_local = start(&context, route_index, incoming, Body::empty());
     async move {
-        let Some(relay) = &edge.relay else { return serve_local.await };
+        let Some(relay) = &context.relay else { return serve_local.await };
         let head = tokio::select! {
             biased;
             handle = serve_local => return handle,
             head = relay.take_over(&head, until) => head,
         };
         let elsewhere = match Incoming::parse(route, head, source) {
-            Ok(incoming) => serve_locally(&edge, route_index, incoming, Body::empty()),
-            Err(refused) => refuse(&edge, route_index, refused),
+            Ok(incoming) => serve_locally(&context, route_index, incoming, Body::empty()),
+            Err(refused) => refuse(&context, route_index, refused),
         };
         elsewhere.await
     }
     .boxed()
 }
 
-fn start(edge: &Opaque<Edge>, route_index: usize, incoming: Incoming, body: Body) -> BoxFuture<'static, Response> {
-    match gate::admit(edge, incoming) {
+fn start(
+    context: &Opaque<HttpContext>,
+    route_index: usize,
+    incoming: Incoming,
+    body: Body,
+) -> BoxFuture<'static, Response> {
+    match gate::admit(context, incoming) {
         Ok(Admitted::Local(call, handler)) => {
-            let count = counter(edge, route_index, call.waits);
+            let count = counter(context, route_index, call.waits);
             run_handler(call, handler, body).inspect(count).boxed()
         }
         Ok(Admitted::Elsewhere(carrier, incoming)) => {
-            let (count, edge, carrier) = (counter(edge, route_index, true), edge.clone(), carrier.clone());
-            async move { gate::carry(&edge, &carrier, incoming, body).await }.inspect(count).boxed()
+            let (count, context, carrier) = (counter(context, route_index, true), context.clone(), carrier.clone());
+            async move { gate::carry(&context, &carrier, incoming, body).await }.inspect(count).boxed()
         }
-        Err(refused) => refuse(edge, route_index, refused),
+        Err(refused) => refuse(context, route_index, refused),
     }
 }
 
-fn refuse(edge: &Opaque<Edge>, route_index: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
-    ready(refused.into_response()).inspect(counter(edge, route_index, false)).boxed()
+fn refuse(context: &Opaque<HttpContext>, route_index: usize, refused: reply::Failure) -> BoxFuture<'static, Response> {
+    ready(refused.into_response()).inspect(counter(context, route_index, false)).boxed()
 }
 
 /// Counts the response to a request that begins now, and its time unless it `waits`.
-fn counter(edge: &Opaque<Edge>, route_index: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
-    let (edge, begun) = (edge.clone(), edge.world.clock.now());
+fn counter(context: &Opaque<HttpContext>, route_index: usize, waits: bool) -> impl FnOnce(&Response) + use<> {
+    let (context, begun) = (context.clone(), context.world.clock.now());
     move |response| {
-        edge.traffic.of(route_index).add(response.status(), (!waits).then(|| edge.world.clock.now().since(begun)))
+        context.traffic.of(route_index).add(response.status(), (!waits).then(|| context.world.clock.now().since(begun)))
     }
 }
 
 /// Calls the handler if the client has the declared permissions. A header says if something was left out of the
 /// response.
 async fn run_handler(call: Box<Call>, handler: Bound, body: Body) -> Response {
-    let record = call.edge.context.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
+    let record = call.context.common.audit(&call.caller, call.head.method.as_str(), || without_token(&call.head.uri));
     let admitted = call.admit().await.and_then(|()| call.wait_permit());
     let (account, is_read) = (call.account.clone(), call.route.method == Method::GET);
     let left_out = call.left_out();
@@ -373,7 +382,7 @@ async fn run_handler(call: Box<Call>, handler: Bound, body: Body) -> Response {
     let is_miss = is_first && call.route.declares("cached") && call.query.has("cached");
     let mut reply = match admitted {
         Err(refused) => {
-            body::discard(&call.edge.world, &call.head.headers, body);
+            body::discard(&call.context.world, &call.head.headers, body);
             refuse(refused)
         }
         Ok(wait) => {

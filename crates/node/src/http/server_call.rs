@@ -247,7 +247,7 @@ impl ServerCall {
     pub(super) fn discovery_options(&self) -> Result<ReadOptions, Failure> {
         let mut options = self.query.read_options()?;
         if options.consistency == ReadConsistency::Default && !self.query.has("leader") {
-            options.max_stale = self.edge.config.discovery_max_stale;
+            options.max_stale = self.context.config.discovery_max_stale;
         }
         Ok(options)
     }

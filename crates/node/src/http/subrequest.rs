@@ -31,11 +31,11 @@ impl Call {
         let (mut head, ()) = request.map_err(|_| Failure::bad_request("The name is too long"))?.into_parts();
         let token = HeaderValue::from_bytes(self.caller.token().as_bytes());
         head.headers.insert(TOKEN, token.map_err(|_| Failure::new(StatusCode::FORBIDDEN, "ACL not found"))?);
-        let source = Source { peer: self.peer, connection: self.edge.budgets.forwarded(), is_charged: true };
+        let source = Source { peer: self.peer, connection: self.context.budgets.forwarded(), is_charged: true };
         let incoming = Incoming::parse(route, head, source)?;
-        let serve_local = Box::new(|incoming, body| router::serve_locally(&self.edge, route_index, incoming, body));
-        let response = match datacenter::may_leave(&self.edge, &incoming) {
-            true => Box::pin(datacenter::serve(&self.edge, incoming, body.into(), serve_local)).await?,
+        let serve_local = Box::new(|incoming, body| router::serve_locally(&self.context, route_index, incoming, body));
+        let response = match datacenter::may_leave(&self.context, &incoming) {
+            true => Box::pin(datacenter::serve(&self.context, incoming, body.into(), serve_local)).await?,
             false => serve_local(incoming, body.into()).await,
         };
         let (head, body) = response.into_parts();

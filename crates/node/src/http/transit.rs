@@ -9,7 +9,7 @@ use super::admission::waits_of;
 use super::middleware::gate;
 use super::server::held::Charged;
 use super::server::reply::Response;
-use super::{ENDLESS, Edge, Incoming, backlog, may_wait};
+use super::{ENDLESS, HttpContext, Incoming, backlog, may_wait};
 use crate::budget::BudgetResource::{self, Responses, Waits};
 use crate::budget::{BudgetAccount, BudgetClient, BudgetConnection, BudgetPermit};
 use crate::error::Result;
@@ -18,7 +18,7 @@ use crate::store::Caller;
 
 /// A request that another node responds.
 pub(super) struct Transit<'a> {
-    edge: &'a Edge,
+    context: &'a HttpContext,
     caller: Caller,
     connection: BudgetConnection,
     waits: usize,
@@ -26,11 +26,11 @@ pub(super) struct Transit<'a> {
 }
 
 impl<'a> Transit<'a> {
-    pub fn new(edge: &'a Edge, incoming: &Incoming) -> Self {
+    pub fn new(context: &'a HttpContext, incoming: &Incoming) -> Self {
         let Incoming { route, head, query, source } = incoming;
         Transit {
-            edge,
-            caller: gate::caller_of(edge, query, &head.headers, source.peer),
+            context,
+            caller: gate::caller_of(context, query, &head.headers, source.peer),
             connection: source.connection.clone(),
             waits: waits_of(head, may_wait(&head.uri), query) * limits::FORWARDED_WAIT_WEIGHT,
             is_endless: ENDLESS.contains(&route.path),
@@ -83,8 +83,8 @@ impl<'a> Transit<'a> {
 
     /// Charges the `window` of an endless response only while the client is behind.
     fn stream(&self, body: Body, window: usize) -> Body {
-        let client = (self.edge.context.clone(), self.caller.clone(), self.connection.clone());
-        backlog::charged(&self.edge.world, body, move || {
+        let client = (self.context.common.clone(), self.caller.clone(), self.connection.clone());
+        backlog::charged(&self.context.world, body, move || {
             let (context, caller, connection) = client.clone();
             async move {
                 context.identify(&caller).await;
@@ -94,7 +94,7 @@ impl<'a> Transit<'a> {
     }
 
     pub fn client(&self) -> BudgetClient {
-        self.edge.client(&self.caller)
+        self.context.client(&self.caller)
     }
 
     pub fn account(&self) -> BudgetAccount {
@@ -106,7 +106,7 @@ impl<'a> Transit<'a> {
         if let Some(permit) = self.account().try_acquire(resource, amount) {
             return Some(permit);
         }
-        self.edge.identify(&self.caller).await;
+        self.context.identify(&self.caller).await;
         self.account().try_acquire(resource, amount)
     }
 }

@@ -28,7 +28,7 @@ pub(super) struct Service {
     dns_settings: Arc<dns::SettingsCache>,
     supported_version: u8,
     pub(super) raft: raft::RaftRpcService,
-    edges: Arc<OnceLock<Edges>>,
+    handlers: Arc<OnceLock<Handlers>>,
     pub(super) streams: Streams,
     pub(super) gossip_port: Arc<OnceLock<u16>>,
     pub(super) wan: Arc<OnceLock<WeakWan>>,
@@ -37,7 +37,7 @@ pub(super) struct Service {
 }
 
 /// What serves client agents.
-pub(super) struct Edges {
+pub(super) struct Handlers {
     pub context: Arc<Context>,
     pub store: AuthorizedStore,
     pub http: Forwarded,
@@ -47,13 +47,13 @@ pub(super) struct Edges {
 impl Service {
     pub(super) fn new(workers: &World, supported_version: u8) -> Service {
         let (raft, streams) = (raft::RaftRpcService::default(), Streams::default());
-        let (edges, gossip_port, wan, authenticator, dns_settings) = Default::default();
+        let (handlers, gossip_port, wan, authenticator, dns_settings) = Default::default();
         Service {
             workers: workers.clone(),
             dns_settings,
             supported_version,
             raft,
-            edges,
+            handlers,
             streams,
             gossip_port,
             wan,
@@ -62,12 +62,12 @@ impl Service {
     }
 
     /// Begins to serve client agents.
-    pub(super) fn open(&self, edges: Edges) {
-        let _ = self.edges.set(edges);
+    pub(super) fn open(&self, handlers: Handlers) {
+        let _ = self.handlers.set(handlers);
     }
 
-    pub(super) fn edges(&self) -> Result<&Edges> {
-        self.edges.get().ok_or_else(starting)
+    pub(super) fn handlers(&self) -> Result<&Handlers> {
+        self.handlers.get().ok_or_else(starting)
     }
 
     fn wan(&self) -> Option<Wan> {
@@ -98,10 +98,15 @@ impl rpc::RpcService for Service {
     }
 
     async fn enroll(&self, request: &[u8]) -> Vec<u8> {
-        match self.edges.get().zip(self.authenticator.get()) {
-            Some((edges, authenticator)) => {
-                super::auto_encrypt::handle(edges.store.unchecked(), &edges.context.access, authenticator, request)
-                    .await
+        match self.handlers.get().zip(self.authenticator.get()) {
+            Some((handlers, authenticator)) => {
+                super::auto_encrypt::handle(
+                    handlers.store.unchecked(),
+                    &handlers.context.access,
+                    authenticator,
+                    request,
+                )
+                .await
             }
             None => br#"{"Err":"it is starting"}"#.into(),
         }
@@ -129,18 +134,18 @@ impl rpc::RpcService for Service {
             | CallType::MemoryLimit
             | CallType::Recovery => self.raft.call(peer, kind, body).await,
             CallType::Dns => {
-                dns::Resolver::new(&self.edges()?.store, self.wan().as_ref())
+                dns::Resolver::new(&self.handlers()?.store, self.wan().as_ref())
                     .handle_call(&body, &self.dns_settings)
                     .await
             }
-            CallType::Rights => remote_permissions::handle(self.edges()?.context.serving_store()?, &body).await,
+            CallType::Rights => remote_permissions::handle(self.handlers()?.context.serving_store()?, &body).await,
             CallType::ResolveToken => {
-                remote_permissions::resolve_locally(self.edges()?.context.serving_store()?, &body).await
+                remote_permissions::resolve_locally(self.handlers()?.context.serving_store()?, &body).await
             }
-            CallType::SyncCatalog => self.edges()?.sync.handle_sync_catalog(&body).await,
-            CallType::ReadNode => self.edges()?.sync.handle_read_node(&body).await,
-            CallType::ReadNodeDelta => self.edges()?.sync.handle_read_node_delta(&body).await,
-            CallType::UpdateCoordinate => self.edges()?.sync.handle_update_coordinate(&body).await,
+            CallType::SyncCatalog => self.handlers()?.sync.handle_sync_catalog(&body).await,
+            CallType::ReadNode => self.handlers()?.sync.handle_read_node(&body).await,
+            CallType::ReadNodeDelta => self.handlers()?.sync.handle_read_node_delta(&body).await,
+            CallType::UpdateCoordinate => self.handlers()?.sync.handle_update_coordinate(&body).await,
             CallType::Locate => gossip::locate_response(self.gossip_port.get().copied()),
             CallType::LocateWan => {
                 gossip::locate_wan_response(Some(self.wan().ok_or_else(starting)?.open().await?.address()))
@@ -165,17 +170,17 @@ impl Service {
     pub(super) async fn serve_http(&self, incoming: StreamReceiver, outgoing: StreamSender, mark: fn(&mut HeaderMap)) {
         // A server that is starting refuses each request. If it only ended the stream, the agent would not know whether a
         // write was applied.
-        let edges = self.edges.clone();
+        let handlers = self.handlers.clone();
         let handler = move |mut request: Request<Body>| {
             mark(request.headers_mut());
-            handle_forwarded(edges.clone(), request)
+            handle_forwarded(handlers.clone(), request)
         };
         self.streams.serve(&self.workers, incoming, outgoing, handler).await;
     }
 }
 
-async fn handle_forwarded(edges: Arc<OnceLock<Edges>>, request: Request<Body>) -> Response<Body> {
-    let Some(Edges { store, http, .. }) = edges.get() else {
+async fn handle_forwarded(handlers: Arc<OnceLock<Handlers>>, request: Request<Body>) -> Response<Body> {
+    let Some(Handlers { store, http, .. }) = handlers.get() else {
         return Box::pin(Forwarded::default().handle(request)).await;
     };
     let handler = |request| match forward::probe_response(store.unchecked(), &request) {

@@ -71,10 +71,10 @@ struct WanService {
 
 impl WanService {
     fn source(&self) -> Result<Source> {
-        let edges = self.service.edges()?;
+        let handlers = self.service.handlers()?;
         Ok(Source {
-            store: edges.store.unchecked().clone(),
-            access: edges.context.access.clone(),
+            store: handlers.store.unchecked().clone(),
+            access: handlers.context.access.clone(),
             identity: self.identity.clone(),
         })
     }
@@ -94,7 +94,9 @@ impl rpc::RpcService for WanService {
     async fn call(&self, peer: RpcPeer, kind: u8, body: Bytes) -> Result<Bytes> {
         match CallType::admit(&peer, kind)? {
             CallType::Dns | CallType::ResolveToken | CallType::Rights => self.service.call(peer, kind, body).await,
-            CallType::ExecuteQuery => wan::query::handle(self.service.edges()?.context.serving_store()?, &body).await,
+            CallType::ExecuteQuery => {
+                wan::query::handle(self.service.handlers()?.context.serving_store()?, &body).await
+            }
             CallType::SourcePosition => self.source()?.position(&body).await,
             // While the port takes connections without a key, the caller may be anybody.
             CallType::ListKeys => match self.lan.as_ref().filter(|_| self.identity.authenticator.is_closed()) {

@@ -455,7 +455,7 @@ impl KvTable {
     }
 }
 
-// The edges check keys first and give better messages. This check covers everything that gets into the log.
+// The protocols check keys first and give better messages. This check covers everything that gets into the log.
 pub(super) fn check_key(key: &Key) -> Result<()> {
     if key.as_bytes().is_empty() {
         return Err(Refusal::EmptyKey);

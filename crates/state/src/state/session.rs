@@ -295,7 +295,7 @@ impl State {
     }
 }
 
-// The edges check this first and give better messages. This check covers everything that gets into the log.
+// The protocols check this first and give better messages. This check covers everything that gets into the log.
 fn check(session: &Session) -> Result<()> {
     if session.ttl > MAX_SESSION_TTL {
         return Err(Refusal::SessionTtlTooLong { ttl: session.ttl });

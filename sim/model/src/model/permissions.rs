@@ -142,19 +142,19 @@ impl Permissions {
 
     /// The permission for every possible name from `from` on, and before `end`.
     pub fn demand_range(&self, resource: &str, range: (&str, &str), level: Level) -> Refusable<()> {
-        self.edges(resource, range).iter().try_for_each(|name| self.demand(resource, name, level))
+        self.boundaries(resource, range).iter().try_for_each(|name| self.demand(resource, name, level))
     }
 
     /// Whether any possible name with a prefix has the permission.
     pub fn allows_some(&self, resource: &str, prefix: &str, level: Level) -> bool {
-        self.edges(resource, (prefix, &prefix_end(prefix))).iter().any(|name| self.allows(resource, name, level))
+        self.boundaries(resource, (prefix, &prefix_end(prefix))).iter().any(|name| self.allows(resource, name, level))
     }
 
     /// The names of a range at which a permission can change, because a rule begins or ends.
-    fn edges(&self, resource: &str, (from, end): (&str, &str)) -> Vec<String> {
+    fn boundaries(&self, resource: &str, (from, end): (&str, &str)) -> Vec<String> {
         let names = self.rules.iter().flatten().filter(|rule| rule.resource == resource).map(|rule| &*rule.name);
-        let edges = names.chain([from]).flat_map(|name| [name.into(), format!("{name}\0"), prefix_end(name)]);
-        edges.filter(|name| (from..end).contains(&&**name)).collect()
+        let boundaries = names.chain([from]).flat_map(|name| [name.into(), format!("{name}\0"), prefix_end(name)]);
+        boundaries.filter(|name| (from..end).contains(&&**name)).collect()
     }
 
     /// Whether the client sees a row of a list.

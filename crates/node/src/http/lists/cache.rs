@@ -164,7 +164,7 @@ impl ListQuery {
             call.caller.filtered().set(position.is_filtered);
             let mut headers = headers.clone();
             headers.insert(reply::INDEX, position.index.max(1).into());
-            Ok(body.response(&call.edge, headers))
+            Ok(body.response(&call.context, headers))
         };
         let response = held::make_with(&call.account, response).await?;
         Ok((!response.body().is_end_stream()).then_some(response))
@@ -196,8 +196,12 @@ impl ListQuery {
 
     async fn lock<'a>(&self, call: &'a ServerCall, permissions: &Permissions) -> Result<Locked<'a>, Error> {
         let key = (target(&call.head.uri, NOT_SELECTING), self.table.visibility(permissions));
-        call.edge.world.stall_point(FaultPoint::SharedList).await;
-        call.edge.world.timeout(limits::OFFLOAD_WAIT * 2, call.edge.lists.lock(key)).await.ok_or_else(offload::busy)
+        call.context.world.stall_point(FaultPoint::SharedList).await;
+        call.context
+            .world
+            .timeout(limits::OFFLOAD_WAIT * 2, call.context.lists.lock(key))
+            .await
+            .ok_or_else(offload::busy)
     }
 
     /// Stops as soon as the rows have more than `most` bytes, or the reservation cannot grow.
@@ -237,12 +241,12 @@ impl List {
         query: &Arc<ListQuery>,
         permissions: &Permissions,
     ) -> Result<Position, NoRows> {
-        let clock = &call.edge.world.clock;
+        let clock = &call.context.world.clock;
         if self.overflowed.is_some_and(|at| clock.now().since(at) < limits::VIEW_RETRY) {
             return Err(NoRows::TooLarge);
         }
         let position = self.apply_changes(call, query, permissions).await;
-        if matches!(position, Err(NoRows::TooLarge)) || self.rows.bytes() > call.edge.max_whole_body {
+        if matches!(position, Err(NoRows::TooLarge)) || self.rows.bytes() > call.context.max_whole_body {
             *self = List { overflowed: Some(clock.now()), ..List::default() };
             return Err(NoRows::TooLarge);
         }
@@ -309,7 +313,7 @@ impl List {
         let is_long = call.is_long(keys.len() + if is_rebuilt { query.table.count(view.state.catalog()) } else { 0 });
         let query = query.clone();
         let permissions = permissions.clone();
-        let (style, most) = (call.style(), call.edge.max_whole_body);
+        let (style, most) = (call.style(), call.context.max_whole_body);
         let mut reservation = Reservation::new(&call.account, BudgetResource::Responses);
         let encode = move || {
             let mut keys = keys;
@@ -321,7 +325,7 @@ impl List {
         let edits = Vec::from_iter(rows.iter().filter_map(|row| self.rows.edit(row.key.clone(), &row.bytes)));
         if self.position.is_some() && !edits.is_empty() {
             let delta = Delta::encode(&call.offload(), edits.clone()).await?;
-            self.record(delta, call.edge.world.entropy.portion(limits::LIST_DELTAS));
+            self.record(delta, call.context.world.entropy.portion(limits::LIST_DELTAS));
         }
         self.rows.apply(edits).map_err(|error| Failure::from(Error::Bug(error.to_string())))?;
         for row in rows {

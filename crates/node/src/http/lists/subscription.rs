@@ -81,17 +81,17 @@ impl Subscriptions {
 /// 501 if the agent must forward all its queries. Otherwise those of a read.
 pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> Outcome {
     let store = call.store.unchecked();
-    if call.edge.has_audit_log() {
+    if call.context.has_audit_log() {
         let text = "This server sends no deltas, because it has an audit log";
         return Err(Failure::new(StatusCode::NOT_IMPLEMENTED, text));
     }
     let request = call.head.headers.get(POLL).and_then(PollRequest::from_header);
     let request =
         request.ok_or_else(|| Failure::bad_request("Invalid X-Quorate-Poll: only agents send this header"))?;
-    let known = call.edge.subscriptions.get(&(request.subscription, call.head.uri.path().into()));
-    let known = call.edge.world.fault_point(FaultPoint::Subscription).await.ok().and(known);
+    let known = call.context.subscriptions.get(&(request.subscription, call.head.uri.path().into()));
+    let known = call.context.world.fault_point(FaultPoint::Subscription).await.ok().and(known);
     let new_subscription = known.is_none().then(|| NewSubscription {
-        id: call.edge.world.entropy.uuid(),
+        id: call.context.world.entropy.uuid(),
         default_wait: store.query_time(None),
         max_wait: store.query_time(Some(Duration::MAX)),
     });
@@ -103,16 +103,16 @@ pub(in crate::http) async fn poll(call: &ServerCall, query: Arc<ListQuery>) -> O
 
     let mut subscription = shared.lock().await;
     for (number, token) in &request.joins {
-        subscription.join(*number, call.edge.caller(token.clone(), None).needing(call.route.needs), &query.table);
+        subscription.join(*number, call.context.caller(token.clone(), None).needing(call.route.needs), &query.table);
     }
     let key = (id, call.head.uri.path().into());
-    call.edge.subscriptions.insert(key, shared.clone(), subscription.members(), call.edge.world.clock.now());
+    call.context.subscriptions.insert(key, shared.clone(), subscription.members(), call.context.world.clock.now());
     let mut updates = BTreeMap::new();
     let (mut reservation, mut bytes) = (Reservation::new(&call.account, BudgetResource::Responses), 0);
     for (class, (permissions, _)) in &subscription.classes {
         let update = Box::pin(query.update(call, permissions, request.digests.get(class).copied())).await?;
         bytes += update.deltas.iter().map(Delta::size).sum::<usize>();
-        if bytes > call.edge.max_whole_body {
+        if bytes > call.context.max_whole_body {
             return Err(too_large());
         }
         if !reservation.grow_to(bytes) {
@@ -149,7 +149,7 @@ async fn read(
         tokio::select! {
             biased;
             response = store.read(&options, table.scope(), &evaluate) => return Ok(response?),
-            () = call.edge.stopped() => return Err(context::not_serving().into()),
+            () = call.context.stopped() => return Err(context::not_serving().into()),
             _ = changes.changed() => {}
         }
     }

@@ -30,7 +30,7 @@ use crate::http::middleware::{self, gate};
 use crate::http::server::held;
 use crate::http::server::offload::Offload;
 use crate::http::server::reply::{self, Failure, Response};
-use crate::http::{Edge, Incoming};
+use crate::http::{HttpContext, Incoming};
 use crate::limits;
 use crate::secret::Secret;
 use crate::store::ReadOptions;
@@ -114,17 +114,17 @@ impl Drop for Arriving<'_> {
 }
 
 impl ViewRequest {
-    pub(in crate::http) fn of(edge: &Edge, incoming: &Incoming) -> Option<Box<ViewRequest>> {
+    pub(in crate::http) fn of(context: &HttpContext, incoming: &Incoming) -> Option<Box<ViewRequest>> {
         let Incoming { route, head, query, .. } = incoming;
-        let is_eligible = !edge.identity.server
+        let is_eligible = !context.identity.server
             && ROUTES.contains(&route.path)
             && head.extensions.get::<OtherDatacenter>().is_none()
             // An escaped name can stand for any parameter.
             && parameters(&head.uri).all(|(name, _)| !REARRANGING.contains(&name) && name != "cached" && !name.contains('%'))
-            && middleware::target::check(route, query, &head.headers, &edge.identity.datacenter).is_ok();
+            && middleware::target::check(route, query, &head.headers, &context.identity.datacenter).is_ok();
         let options = is_eligible.then(|| query.read_options())?.ok()?;
         let target = target(&head.uri, &["index", "wait", "token"]);
-        let token = Secret(gate::token(edge, query, &head.headers));
+        let token = Secret(gate::token(context, query, &head.headers));
         let fits = target.len() <= limits::MAX_VIEW_TARGET && token.0.len() <= limits::MAX_VIEW_TOKEN;
         fits.then(|| Box::new(ViewRequest { target, token, options, gzip: reply::accepts_gzip(&head.headers) }))
     }
@@ -157,16 +157,18 @@ impl Views {
 
     /// Serves a request from a view. `None` if it must be forwarded, and then `head` has the rest of its wait.
     pub async fn respond(
-        edge: &Edge,
+        context: &HttpContext,
         forwarder: &Forwarder,
         request: &ViewRequest,
         head: &mut http::request::Parts,
         account: BudgetAccount,
     ) -> Option<Response> {
         let (sender, receiver) = oneshot::channel();
-        let _registration = Views::register(edge, forwarder, request, sender)?;
+        let _registration = Views::register(context, forwarder, request, sender)?;
         let outcome = match receiver.await.ok()? {
-            Reply::Rows(headers, body) => Box::pin(held::make(&account, || body.response(edge, headers.clone()))).await,
+            Reply::Rows(headers, body) => {
+                Box::pin(held::make(&account, || body.response(context, headers.clone()))).await
+            }
             Reply::Failed(error) => Err(error.into()),
             Reply::Forward(wait) => {
                 let rest = if wait.is_zero() { "index=0".into() } else { format!("wait={}ns", wait.as_nanos()) };
@@ -178,24 +180,24 @@ impl Views {
     }
 
     fn register(
-        edge: &Edge,
+        context: &HttpContext,
         forwarder: &Forwarder,
         request: &ViewRequest,
         reply: oneshot::Sender<Reply>,
     ) -> Option<Registration<Subscriber>> {
         let ReadOptions { index, wait, .. } = request.options;
-        let arrived = edge.world.clock.now();
-        let mut views = edge.views.views.locked();
+        let arrived = context.world.clock.now();
+        let mut views = context.views.views.locked();
         if index > 0
             && !views.contains_key(&request.target)
             && views.len() < limits::VIEWS
-            && edge.views.unsupported.locked().is_none_or(|since| arrived.since(since) > limits::VIEW_RETRY)
+            && context.views.unsupported.locked().is_none_or(|since| arrived.since(since) > limits::VIEW_RETRY)
         {
-            views.insert(request.target.clone(), Some(Poller::spawn(edge, forwarder, request.target.clone())));
+            views.insert(request.target.clone(), Some(Poller::spawn(context, forwarder, request.target.clone())));
         }
         let view = views.get(&request.target)?.clone()?;
         // A read that does not wait interrupts the open poll, which costs more than a short list.
-        if index == 0 && view.rows.load(Relaxed) < edge.world.entropy.portion(limits::INLINE_ROWS) {
+        if index == 0 && view.rows.load(Relaxed) < context.world.entropy.portion(limits::INLINE_ROWS) {
             return None;
         }
         let token = request.token.clone();
@@ -234,20 +236,20 @@ struct Poller {
 }
 
 impl Poller {
-    fn spawn(edge: &Edge, forwarder: &Forwarder, target: String) -> Arc<View> {
+    fn spawn(context: &HttpContext, forwarder: &Forwarder, target: String) -> Arc<View> {
         let view = Arc::new(View { line: Line::new(Subscriber::default()), rows: AtomicUsize::new(0) });
         let mut poller = Poller {
-            world: edge.world.clone(),
+            world: context.world.clone(),
             forwarder: forwarder.clone(),
-            offload: edge.offload.clone(),
-            views: edge.views.clone(),
+            offload: context.offload.clone(),
+            views: context.views.clone(),
             target,
             view: view.clone(),
             classes: BTreeMap::new(),
             memory: 0,
         };
-        let stopped = edge.stopped();
-        edge.world.spawn(async move {
+        let stopped = context.stopped();
+        context.world.spawn(async move {
             tokio::select! {
                 biased;
                 () = stopped => {}

@@ -24,7 +24,7 @@ use crate::http::extract;
 use crate::http::routes::{AccessLevel, By, Content, Handler, Owner, Permission};
 use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
-use crate::http::{BodyPermits, Edge, Incoming, Outcome};
+use crate::http::{BodyPermits, HttpContext, Incoming, Outcome};
 use crate::limits;
 use crate::store::Store;
 use crate::wan::{NO_PATH, Wan};
@@ -34,7 +34,7 @@ pub(in crate::http) type Local<'a> = Box<dyn FnOnce(Incoming, Body) -> BoxFuture
 
 /// A request at a server of a secondary datacenter, as the rule of its route sees it.
 pub(in crate::http) struct InSecondary<'a> {
-    pub edge: &'a Edge,
+    pub context: &'a HttpContext,
     pub store: &'a Store,
     pub incoming: &'a Incoming,
     json: &'a [u8],
@@ -48,22 +48,22 @@ impl InSecondary<'_> {
 
     /// The secret of the token.
     pub fn token(&self) -> String {
-        gate::token(self.edge, &self.incoming.query, &self.incoming.head.headers)
+        gate::token(self.context, &self.incoming.query, &self.incoming.head.headers)
     }
 }
 
 /// Whether a request needs [`serve`]. If this misses one, its target is refused later.
-pub(in crate::http) fn may_leave(edge: &Edge, incoming: &Incoming) -> bool {
+pub(in crate::http) fn may_leave(context: &HttpContext, incoming: &Incoming) -> bool {
     let route = incoming.route;
     // Of the endpoints about one node, only events can be for another datacenter.
     if route.by == By::Node && route.needs != [Permission::Event(AccessLevel::Write)] {
         return false;
     }
-    let is_server = matches!(edge.backend, Backend::Server(_));
+    let is_server = matches!(context.backend, Backend::Server(_));
     incoming.query.datacenter().is_some()
-        || (can_name_datacenter(incoming) && (!is_server || edge.node.wan.as_ref().is_some_and(Wan::has_others)))
-        || (is_server && edge.config.primary.is_some() && matches!(route.handler, Handler::Primary(..)))
-        || (edge.config.translate && translate::applies(route, false))
+        || (can_name_datacenter(incoming) && (!is_server || context.node.wan.as_ref().is_some_and(Wan::has_others)))
+        || (is_server && context.config.primary.is_some() && matches!(route.handler, Handler::Primary(..)))
+        || (context.config.translate && translate::applies(route, false))
 }
 
 /// Whether the body can have the field `Datacenter`. Those of folders cannot, and they are larger than all that can.
@@ -71,9 +71,14 @@ fn can_name_datacenter(Incoming { route, .. }: &Incoming) -> bool {
     matches!(route.body, Content::Json(_)) && !route.path.starts_with("/v1/folder/")
 }
 
-pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Body, local: Local<'_>) -> Outcome {
+pub(in crate::http) async fn serve(
+    context: &HttpContext,
+    mut incoming: Incoming,
+    body: Body,
+    local: Local<'_>,
+) -> Outcome {
     let route = incoming.route;
-    let (json, body, permits) = read_json(edge, &incoming, body).await?;
+    let (json, body, permits) = read_json(context, &incoming, body).await?;
     incoming.source.is_charged |= permits.is_some();
     if let Some(name) = field(&json, "Datacenter").and_then(|name| Some(name.as_str()?.to_ascii_lowercase()))
         && !name.is_empty()
@@ -81,29 +86,29 @@ pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Bo
         incoming = retarget(incoming, &name)?;
     }
     let named = incoming.query.datacenter().map(|name| name.to_ascii_lowercase());
-    let target = named.filter(|name| *name != edge.identity.datacenter);
+    let target = named.filter(|name| *name != context.identity.datacenter);
     let translates =
-        incoming.source.peer.is_some() && edge.config.translate && translate::applies(route, target.is_some());
+        incoming.source.peer.is_some() && context.config.translate && translate::applies(route, target.is_some());
     let asked = translates.then(|| incoming.head.headers.clone());
     if translates {
         incoming.head.headers.remove(ACCEPT_ENCODING);
     }
-    let response = match (&edge.backend, target) {
+    let response = match (&context.backend, target) {
         (Backend::Client(forwarder), Some(_)) => {
             incoming.head.extensions.insert(OtherDatacenter);
-            gate::carry(edge, forwarder, incoming, body).await
+            gate::carry(context, forwarder, incoming, body).await
         }
         (Backend::Server(_), Some(_)) if incoming.head.headers.contains_key(ORIGIN) => {
             return Err(Failure::internal(NO_PATH));
         }
-        (Backend::Server(_), Some(target)) => forward(edge, &target, incoming, body).await?,
+        (Backend::Server(_), Some(target)) => forward(context, &target, incoming, body).await?,
         (Backend::Server(store), None)
-            if let (Some(primary), Handler::Primary(rule, _)) = (&edge.config.primary, route.handler)
+            if let (Some(primary), Handler::Primary(rule, _)) = (&context.config.primary, route.handler)
                 && let Owner::Primary { awaits_copy } =
-                    rule(&InSecondary { edge, store: store.unchecked(), incoming: &incoming, json: &json })? =>
+                    rule(&InSecondary { context, store: store.unchecked(), incoming: &incoming, json: &json })? =>
         {
             check_hops(&incoming.head)?;
-            let response = forward(edge, primary, retarget(incoming, primary)?, body).await?;
+            let response = forward(context, primary, retarget(incoming, primary)?, body).await?;
             if awaits_copy && response.status().is_success() {
                 store.catch_up_with_primary().await;
             }
@@ -112,27 +117,27 @@ pub(in crate::http) async fn serve(edge: &Edge, mut incoming: Incoming, body: Bo
         (_, None) => local(incoming, body).await,
     };
     match asked {
-        Some(headers) => translate::response(edge, route, &headers, response).await,
+        Some(headers) => translate::response(context, route, &headers, response).await,
         None => Ok(response),
     }
 }
 
 /// The bytes of a JSON body, and the body again. A client agent passes a large one on unread.
 async fn read_json(
-    edge: &Edge,
+    context: &HttpContext,
     incoming: &Incoming,
     body: Body,
 ) -> Result<(Bytes, Body, Option<BodyPermits>), Failure> {
-    let most = match edge.backend {
+    let most = match context.backend {
         _ if !can_name_datacenter(incoming) => return Ok((Bytes::new(), body, None)),
-        Backend::Server(_) => edge.config.max_body.max(edge.config.max_value),
+        Backend::Server(_) => context.config.max_body.max(context.config.max_value),
         Backend::Client(_) if body.size_hint().exact().is_some_and(|size| size <= limits::CARRIED_BODY as u64) => {
             limits::CARRIED_BODY
         }
         Backend::Client(_) => return Ok((Bytes::new(), body, None)),
     };
     let limit = Limit::new("Request body", most, "limits.txn_max_req_len");
-    let (bytes, permits) = edge.read_in_transit(incoming, body, &limit).await?;
+    let (bytes, permits) = context.read_in_transit(incoming, body, &limit).await?;
     Ok((bytes.clone(), Body::from(bytes), Some(permits)))
 }
 
@@ -160,8 +165,8 @@ fn check_hops(head: &Parts) -> Result<(), Failure> {
 }
 
 /// Sends a request from this server to another datacenter.
-async fn forward(edge: &Edge, target: &str, mut incoming: Incoming, body: Body) -> Outcome {
-    let Some(wan) = edge.node.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
+async fn forward(context: &HttpContext, target: &str, mut incoming: Incoming, body: Body) -> Outcome {
+    let Some(wan) = context.node.wan.as_ref().filter(|wan| wan.pool().is_some()) else {
         // Other servers of this datacenter may be in the WAN pool.
         let mut refusal = Failure::internal(NO_PATH).into_response();
         refusal.headers_mut().extend(incoming.source.peer.is_none().then_some((ELSEWHERE, forward::ONCE)));
@@ -169,16 +174,16 @@ async fn forward(edge: &Edge, target: &str, mut incoming: Incoming, body: Body) 
     };
     let link = wan.link(target).await?;
     let Incoming { head, query, .. } = &mut incoming;
-    gate::add_default_token(edge, head);
-    if wan.is_local_token(&edge.access, &gate::token(edge, query, &head.headers)) {
+    gate::add_default_token(context, head);
+    if wan.is_local_token(&context.access, &gate::token(context, query, &head.headers)) {
         remove_token(head)?;
     }
     let text = |text: &str| HeaderValue::from_bytes(text.as_bytes()).map_err(|error| Error::Bug(error.to_string()));
-    head.headers.entry(AGENT).or_insert(text(&edge.identity.name)?);
-    head.headers.append(ORIGIN, text(&edge.identity.datacenter)?);
-    let mut response = gate::carry(edge, &link, incoming, body).await;
+    head.headers.entry(AGENT).or_insert(text(&context.identity.name)?);
+    head.headers.append(ORIGIN, text(&context.identity.datacenter)?);
+    let mut response = gate::carry(context, &link, incoming, body).await;
     // This server has tried all of theirs. Another one here helps only if it has a link that this one lacks.
-    if !edge.is_stopping() && response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
+    if !context.is_stopping() && response.headers_mut().remove(ELSEWHERE).is_some() && link.is_cut_off() {
         response.headers_mut().insert(ELSEWHERE, forward::ONCE);
     }
     Ok(response)

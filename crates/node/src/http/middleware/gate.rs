@@ -31,7 +31,7 @@ use crate::http::server::body::Limit;
 use crate::http::server::reply::{Failure, Response};
 use crate::http::transit::Transit;
 use crate::http::v1::near::FORWARDED_FOR;
-use crate::http::{Call, ENDLESS, Edge, Incoming, ServerCall, extract, may_wait, on_its_own};
+use crate::http::{Call, ENDLESS, HttpContext, Incoming, ServerCall, extract, may_wait, on_its_own};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::secret::Secret;
@@ -67,10 +67,10 @@ impl Bound {
 }
 
 /// Keeps a foreign web page from the permissions of the anonymous token, and from creating the first token.
-pub(in crate::http) fn check_page(edge: &Edge, incoming: &Incoming, check: HostCheck) -> Result<(), Failure> {
+pub(in crate::http) fn check_page(context: &HttpContext, incoming: &Incoming, check: HostCheck) -> Result<(), Failure> {
     let Incoming { route, head, query, .. } = incoming;
-    let Some(reason) = foreign_page(&head.headers, check, &edge.config.allowed_hosts) else { return Ok(()) };
-    let is_anonymous = matches!(&*token(edge, query, &head.headers), "" | "anonymous");
+    let Some(reason) = foreign_page(&head.headers, check, &context.config.allowed_hosts) else { return Ok(()) };
+    let is_anonymous = matches!(&*token(context, query, &head.headers), "" | "anonymous");
     if (is_anonymous && !route.needs.is_empty()) || route.path == "/v1/acl/bootstrap" {
         return Err(Failure::new(http::StatusCode::FORBIDDEN, reason));
     }
@@ -81,12 +81,12 @@ pub(in crate::http) fn check_page(edge: &Edge, incoming: &Incoming, check: HostC
 ///
 /// # Errors
 /// What is wrong with it, as its client sees it.
-pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Result<Admitted<'_>, Failure> {
-    if let Some(forwarder) = relay(edge, &incoming) {
+pub(in crate::http) fn admit(context: &Opaque<HttpContext>, mut incoming: Incoming) -> Result<Admitted<'_>, Failure> {
+    if let Some(forwarder) = relay(context, &incoming) {
         incoming.head.headers.insert(forward::RELAYED, HeaderValue::from_static("true"));
         return Ok(Admitted::Elsewhere(forwarder, incoming));
     }
-    let handler = match (incoming.route.handler, &edge.backend) {
+    let handler = match (incoming.route.handler, &context.backend) {
         (Handler::Node(handler), _) => Bound::Node(handler),
         (Handler::Server(handler) | Handler::Primary(_, handler), Backend::Server(store)) => {
             Bound::Server(handler, store.clone())
@@ -98,37 +98,37 @@ pub(in crate::http) fn admit(edge: &Opaque<Edge>, mut incoming: Incoming) -> Res
         fence::unmark(&mut incoming.head.headers);
     }
     let Incoming { route, head, query, source } = &incoming;
-    target::check(route, query, &head.headers, &edge.identity.datacenter)?;
-    let caller = caller_of(edge, query, &head.headers, source.peer).under(fence);
+    target::check(route, query, &head.headers, &context.identity.datacenter)?;
+    let caller = caller_of(context, query, &head.headers, source.peer).under(fence);
     let reads = route.method == Method::GET;
     let has = |name: &str| route.declares(name) && query.has(name);
-    let is_stale = || if has("max_stale") { is_fresh_enough(edge, query) } else { has("stale") };
+    let is_stale = || if has("max_stale") { is_fresh_enough(context, query) } else { has("stale") };
     let confirm = match route.handler {
-        _ if reads && edge.access.may_be_on() && is_stale() => ConfirmWithLeader::IfPossible,
+        _ if reads && context.access.may_be_on() && is_stale() => ConfirmWithLeader::IfPossible,
         Handler::Node(_) => ConfirmWithLeader::AtStart,
         Handler::Server(_) | Handler::Primary(..) => ConfirmWithLeader::Always,
     };
     let caller = if route.has_etcd_keys() { caller.with_users(None) } else { caller };
     let caller = caller.needing(if reads { route.needs } else { &[] }).confirming(confirm);
-    Ok(Admitted::Local(Box::new(Call::new(edge.clone(), incoming, caller)), handler))
+    Ok(Admitted::Local(Box::new(Call::new(context.clone(), incoming, caller)), handler))
 }
 
 /// Whether this server's state is within `max_stale`. An older one may lack a token, so it must not refuse alone (R7).
-fn is_fresh_enough(edge: &Edge, query: &Query) -> bool {
+fn is_fresh_enough(context: &HttpContext, query: &Query) -> bool {
     // The handler refuses an invalid value.
-    let (Backend::Server(store), Ok(options)) = (&edge.backend, query.freshness()) else { return true };
+    let (Backend::Server(store), Ok(options)) = (&context.backend, query.freshness()) else { return true };
     let is_within = |most| store.unchecked().figures().raft.last_contact.is_some_and(|age| age <= most);
     options.max_stale.map_or_else(|| query.has("stale"), is_within)
 }
 
 /// Who sends a request to this node.
-pub fn caller_of(edge: &Edge, query: &Query, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
-    caller(edge.names.clone(), Secret(token(edge, query, headers)), headers, peer)
+pub fn caller_of(context: &HttpContext, query: &Query, headers: &HeaderMap, peer: Option<IpAddr>) -> Caller {
+    caller(context.names.clone(), Secret(token(context, query, headers)), headers, peer)
 }
 
 /// The way to another server, if this one lags.
-fn relay<'a>(edge: &'a Edge, incoming: &Incoming) -> Option<&'a Forwarder> {
-    edge.relay.as_ref()?.route(&incoming.head.headers).filter(|_| can_relay(incoming))
+fn relay<'a>(context: &'a HttpContext, incoming: &Incoming) -> Option<&'a Forwarder> {
+    context.relay.as_ref()?.route(&incoming.head.headers).filter(|_| can_relay(incoming))
 }
 
 /// A client that asks for `stale` data of any age gets that of this server.
@@ -138,12 +138,12 @@ fn can_relay(Incoming { route, query, .. }: &Incoming) -> bool {
 }
 
 /// The wait of a blocking query that this server serves, and must relay if it begins to lag (R8).
-pub(in crate::http) fn relayable_wait(edge: &Edge, incoming: &Incoming) -> Option<Duration> {
+pub(in crate::http) fn relayable_wait(context: &HttpContext, incoming: &Incoming) -> Option<Duration> {
     let Incoming { route, head, query, .. } = incoming;
     let is_query = may_wait(&head.uri) && route.method == Method::GET && !ENDLESS.contains(&route.path);
     let options = (is_query && route.declares("index") && can_relay(incoming)).then(|| query.read_options())?.ok()?;
-    let Backend::Server(store) = &edge.backend else { return None };
-    (options.index > 0 && relay(edge, incoming).is_none()).then(|| store.unchecked().query_time(options.wait))
+    let Backend::Server(store) = &context.backend else { return None };
+    (options.index > 0 && relay(context, incoming).is_none()).then(|| store.unchecked().query_time(options.wait))
 }
 
 /// Who sends a request. Only the headers of a request that an agent has forwarded are believed.
@@ -165,13 +165,13 @@ fn caller(
 }
 
 /// The secret of the request's token. Without one, the default token of the agent that the client asked counts.
-pub fn token(edge: &Edge, query: &Query, headers: &HeaderMap) -> String {
+pub fn token(context: &HttpContext, query: &Query, headers: &HeaderMap) -> String {
     // Also without access control: a wait, a stream or a registration can last until it is turned on.
     let asked = query.text("token").filter(|token| !token.is_empty()).map(Cow::into_owned);
     match asked.or_else(|| bearer_token(headers)) {
         Some(token) => token,
         None if headers.contains_key(forward::AGENT) => String::new(),
-        None => edge.tokens.get(AgentTokenPurpose::Default),
+        None => context.tokens.get(AgentTokenPurpose::Default),
     }
 }
 
@@ -197,12 +197,12 @@ enum Sharing {
 }
 
 /// How a request can be shared. If the request is malformed, the server will say so.
-fn sharing(edge: &Edge, incoming: &Incoming) -> Result<Sharing, Failure> {
+fn sharing(context: &HttpContext, incoming: &Incoming) -> Result<Sharing, Failure> {
     let Incoming { route, head, query, source } = incoming;
     let waits = route.declares("index") && !ENDLESS.contains(&route.path);
     // Only the first agent has a cache. It would take an old response of a second one for a new one.
     let is_first = source.peer.is_some() && !head.headers.contains_key(forward::RELAYED);
-    let cached = route.declares("cached") && edge.config.cached && is_first;
+    let cached = route.declares("cached") && context.config.cached && is_first;
     if route.method != Method::GET || !(waits || cached) {
         return Ok(Sharing::Nothing);
     }
@@ -216,21 +216,26 @@ fn sharing(edge: &Edge, incoming: &Incoming) -> Result<Sharing, Failure> {
 }
 
 /// Gives a request without a token the default token, if its client has asked this agent.
-pub fn add_default_token(edge: &Edge, head: &mut Parts) {
+pub fn add_default_token(context: &HttpContext, head: &mut Parts) {
     let named = head.uri.query().is_some_and(|query| query.split('&').any(extract::is_token));
     if !named
         && !head.headers.contains_key(forward::AGENT)
         && bearer_token(&head.headers).is_none()
-        && let Ok(token) = HeaderValue::from_bytes(edge.tokens.get(AgentTokenPurpose::Default).as_bytes())
+        && let Ok(token) = HeaderValue::from_bytes(context.tokens.get(AgentTokenPurpose::Default).as_bytes())
     {
         head.headers.insert(TOKEN, token);
     }
 }
 
 /// Sends a request to a server, and returns its response.
-pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incoming: Incoming, body: Body) -> Response {
+pub(in crate::http) async fn carry(
+    context: &HttpContext,
+    carrier: &Forwarder,
+    mut incoming: Incoming,
+    body: Body,
+) -> Response {
     let Incoming { head, source, .. } = &mut incoming;
-    add_default_token(edge, head);
+    add_default_token(context, head);
     if let Some(peer) = source.peer
         && let Ok(address) = HeaderValue::try_from(peer.to_canonical().to_string())
     {
@@ -238,14 +243,14 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
         // Otherwise the server would take this agent for the client.
         head.headers.entry(FORWARDED_FOR).or_insert(address);
     }
-    if let Err(refused) = super::forwarded::apply_settings(&edge.config, &mut incoming) {
+    if let Err(refused) = super::forwarded::apply_settings(&context.config, &mut incoming) {
         return refused.into_response();
     }
     let is_marked = match fence::mark(&mut incoming) {
         Ok(is_marked) => is_marked,
         Err(refused) => return refused.into_response(),
     };
-    let sharing = match sharing(edge, &incoming) {
+    let sharing = match sharing(context, &incoming) {
         Ok(sharing) => sharing,
         Err(refused) => return refused.into_response(),
     };
@@ -255,26 +260,26 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
         false => (Content::Once(body), None),
         true => {
             let limit = Limit::new("Request body", limits::CARRIED_BODY, "limits.txn_max_req_len");
-            match Box::pin(edge.read_in_transit(&incoming, body, &limit)).await {
+            match Box::pin(context.read_in_transit(&incoming, body, &limit)).await {
                 Ok((body, permits)) => (Content::Whole(body), Some(permits)),
                 Err(refused) => return refused.into_response(),
             }
         }
     };
-    let transit = Transit::new(edge, &incoming);
+    let transit = Transit::new(context, &incoming);
     // Only a server has queues for other datacenters.
-    if edge.identity.server {
+    if context.identity.server {
         incoming.head.extensions.insert(transit.client());
     }
-    let view = ViewRequest::of(edge, &incoming);
+    let view = ViewRequest::of(context, &incoming);
     let Incoming { route, head, query, .. } = incoming;
     // A request that waits should not hold it.
     drop(query);
     let head = if matches!(sharing, Sharing::Nothing) { head } else { on_its_own(head) };
     let send = async |head, content| match sharing {
         Sharing::Nothing => carrier.send(head, content).await,
-        Sharing::Wait(wait) => edge.shared_queries.ask(carrier, head, wait).await,
-        Sharing::Cached(age, newer) => edge.cache.ask(carrier, head, age, newer).await,
+        Sharing::Wait(wait) => context.shared_queries.ask(carrier, head, wait).await,
+        Sharing::Cached(age, newer) => context.cache.ask(carrier, head, age, newer).await,
     };
     let again = (route.method == Method::GET).then(|| {
         let head = head.clone();
@@ -284,7 +289,7 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
         let mut head = head;
         let Some(request) = view else { return send(head, content).await };
         let uri = head.uri.clone();
-        match Views::respond(edge, carrier, &request, &mut head, transit.account()).await {
+        match Views::respond(context, carrier, &request, &mut head, transit.account()).await {
             Some(response) => Ok(response),
             None if head.uri == uri => send(head, content).await,
             // It has less time left than the queries that it would be combined with.
@@ -296,7 +301,7 @@ pub(in crate::http) async fn carry(edge: &Edge, carrier: &Forwarder, mut incomin
     let repeatable = route.method.is_safe() || route.declares("wait");
     let reply = tokio::select! {
         reply = reply => reply,
-        () = edge.stopped(), if repeatable => {
+        () = context.stopped(), if repeatable => {
             Err(Error::Retry("This agent is shutting down; repeat the query at another one".into()))
         }
     };

@@ -16,7 +16,7 @@ use crate::api::json::{self, Style};
 use crate::error::Error;
 use crate::http::routes::Route;
 use crate::http::server::reply::{self, Gzip, Response};
-use crate::http::{Edge, Outcome};
+use crate::http::{HttpContext, Outcome};
 use crate::limits;
 use crate::world::World;
 
@@ -32,14 +32,14 @@ pub fn applies(route: &Route, is_for_other_datacenter: bool) -> bool {
 }
 
 /// Rewrites a response that is not compressed. `asked` are the headers of the client.
-pub async fn response(edge: &Edge, route: &Route, asked: &HeaderMap, response: Response) -> Outcome {
+pub async fn response(context: &HttpContext, route: &Route, asked: &HeaderMap, response: Response) -> Outcome {
     if response.status() != StatusCode::OK {
         return Ok(response);
     }
     let (mut head, body) = response.into_parts();
     head.headers.remove(CONTENT_LENGTH);
-    let translator = Translator::new(Shape::of(route.path), &edge.identity.datacenter);
-    let mut chunks = Chunks { world: edge.world.clone(), body, unread: Bytes::new(), translator };
+    let translator = Translator::new(Shape::of(route.path), &context.identity.datacenter);
+    let mut chunks = Chunks { world: context.world.clone(), body, unread: Bytes::new(), translator };
     let (first, is_last) = chunks.read().await?;
     if is_last {
         return Ok(reply::json(asked, head.headers, chunks.translator.push(&first)?));

@@ -96,7 +96,7 @@ pub async fn measured(world: &World, body: Body, limit: &Limit) -> Result<Body, 
 pub fn json<T: DeserializeOwned>(call: &Call, body: &[u8], unknown: Unknown) -> Result<T, Failure> {
     let wrong = |error| Failure::bad_request(format!("Request decode failed: {error}"));
     let document = decode::document(body).map_err(wrong)?;
-    target::check_body(&document, &call.edge.identity.datacenter)?;
+    target::check_body(&document, &call.context.identity.datacenter)?;
     decode::from_value(document, unknown).map_err(wrong)
 }
 

@@ -44,13 +44,13 @@ struct InProcess {
 #[async_trait]
 impl Network for InProcess {
     async fn connect(&self, _: SocketAddr) -> io::Result<BoxStream> {
-        let router = self.router.upgrade().filter(|router| !router.edge.is_stopping());
+        let router = self.router.upgrade().filter(|router| !router.context.is_stopping());
         let router = router.ok_or_else(|| io::Error::other("the agent is stopping"))?;
-        let (world, stopping) = (router.edge.world.clone(), router.edge.stopping.clone());
+        let (world, stopping) = (router.context.world.clone(), router.context.stopping.clone());
         let (ours, theirs) = tokio::io::duplex(limits::IN_PROCESS_BUFFER);
         let client = Client {
             address: self.address,
-            connection: router.edge.budgets.connection(),
+            connection: router.context.budgets.connection(),
             host_check: HostCheck::AllClients,
         };
         world.spawn(serve_connection(world.clone(), router, stopping, client, Box::new(theirs), false));

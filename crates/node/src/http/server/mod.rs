@@ -26,7 +26,7 @@ use super::middleware::traffic::Traffic;
 use super::router::Router;
 use super::v1::folder::Canaries;
 use super::v1::{activity, metrics};
-use super::{Edge, NodeParts, Settings};
+use super::{HttpContext, NodeParts, Settings};
 use crate::budget::NodeMemory;
 use crate::budget::eviction::{evicted, on_pressure};
 use crate::budget::pace::paced;
@@ -56,8 +56,8 @@ pub(crate) struct Server {
 /// # Errors
 /// [`Error::Operator`] if an address cannot be used. Then the server listens on none.
 pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) -> Result<Server> {
-    let context = ports.context.clone();
-    let listeners = listen(&context.world, &config).await?;
+    let common = ports.context.clone();
+    let listeners = listen(&common.world, &config).await?;
     let capacity = Capacity {
         port: "http",
         connections: limits::HTTP_CONNECTIONS,
@@ -66,14 +66,14 @@ pub(crate) async fn start(ports: &mut Ports, node: NodeParts, config: Settings) 
         files: usize::MAX,
     };
     let port = ports.open("HTTP", capacity);
-    let edge = Opaque::new(Edge::new(context, node, config, &port));
-    metrics::register(&edge);
-    let weak = Opaque::downgrade(&edge);
-    on_pressure(&edge.budgets, move || weak.upgrade().iter().for_each(|edge| edge.shed_caches()));
-    if let Some(store) = edge.backend.store() {
-        edge.world.spawn(activity::note(edge.clone(), store.clone()));
+    let context = Opaque::new(HttpContext::new(common, node, config, &port));
+    metrics::register(&context);
+    let weak = Opaque::downgrade(&context);
+    on_pressure(&context.budgets, move || weak.upgrade().iter().for_each(|context| context.shed_caches()));
+    if let Some(store) = context.backend.store() {
+        context.world.spawn(activity::note(context.clone(), store.clone()));
     }
-    let router = Arc::new(Router::new(&edge));
+    let router = Arc::new(Router::new(&context));
     let (mut addrs, mut secure) = (Vec::new(), Vec::new());
     for Listening { listener, addr, tls } in listeners {
         if tls.is_some() { &mut secure } else { &mut addrs }.extend(addr);
@@ -118,15 +118,15 @@ async fn listen(world: &World, config: &Settings) -> Result<Vec<Listening>> {
     Ok(all)
 }
 
-impl Edge {
-    fn new(context: Arc<Context>, node: NodeParts, config: Settings, port: &Port) -> Edge {
-        let world = &context.world;
-        let memory = usize::try_from(context.budgets.memory().bytes()).unwrap_or(usize::MAX);
+impl HttpContext {
+    fn new(common: Arc<Context>, node: NodeParts, config: Settings, port: &Port) -> HttpContext {
+        let world = &common.world;
+        let memory = usize::try_from(common.budgets.memory().bytes()).unwrap_or(usize::MAX);
         let max_whole_body = (memory / limits::WHOLE_BODY_MEMORY_DIVISOR).min(limits::MAX_VIEW_BYTES);
         let shared_body_capacity = memory / limits::SHARED_BODY_MEMORY_DIVISOR;
         let scaled =
             |bound: usize| (bound as u128 * memory as u128 / u128::from(NodeMemory::default().bytes())) as usize;
-        Edge {
+        HttpContext {
             domain: ArcSwap::from_pointee(config.domain.clone()),
             log_level: ArcSwap::from_pointee(config.log_level),
             stopping: port.stopping(),
@@ -151,7 +151,7 @@ impl Edge {
             verifiers: Default::default(),
             leaves: Default::default(),
             canaries: Arc::new(Canaries::new(scaled(limits::CANARY_CACHE_BYTES))),
-            context,
+            common,
             node,
             config,
         }
@@ -176,7 +176,7 @@ impl Server {
 
     /// Changes the DNS domain.
     pub fn rename(&self, domain: &str) {
-        self.router.edge.domain.store(Arc::new(domain.into()));
+        self.router.context.domain.store(Arc::new(domain.into()));
     }
 }
 
@@ -193,7 +193,7 @@ impl Protocol for Server {
     async fn prepare_reload<'a>(&'a self, config: &'a Config) -> Result<Reload<'a>> {
         Ok(Box::new(|| {
             self.rename(&config.dns.domain);
-            self.router.edge.log_level.store(Arc::new(log::level(config.log_level).as_str()));
+            self.router.context.log_level.store(Arc::new(log::level(config.log_level).as_str()));
             Ok(())
         }))
     }
@@ -211,10 +211,10 @@ pub(crate) struct Forwarded(Weak<Router>);
 impl Forwarded {
     pub async fn handle(self, mut request: hyper::Request<Body>) -> Response {
         // A server that stops waits for the requests that hold its router. Those of a busy agent would overlap for ever.
-        let Some(router) = self.0.upgrade().filter(|router| !router.edge.is_stopping()) else {
+        let Some(router) = self.0.upgrade().filter(|router| !router.context.is_stopping()) else {
             return Failure::from(context::not_serving()).into_response();
         };
-        let connection = router.edge.budgets.forwarded();
+        let connection = router.context.budgets.forwarded();
         // The outcome of a write that is cut short would be unknown.
         let (evicted, is_read) = (evicted(&connection), request.method() == http::Method::GET);
         request.extensions_mut().insert(connection.clone());

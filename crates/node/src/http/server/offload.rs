@@ -64,7 +64,7 @@ impl Call {
     pub(in crate::http) fn offload(&self) -> Offload {
         let filter = self.route.declares("filter").then(|| self.query.text("filter")).flatten();
         Offload {
-            pool: self.edge.offload.pool.clone(),
+            pool: self.context.offload.pool.clone(),
             client: self.account.client(),
             steps: Some(self.steps.get_or_init(|| Arc::new(REQUEST_STEPS.into())).clone()),
             is_costly: filter.is_some_and(|text| text.len() > limits::INLINE_FILTER || text.contains("matches")),

@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::held::Charged;
 use super::reply::{Encoded, Response};
-use crate::http::Edge;
+use crate::http::HttpContext;
 use crate::limits;
 use crate::sync::{Mutex, MutexExt};
 
@@ -42,9 +42,9 @@ impl SharedBody {
     }
 
     /// Must be called inside of [`held::make`](super::held::make), which charges the client if the capacity is used up.
-    pub fn response(&self, edge: &Edge, headers: HeaderMap) -> Response {
+    pub fn response(&self, context: &HttpContext, headers: HeaderMap) -> Response {
         let mut encoded = self.encoded.clone();
-        let permit = (self.size() > limits::UNCOUNTED_BYTES).then(|| self.acquire(&edge.shared_bodies));
+        let permit = (self.size() > limits::UNCOUNTED_BYTES).then(|| self.acquire(&context.shared_bodies));
         let Some(permit) = permit.flatten() else { return encoded.json(headers) };
         encoded.bytes = Bytes::from_owner(InFlight { bytes: encoded.bytes, _permit: permit });
         let mut response = encoded.json(headers);

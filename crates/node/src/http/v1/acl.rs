@@ -234,7 +234,7 @@ pub(crate) const HIDDEN: &str = "<hidden>";
 pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     is_on(&call)?;
     // The operator expects the tokens of the primary here, and so will never take the first one.
-    if let Some(primary) = &call.edge.config.primary {
+    if let Some(primary) = &call.context.config.primary {
         return Err(Failure::internal(format!(
             "Only the primary datacenter {primary} can bootstrap access control: send the request there. Its tokens count \
              here once the servers have acl.tokens.replication"
@@ -244,13 +244,13 @@ pub async fn bootstrap(call: ServerCall, body: Body) -> Outcome {
     call.store.wait_for_acl().await?;
     let bytes = read_bytes(&call, body).await?;
     let asked = if bytes.is_empty() { api::Bootstrap::default() } else { body::json(&call, &bytes, Unknown::Refused)? };
-    let world = &call.edge.world;
+    let world = &call.context.world;
     let secret = Some(asked.bootstrap_secret).filter(|secret| !secret.is_empty());
     // Only a client that has chosen the secret can repeat the request. Otherwise a request id would be enough to get it.
     let request = call.request_id()?.filter(|_| secret.is_some());
     let secret = secret.map_or_else(|| Ok(world.entropy.uuid().to_string()), |secret| new_secret(&secret))?;
     let accessor = if request.is_some() { call.new_id()? } else { world.entropy.uuid() };
-    let dir = &call.edge.config.data_dir;
+    let dir = &call.context.config.data_dir;
     let token = acl::manager(Secret(secret.clone()), "Bootstrap Token (Global Management)", world.clock.wall().0);
     let reset = tokens::reset(world, dir).await;
     let change = Change::Bootstrap { accessor, token: token.clone(), reset };
@@ -291,7 +291,7 @@ pub async fn tokens(call: ServerCall) -> Outcome {
     let (policy, role) = (id("policy"), id("role"));
     let [service, method] =
         ["servicename", "authmethod"].map(|name| call.query.texts(name).next().filter(|name| !name.is_empty()));
-    let edge = call.edge.clone();
+    let context = call.context.clone();
     let all = move |state: &State, authorizer: &Authorizer| {
         // The first link is likely to have the fewest tokens.
         let links = [
@@ -301,7 +301,7 @@ pub async fn tokens(call: ServerCall) -> Outcome {
             method.as_deref().map(Link::AuthMethod),
         ];
         let links = Vec::from_iter(links.into_iter().flatten());
-        let (acl, now, has_secrets) = (state.acl().clone(), edge.access.time(), may_write(authorizer));
+        let (acl, now, has_secrets) = (state.acl().clone(), context.access.time(), may_write(authorizer));
         let mut rows = owned(acl.tokens_with(&links).filter(|(_, row)| !row.has_expired(state, || now)));
         // By age, with the anonymous token last, as in Consul.
         rows.sort_by_key(|(id, row)| (*id == ANONYMOUS, row.create_index));
@@ -339,7 +339,7 @@ pub async fn token(call: ServerCall) -> Outcome {
     let look = |state: &State, authorizer: &Authorizer| {
         let acl = state.acl();
         let row =
-            acl.token(id).filter(|row| !row.has_expired(state, || call.edge.access.time())).ok_or_else(no_token)?;
+            acl.token(id).filter(|row| !row.has_expired(state, || call.context.access.time())).ok_or_else(no_token)?;
         let token = token_of(acl, id, row, may_write(authorizer));
         let body = if expanded { behind(&call, acl, row, token) } else { Document::value(&token) };
         Ok(ReadResult { value: Some((body, state.etag(&Editable::Token(id)))), index: state.index_of(Subject::Acl) })
@@ -364,8 +364,8 @@ pub async fn set_token(call: ServerCall, body: Body) -> Outcome {
     {
         return Err(Failure::bad_request("The accessor in the path differs from that in the body"));
     }
-    let world = &call.edge.world;
-    let created = call.edge.access.time();
+    let world = &call.context.world;
+    let created = call.context.access.time();
     if let Some(id) = named.filter(|_| asked.expiration_ttl.is_some_and(|ttl| ttl.0 != 0)) {
         return Err(Failure::internal(format!(
             "Cannot change expiration time of {id}: leave out ExpirationTTL, or make a new token"
@@ -424,7 +424,7 @@ fn publishes_a_secret(acl: &Acl, accessor: Uuid, secret: &str) -> bool {
 
 async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
     let api::Copied { description } = body::json(call, &read_bytes(call, body).await?, Unknown::Ignored)?;
-    let (world, id) = (&call.edge.world, call.new_id()?);
+    let (world, id) = (&call.context.world, call.new_id()?);
     let find = |acl: &Acl| (acl.token(of).cloned(), acl.extension(Owner::Token(of)).cloned(), acl.principal(of));
     let (row, extension, principal) = resolve(call, find).await?;
     let (row, extension) = (row.ok_or_else(no_token)?, extension.as_deref().cloned().unwrap_or_default());
@@ -432,7 +432,7 @@ async fn clone_token(call: &ServerCall, of: Uuid, body: Body) -> Outcome {
         return Err(Failure::internal("A token from a login cannot be cloned: log in again"));
     }
     let description = if description.is_empty() { row.token.description.clone() } else { description };
-    let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.edge.access.time());
+    let (secret, created) = (Secret(world.entropy.uuid().to_string()), call.context.access.time());
     let life = row.token.ends.map(|ends| Duration::from_millis(ends.saturating_sub(created)));
     let mut token = Token { secret, description, created, ..row.token.clone() };
     // A token keeps its links to what was deleted, and a new one may have none.
@@ -596,13 +596,13 @@ pub async fn agent_token(call: Call, body: Body) -> Outcome {
         );
         Failure::new(StatusCode::NOT_FOUND, text)
     })?;
-    call.edge.tokens.give(purpose, Secret(asked.token)).await?;
+    call.context.tokens.give(purpose, Secret(asked.token)).await?;
     Ok(reply::empty(StatusCode::OK, HeaderMap::new()))
 }
 
 /// Consul's clients recognize a datacenter without access control by this status.
 fn is_on(call: &Call) -> Result<(), Failure> {
-    if call.edge.access.is_on() {
+    if call.context.access.is_on() {
         return Ok(());
     }
     Err(Failure::new(StatusCode::UNAUTHORIZED, phrase::ACL_DISABLED))
@@ -629,7 +629,7 @@ fn json_of(body: &impl Serialize) -> serde_json::Value {
 }
 
 async fn read_bytes(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     call.read_body(body, &limit).await
 }
 

@@ -9,7 +9,7 @@ use crate::api::summary::Moment;
 use crate::http::parameters::number;
 use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
-use crate::http::{Edge, Outcome, ServerCall};
+use crate::http::{HttpContext, Outcome, ServerCall};
 use crate::limits::{ACTIVITY_INTERVAL, ACTIVITY_MOMENTS};
 use crate::opaque::Opaque;
 use crate::store::Store;
@@ -60,27 +60,27 @@ impl Activity {
 }
 
 /// Notes the activity of the node, until the server stops.
-pub async fn note(edge: Opaque<Edge>, store: Store) {
-    let world = edge.world.clone();
+pub async fn note(context: Opaque<HttpContext>, store: Store) {
+    let world = context.world.clone();
     loop {
         let figures = store.figures();
-        edge.activity.note(Moment {
+        context.activity.note(Moment {
             time: world.clock.wall().0,
             index: figures.index,
             writes: figures.raft.committed.index,
-            reads: edge.traffic.reads() + edge.node.dns.read().times,
+            reads: context.traffic.reads() + context.node.dns.read().times,
         });
         tokio::select! {
             biased;
             () = world.sleep(ACTIVITY_INTERVAL) => {}
-            () = edge.stopped() => return,
+            () = context.stopped() => return,
         }
     }
 }
 
 /// `GET /v1/agent/activity`
 pub async fn get(call: ServerCall) -> Outcome {
-    let moments = call.edge.activity.since(call.query.index("since")?.unwrap_or(0));
+    let moments = call.context.activity.since(call.query.index("since")?.unwrap_or(0));
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&moments, call.style())))
 }
 

@@ -15,7 +15,7 @@ use crate::gossip::{Gossip, MemberStatus};
 use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply::{self, Failure};
 use crate::http::ui;
-use crate::http::{Ask, Call, Edge, Outcome};
+use crate::http::{Ask, Call, HttpContext, Outcome};
 
 pub static ROUTES: &[Route] = &[
     Route {
@@ -63,11 +63,11 @@ pub static ROUTES: &[Route] = &[
 /// `GET /v1/agent/self`
 pub async fn own(call: Call) -> Outcome {
     let style = call.style();
-    let identity = &call.edge.identity;
+    let identity = &call.context.identity;
     let body = AgentSelf {
         config: AgentConfig {
             datacenter: &identity.datacenter,
-            primary_datacenter: call.edge.config.primary.as_ref().unwrap_or(&identity.datacenter),
+            primary_datacenter: call.context.config.primary.as_ref().unwrap_or(&identity.datacenter),
             node_name: &identity.name,
             node_id: identity.id,
             revision: REVISION,
@@ -75,51 +75,51 @@ pub async fn own(call: Call) -> Outcome {
             version: CONSUL_VERSION,
             build_date: BUILD_DATE,
         },
-        debug_config: debug_config(&call.edge),
-        coord: call.edge.node.gossip.as_ref().and_then(Gossip::coordinate).as_ref().map(Coord::from),
-        member: members::own(&call.edge).await?,
-        stats: stats(&call.edge),
+        debug_config: debug_config(&call.context),
+        coord: call.context.node.gossip.as_ref().and_then(Gossip::coordinate).as_ref().map(Coord::from),
+        member: members::own(&call.context).await?,
+        stats: stats(&call.context),
         meta: BTreeMap::from([("consul-network-segment", ""), ("consul-version", CONSUL_VERSION)]),
     };
     let mut body = serde_json::to_value(&body).unwrap_or_default();
-    for (name, value) in &call.edge.config.node_meta {
+    for (name, value) in &call.context.config.node_meta {
         body["Meta"][name] = value.as_str().into();
     }
-    for (name, value) in fingerprint(&call.edge) {
+    for (name, value) in fingerprint(&call.context) {
         body["DebugConfig"][name] = value;
     }
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
 }
 
 /// The further fields of `DebugConfig`, from which Nomad and other programs learn what this agent offers.
-fn fingerprint(edge: &Edge) -> [(&'static str, serde_json::Value); 12] {
-    let dns = edge.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
+fn fingerprint(context: &HttpContext) -> [(&'static str, serde_json::Value); 12] {
+    let dns = context.config.dns_addrs.iter().flat_map(|addr| ["tcp", "udp"].map(|way| format!("{way}://{addr}")));
     [
-        ("ACLsEnabled", edge.access.is_on().into()),
-        ("AdvertiseAddrLAN", edge.identity.advertise.to_string().into()),
-        ("BindAddr", edge.config.bind_addr.unwrap_or(edge.identity.advertise).to_string().into()),
-        ("Bootstrap", edge.config.bootstrap.into()),
-        ("BootstrapExpect", edge.config.bootstrap_expect.into()),
-        ("ClientAddrs", edge.config.client_addrs.iter().map(ToString::to_string).collect()),
-        ("ConnectEnabled", edge.config.mesh.enabled.into()),
+        ("ACLsEnabled", context.access.is_on().into()),
+        ("AdvertiseAddrLAN", context.identity.advertise.to_string().into()),
+        ("BindAddr", context.config.bind_addr.unwrap_or(context.identity.advertise).to_string().into()),
+        ("Bootstrap", context.config.bootstrap.into()),
+        ("BootstrapExpect", context.config.bootstrap_expect.into()),
+        ("ClientAddrs", context.config.client_addrs.iter().map(ToString::to_string).collect()),
+        ("ConnectEnabled", context.config.mesh.enabled.into()),
         ("DNSAddrs", dns.collect()),
-        ("EnableDebug", edge.config.enable_debug.into()),
+        ("EnableDebug", context.config.enable_debug.into()),
         ("GRPCPort", (-1).into()),
         ("GRPCTLSPort", (-1).into()),
-        ("Logging", serde_json::json!({"LogLevel": **edge.log_level.load()})),
+        ("Logging", serde_json::json!({"LogLevel": **context.log_level.load()})),
     ]
 }
 
 /// Metrics for people, in sections. They have Consul's names where Consul has them.
-fn stats(edge: &Edge) -> Stats {
-    let mut stats = match &edge.backend {
+fn stats(context: &HttpContext) -> Stats {
+    let mut stats = match &context.backend {
         Backend::Server(store) => store.unchecked().stats(),
         Backend::Client(carrier) => BTreeMap::from([
-            ("build", BTreeMap::from([("version", edge.identity.version.to_string())])),
+            ("build", BTreeMap::from([("version", context.identity.version.to_string())])),
             ("consul", BTreeMap::from([("known_servers", carrier.servers().to_string()), ("server", "false".into())])),
         ]),
     };
-    let agent = edge.node.agent.look(|local| {
+    let agent = context.node.agent.look(|local| {
         let of_kind = |kind: &str| local.checks().filter(|own| own.check.kind == kind).count();
         [
             ("check_monitors", of_kind("script")),
@@ -128,13 +128,13 @@ fn stats(edge: &Edge) -> Stats {
             ("services", local.services().count()),
         ]
     });
-    if let Some((wan, consul)) = edge.node.wan.as_ref().zip(stats.get_mut("consul")) {
+    if let Some((wan, consul)) = context.node.wan.as_ref().zip(stats.get_mut("consul")) {
         consul.insert("known_datacenters", (wan.datacenters().len() + 1).to_string());
     }
     stats.insert("agent", agent.into_iter().map(|(name, count)| (name, count.to_string())).collect());
     let runtime = [("arch", std::env::consts::ARCH), ("os", std::env::consts::OS)];
     stats.insert("runtime", runtime.into_iter().map(|(name, text)| (name, text.to_string())).collect());
-    if let Some(gossip) = &edge.node.gossip {
+    if let Some(gossip) = &context.node.gossip {
         let members = gossip.members();
         let count = |life: MemberStatus| members.iter().filter(|member| member.life == life).count().to_string();
         let figures = [
@@ -150,16 +150,16 @@ fn stats(edge: &Edge) -> Stats {
 
 type Stats = BTreeMap<&'static str, BTreeMap<&'static str, String>>;
 
-fn debug_config(edge: &Edge) -> DebugConfig {
-    let (config, nowhere) = (&edge.config, SocketAddr::new(edge.identity.advertise, 0));
+fn debug_config(context: &HttpContext) -> DebugConfig {
+    let (config, nowhere) = (&context.config, SocketAddr::new(context.identity.advertise, 0));
     DebugConfig {
         dev_mode: config.pretty,
         kv_max_value_size: config.max_value,
         txn_max_req_len: config.max_body,
         http_max_conns_per_client: config.connections_per_client,
-        acl_default_policy: edge.default_acl_policy(),
-        serf_advertise_addr_lan: format!("tcp://{}", edge.node.gossip.as_ref().map_or(nowhere, Gossip::address)),
-        dns_domain: format!("{}.", edge.domain.load()),
+        acl_default_policy: context.default_acl_policy(),
+        serf_advertise_addr_lan: format!("tcp://{}", context.node.gossip.as_ref().map_or(nowhere, Gossip::address)),
+        dns_domain: format!("{}.", context.domain.load()),
         dns_port: config.dns_port.map_or(-1, i32::from),
     }
 }
@@ -167,7 +167,7 @@ fn debug_config(edge: &Edge) -> DebugConfig {
 /// `PUT /v1/agent/reload`
 pub async fn reload(call: Call) -> Outcome {
     let (responder, done) = oneshot::channel();
-    let asked = call.edge.node.asks.send(Ask::Reload(responder)).await.is_ok();
+    let asked = call.context.node.asks.send(Ask::Reload(responder)).await.is_ok();
     match done.await {
         Ok(done) if asked => done.map(|()| reply::empty(StatusCode::OK, HeaderMap::new())).map_err(Failure::from),
         _ => Err(Failure::internal("This agent has no configuration to reload")),
@@ -177,14 +177,14 @@ pub async fn reload(call: Call) -> Outcome {
 /// `GET /v1/agent/version`
 pub async fn version(call: Call) -> Outcome {
     let style = call.style();
-    let human_version = call.edge.identity.version;
+    let human_version = call.context.identity.version;
     let body = Version { sha: REVISION, build_date: BUILD_DATE, human_version, fips: "" };
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, style)))
 }
 
 /// `GET /`
 pub async fn root(call: Call) -> Outcome {
-    Ok(match &call.edge.config.ui {
+    Ok(match &call.context.config.ui {
         Some(ui) => ui::handler::to(ui.path()),
         None => {
             reply::text(StatusCode::OK, format!("quorate agent: the HTTP API is under /v1/\n{}\n", ui::handler::OFF))

@@ -203,7 +203,8 @@ async fn sign(call: ServerCall, body: Body) -> Outcome {
     let public = quorate_api::text::decode_base64(public_key)
         .map_err(|_| Failure::bad_request("PublicKey must be in base64"))?;
     let (world, (root, signer)) = (&cluster_world(&call), authority::signer(&current)?);
-    let (trust_domain, datacenter) = (format!("{}.consul", root.trust_domain), call.edge.identity.datacenter.clone());
+    let (trust_domain, datacenter) =
+        (format!("{}.consul", root.trust_domain), call.context.identity.datacenter.clone());
     let uri = ServiceId { trust_domain, datacenter, name: service.clone() }.to_string();
     // A name has at most 64 characters here.
     let (name, life) = (service.chars().take(64).collect(), authority::settings(&current).leaf_life);

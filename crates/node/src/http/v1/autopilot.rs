@@ -89,7 +89,7 @@ fn to_api(row: &AutopilotRow) -> Configuration {
 pub async fn configure(call: ServerCall, body: Body) -> Outcome {
     let wrong = |text: &str| Failure::bad_request(format!("Invalid cas {text:?}: expected a ModifyIndex"));
     let cas = call.query.text("cas").map(|text| text.parse::<u64>().map_err(|_| wrong(&text))).transpose()?;
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let mut config = meant(&body::json(&call, &body, Unknown::Refused)?).map_err(Failure::bad_request)?;
     // Any other setting that is left out gets its default. This one protects the quorum, so it stays.

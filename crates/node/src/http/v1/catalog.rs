@@ -130,8 +130,8 @@ const NODE_SERVICES: &str = "/v1/catalog/node-services/";
 /// `GET /v1/catalog/datacenters`
 pub async fn datacenters(call: ServerCall) -> Outcome {
     let style = call.style();
-    let others = call.edge.node.wan.iter().flat_map(Wan::datacenters).map(|datacenter| datacenter.name);
-    let names: Vec<String> = [call.edge.identity.datacenter.clone()].into_iter().chain(others).collect();
+    let others = call.context.node.wan.iter().flat_map(Wan::datacenters).map(|datacenter| datacenter.name);
+    let names: Vec<String> = [call.context.identity.datacenter.clone()].into_iter().chain(others).collect();
     let body = json::to_vec(&names, style);
     Ok(reply::json(&call.head.headers, HeaderMap::new(), body))
 }
@@ -298,7 +298,7 @@ fn on_node(name: &str) -> WatchScope {
 pub async fn register(call: ServerCall, body: Body) -> Outcome {
     let body = read(&call, body).await?;
     let registration = body::json(&call, &body, Unknown::Refused)?;
-    let datacenter = &call.edge.identity.datacenter;
+    let datacenter = &call.context.identity.datacenter;
     // Consul responds with 500 to an invalid registration.
     let registration = to_state::registration(registration, datacenter).map_err(Failure::internal)?;
     write(&call, Command::Register(registration.into())).await
@@ -319,7 +319,7 @@ pub async fn deregister(call: ServerCall, body: Body) -> Outcome {
 }
 
 async fn read(call: &Call, body: Body) -> Result<bytes::Bytes, Failure> {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     call.read_body(body, &limit).await
 }
 

@@ -62,7 +62,7 @@ pub async fn status(call: ServerCall) -> Outcome {
             quota_bytes: state.storage_quota().unwrap_or(0),
             servers: servers.collect(),
         };
-        let acl = state.acl_mode().max(call.edge.access.configured_mode());
+        let acl = state.acl_mode().max(call.context.access.configured_mode());
         let mut status = WithAgreement::new(status, Some(acl.to_string()), conflicts);
         status.await_restore = call.store.unchecked().awaits_restore();
         status.lock_delay_chosen = state.is_lock_delay_chosen();
@@ -74,7 +74,7 @@ pub async fn status(call: ServerCall) -> Outcome {
 
 /// `PUT /v1/operator/cluster`
 pub async fn configure(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let ClusterUpdate { enforce_agent_tokens, lock_delay, quota_bytes: quota, acl, await_restore, .. } =
         body::json(&call, &body, Unknown::Refused)?;

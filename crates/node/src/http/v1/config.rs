@@ -64,7 +64,7 @@ pub static ROUTES: &[Route] = &[
 /// until replication begins.
 pub(in crate::http) fn owner(request: &InSecondary<'_>) -> Result<Owner, Failure> {
     let is_copy = |state: &State| state.replicas().get(&Dataset::Config).is_some() || !state.has_own(&Dataset::Config);
-    let leaves = request.edge.node.wan.is_some() && request.store.read_local(is_copy);
+    let leaves = request.context.node.wan.is_some() && request.store.read_local(is_copy);
     Ok(if leaves { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
 

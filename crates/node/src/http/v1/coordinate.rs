@@ -73,7 +73,7 @@ const SERVERS: &str = "consul";
 /// `GET /v1/coordinate/datacenters`
 pub async fn datacenters(call: ServerCall) -> Outcome {
     check_on(&call)?;
-    let pool = call.edge.node.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
+    let pool = call.context.node.wan.as_ref().and_then(Wan::pool).filter(Gossip::has_datacenters);
     let look = |state: &State, authorizer: &Authorizer| {
         if let Some(pool) = &pool {
             return Ok(of_wan(pool, authorizer));
@@ -86,7 +86,11 @@ pub async fn datacenters(call: ServerCall) -> Outcome {
         };
         let servers = catalog.instances(SERVERS).filter(|row| authorizer.node(&row.node_name));
         let coordinates = servers.map(|row| coordinate_of(&row.node_name)).collect();
-        Ok(vec![Datacenter { datacenter: call.edge.identity.datacenter.clone(), area_id: "wan".into(), coordinates }])
+        Ok(vec![Datacenter {
+            datacenter: call.context.identity.datacenter.clone(),
+            area_id: "wan".into(),
+            coordinates,
+        }])
     };
     let all = call.read_once(&call.query.freshness()?, look).await?.value;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&all, call.style())))
@@ -143,7 +147,7 @@ pub async fn node(call: ServerCall) -> Outcome {
 /// `PUT /v1/coordinate/update`
 pub async fn update(call: ServerCall, body: Body) -> Outcome {
     check_on(&call)?;
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let Update { node, segment, coord, .. } = body::json(&call, &body, Unknown::Refused)?;
     if node.is_empty() {
@@ -171,5 +175,5 @@ fn is_of_this_segment(call: &Call) -> bool {
 fn check_on(call: &Call) -> Result<(), Failure> {
     let off =
         || Failure::new(StatusCode::UNAUTHORIZED, "Coordinates are turned off on this server (disable_coordinates)");
-    if call.edge.config.coordinates { Ok(()) } else { Err(off()) }
+    if call.context.config.coordinates { Ok(()) } else { Err(off()) }
 }

@@ -9,7 +9,7 @@ use crate::api::metrics::Labels;
 use crate::api::{acl, json};
 use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
-use crate::http::{Edge, Outcome, ServerCall};
+use crate::http::{HttpContext, Outcome, ServerCall};
 use crate::replication::{ReplicaStatus, Replication};
 use crate::state::enrollment::view::EnrollmentView;
 use crate::state::replica::Dataset;
@@ -44,12 +44,12 @@ pub static ROUTES: &[Route] = &[
 /// How Go writes that there is no time.
 pub(super) const NEVER: &str = "0001-01-01T00:00:00Z";
 
-fn links(edge: &Edge) -> Vec<LinkStatus> {
-    edge.node.wan.as_ref().map(Wan::status).unwrap_or_default()
+fn links(context: &HttpContext) -> Vec<LinkStatus> {
+    context.node.wan.as_ref().map(Wan::status).unwrap_or_default()
 }
 
-fn replicas(edge: &Edge) -> Vec<ReplicaStatus> {
-    edge.node.replication.as_ref().map(Replication::status).unwrap_or_default()
+fn replicas(context: &HttpContext) -> Vec<ReplicaStatus> {
+    context.node.replication.as_ref().map(Replication::status).unwrap_or_default()
 }
 
 /// The kind of a replica, and its prefix.
@@ -64,8 +64,8 @@ fn describe(replica: &ReplicaStatus) -> (String, String) {
 /// `GET /v1/operator/datacenters`
 async fn federation(call: ServerCall) -> Outcome {
     let mut body = Federation::default();
-    (body.datacenter, body.server) = (call.edge.identity.datacenter.clone(), call.edge.identity.name.clone());
-    for LinkStatus { datacenter, servers, alive, reachable, round_trip, queued } in links(&call.edge) {
+    (body.datacenter, body.server) = (call.context.identity.datacenter.clone(), call.context.identity.name.clone());
+    for LinkStatus { datacenter, servers, alive, reachable, round_trip, queued } in links(&call.context) {
         let mut link = Link::default();
         (link.datacenter, link.servers, link.alive_servers) = (datacenter, servers as u64, alive as u64);
         (link.reachable, link.queued_requests) = (reachable, queued);
@@ -80,7 +80,7 @@ async fn federation(call: ServerCall) -> Outcome {
             body.links.push(link);
         }
     }
-    for status in replicas(&call.edge) {
+    for status in replicas(&call.context) {
         let mut replica = Replica::default();
         (replica.kind, replica.prefix) = describe(&status);
         (replica.index, replica.lag_seconds) = (status.index, status.lag.as_ref().map(Duration::as_secs_f64));
@@ -96,7 +96,7 @@ async fn federation(call: ServerCall) -> Outcome {
 /// `GET /v1/acl/replication`
 async fn acl_replication(call: ServerCall) -> Outcome {
     let mut body = acl::Replication { last_success: NEVER.into(), last_error: NEVER.into(), ..Default::default() };
-    if let Some(status) = replicas(&call.edge).into_iter().find(|status| status.dataset == Dataset::Acl) {
+    if let Some(status) = replicas(&call.context).into_iter().find(|status| status.dataset == Dataset::Acl) {
         let (last_error, last_error_message) = status.health.last_error.clone().unzip();
         body = acl::Replication {
             enabled: true,
@@ -114,13 +114,13 @@ async fn acl_replication(call: ServerCall) -> Outcome {
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&body, call.style())))
 }
 
-pub(super) fn metrics(edge: &Edge) -> Vec<Metric> {
-    let links = links(edge);
+pub(super) fn metrics(context: &HttpContext) -> Vec<Metric> {
+    let links = links(context);
     let of_links = |name, help, value: fn(&LinkStatus) -> Option<Value>| {
         let sample = |link: &LinkStatus| Some((Labels::from([("datacenter", link.datacenter.clone())]), value(link)?));
         Metric { name, help, samples: links.iter().filter_map(sample).collect() }
     };
-    let replicas = replicas(edge);
+    let replicas = replicas(context);
     let of_replicas = |name, help, value: fn(&ReplicaStatus) -> Option<Value>| {
         let sample = |replica: &ReplicaStatus| {
             let ((kind, prefix), source) = (describe(replica), replica.source.datacenter.clone());

@@ -51,7 +51,7 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     if name.is_empty() {
         return Err(Failure::bad_request("Missing name"));
     }
-    let known = call.edge.checks_tokens().await || call.edge.enforces_tokens().is_some();
+    let known = call.context.checks_tokens().await || call.context.enforces_tokens().is_some();
     call.demand(&|authorizer| authorizer.demand(AclResource::Event, &name, AccessLevel::Write)).await?;
     // No server sees an event before it spreads.
     if !known {
@@ -70,9 +70,9 @@ pub async fn fire(call: Call, body: Body) -> Outcome {
     }
     let limit = Limit::new("Payload", limits::EVENT_BYTES, "a datagram takes no more");
     let payload = call.read_body(body, &limit).await?.to_vec();
-    let gossip = call.edge.node.gossip.as_ref();
+    let gossip = call.context.node.gossip.as_ref();
     let gossip = gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))?;
-    let id = call.edge.world.entropy.uuid();
+    let id = call.context.world.entropy.uuid();
     let event = GossipUserEvent { id, time: gossip.events().next_time(), name, payload, node, service, tag };
     gossip.fire(event.clone()).await?;
     let fired = UserEvent { time: 0, ..to_api(&event) };
@@ -84,8 +84,8 @@ pub async fn list(call: Call) -> Outcome {
     let options = call.query.read_options()?;
     let name = call.query.text("name").filter(|name| !name.is_empty());
     let wait = options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
-    let until = call.edge.world.clock.now() + wait;
-    let mut events = call.edge.node.agent.events();
+    let until = call.context.world.clock.now() + wait;
+    let mut events = call.context.node.agent.events();
     loop {
         let authorizer = call.demand(&|_| Ok(())).await?;
         let heard = events.borrow_and_update().clone();
@@ -96,14 +96,14 @@ pub async fn list(call: Call) -> Outcome {
         let visible: Vec<UserEvent> = visible.map(|event| to_api(event)).collect();
         // Agents receive different events, so the index comes from the newest event of this agent.
         let index = visible.last().map_or(1, |event| index_of(event.id));
-        let left = until.since(call.edge.world.clock.now());
+        let left = until.since(call.context.world.clock.now());
         if options.index != index || left.is_zero() {
             let headers = HeaderMap::from_iter([(reply::INDEX, index.into())]);
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&visible, call.style())));
         }
         tokio::select! {
-            _ = call.edge.world.timeout(left, events.changed()) => {}
-            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            _ = call.context.world.timeout(left, events.changed()) => {}
+            () = call.context.stopped() => return Err(Failure::internal("This agent is shutting down")),
         }
     }
 }

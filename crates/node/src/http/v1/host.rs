@@ -29,7 +29,7 @@ static READING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
 
 /// `GET /v1/agent/host`
 pub async fn get(call: Call) -> Outcome {
-    let (world, dir) = (&call.edge.world, &call.edge.config.data_dir);
+    let (world, dir) = (&call.context.world, &call.context.config.data_dir);
     let reading = async {
         let _guard = READING.lock().await;
         world.spawn.machine(dir).await

@@ -29,7 +29,7 @@ use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
 use crate::http::server_call::{Reuse, no_state, seen};
-use crate::http::{Call, Edge, Outcome, ServerCall, extract};
+use crate::http::{Call, HttpContext, Outcome, ServerCall, extract};
 use crate::state::config::{self, ConfigChange, Selector};
 use crate::state::etag::Editable;
 use crate::state::replica::Dataset;
@@ -176,19 +176,19 @@ fn pair(call: &Call) -> Result<(String, String), Failure> {
 
 /// Nothing is allowed by default while the first intentions are still to come: from the primary datacenter, or from
 /// the configuration.
-fn allows_by_default(edge: &Edge, state: &State) -> bool {
-    let mesh = &edge.config.mesh;
+fn allows_by_default(context: &HttpContext, state: &State) -> bool {
+    let mesh = &context.config.mesh;
     // A restored backup brings back a copy that was complete.
     let was_complete = || state.has_own(&Dataset::Config) || state.replicas().lineage(&Dataset::Config).is_some();
     let is_complete = match state.replicas().get(&Dataset::Config) {
         Some(copy) => copy.cursor.position.is_some() || was_complete(),
-        None if edge.config.primary.is_some() => was_complete(),
+        None if context.config.primary.is_some() => was_complete(),
         None => {
             state.index_of(Subject::Config) > 1 || mesh.bootstrap.iter().all(|entry| entry.kind != SERVICE_INTENTIONS)
         }
     };
     is_complete
-        && mesh.allows_by_default.unwrap_or(edge.default_acl_policy() == ALLOW && state.acl_mode() < AclMode::Deny)
+        && mesh.allows_by_default.unwrap_or(context.default_acl_policy() == ALLOW && state.acl_mode() < AclMode::Deny)
 }
 
 fn to_api(intention: &Intention) -> Intention {
@@ -257,7 +257,7 @@ async fn matching(call: ServerCall) -> Outcome {
     let response = call.read_any(&call.query.read_options()?, &scopes, authorized).await?;
     let (state, _) = response.value.as_deref().ok_or_else(no_state)?;
     let mut headers = reply::discovered(&response);
-    let default = if allows_by_default(&call.edge, state) { ALLOW } else { DENY };
+    let default = if allows_by_default(&call.context, state) { ALLOW } else { DENY };
     headers.insert(DEFAULT_HEADER, HeaderValue::from_static(default));
     let count = |text: &String| matches(state, text, is_by_source).take(crate::limits::INLINE_ROWS + 1).count();
     let is_long = call.is_long(names.iter().map(count).sum());
@@ -283,7 +283,7 @@ async fn check(call: ServerCall) -> Outcome {
     let allowed = |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Service, &destination, AccessLevel::Read)?;
         let intentions = Vec::from_iter(sorted(state.config().intentions_to(&destination)).into_iter().cloned());
-        Ok(decide(&intentions, &source, allows_by_default(&call.edge, state)).authorized)
+        Ok(decide(&intentions, &source, allows_by_default(&call.context, state)).authorized)
     };
     respond(&call, &json!({"Allowed": call.read_once(&call.query.freshness()?, allowed).await?.value == Some(true)}))
 }
@@ -330,7 +330,7 @@ async fn replace(call: &ServerCall, old: Option<Selector>, new: Intention) -> Re
 }
 
 fn now(call: &Call) -> String {
-    date(call.edge.world.clock.wall().0 / 1000)
+    date(call.context.world.clock.wall().0 / 1000)
 }
 
 /// `POST /v1/connect/intentions`
@@ -399,6 +399,6 @@ async fn authorize(call: Call, body: Body) -> Outcome {
     let (headers, by_name) =
         call.subrequest::<BTreeMap<String, Vec<Intention>>>(Method::GET, &path, Vec::new()).await?;
     let allows = headers.get(DEFAULT_HEADER).is_some_and(|default| default == ALLOW)
-        && !call.edge.config.mesh.overrides_default();
+        && !call.context.config.mesh.overrides_default();
     respond(&call, &decide(&Vec::from_iter(by_name.into_values().flatten()), &client.name, allows))
 }

@@ -79,7 +79,7 @@ pub async fn list(call: ServerCall) -> Outcome {
             "There are no keys: the traffic between these agents is not encrypted (encrypt)",
         ));
     }
-    let datacenter = &call.edge.identity.datacenter;
+    let datacenter = &call.context.identity.datacenter;
     let mut rings = vec![counted(datacenter, false, &own)];
     if !call.query.switch("local-only")? {
         let (servers, others) = of_others(&call).await?.unwrap_or((servers, Vec::new()));
@@ -91,7 +91,7 @@ pub async fn list(call: ServerCall) -> Outcome {
 
 /// See [`Wan::keys`](crate::wan::Wan::keys).
 async fn of_others(call: &Call) -> Result<Option<(ListKeysResponse, Vec<(String, ListKeysResponse)>)>, Error> {
-    match &call.edge.node.wan {
+    match &call.context.node.wan {
         Some(wan) => wan.keys().await,
         None => Ok(None),
     }
@@ -119,7 +119,7 @@ pub async fn change(call: ServerCall, step: KeyringOperation, body: Body) -> Out
     if call.query.switch("local-only")? {
         return Err(Failure::bad_request("local-only is only for reading: a change affects all agents"));
     }
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let Key { key } = body::json(&call, &body, Unknown::Ignored)?;
     let key =
@@ -143,7 +143,7 @@ pub async fn change(call: ServerCall, step: KeyringOperation, body: Body) -> Out
 }
 
 fn gossip(call: &Call) -> Result<&Gossip, Failure> {
-    let gossip = call.edge.node.gossip.as_ref();
+    let gossip = call.context.node.gossip.as_ref();
     gossip.ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
 }
 

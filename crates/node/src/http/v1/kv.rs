@@ -198,7 +198,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
     let never_missing = matches!(shape, Shape::Names { .. }) && name.exact.as_bytes().is_empty();
     let selected = |table: &KvTable, authorizer: &Authorizer| {
         name.find(|prefix| {
-            call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
+            call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
             let (prefix, shape, start_after) = (prefix.clone(), shape.clone(), start_after.clone());
             let selection = Selection { prefix, shape, start_after, authorizer: authorizer.clone() };
             Ok((!selection.is_empty(table)).then(|| (table.clone(), selection)))
@@ -233,7 +233,7 @@ async fn list(call: &ServerCall, name: Name, shape: Shape) -> Outcome {
         }
         None => return Ok(reply::empty(StatusCode::NOT_FOUND, headers)),
     };
-    let is_long = selection.visits(&table, limit) > call.edge.world.entropy.portion(limits::INLINE_KEYS);
+    let is_long = selection.visits(&table, limit) > call.context.world.entropy.portion(limits::INLINE_KEYS);
     let cut = move || Page { end: limit.and_then(|limit| selection.page_end(&table, limit)), selection, table };
     let page = Box::pin(async { call.offload().run_if(is_long && limit.is_some(), cut).await }).await?;
     if let Some(end) = &page.end {
@@ -298,7 +298,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let cas = query.number("cas")?;
     let lock = Lock::of(query)?;
 
-    let max_value = call.edge.config.max_value;
+    let max_value = call.context.config.max_value;
     let limit = Limit::new("Value", max_value, "limits.kv_max_value_size");
     // Releasing a lock for a session that cannot exist needs no permission.
     let may = |authorizer: &Authorizer| match lock {
@@ -318,7 +318,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
     let invalid = if matches!(lock, Some(Lock::Acquire(_))) { Failure::internal } else { Failure::bad_request };
     match call.write_or(command, invalid).await? {
         Reply::Done(false) if is_delayed => {
-            call.edge.world.sleep(limits::SEMAPHORE_PAUSE).await;
+            call.context.world.sleep(limits::SEMAPHORE_PAUSE).await;
             Ok(reply::done(false))
         }
         reply => done(reply),

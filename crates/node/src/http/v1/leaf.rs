@@ -79,11 +79,11 @@ async fn leaf(call: Call) -> Outcome {
     call.require_mesh()?;
     let (service, options) = (extract::rest(&call.head.uri, "/v1/agent/connect/ca/leaf/")?, call.query.read_options()?);
     let (world, wait) =
-        (&call.edge.world, options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME));
+        (&call.context.world, options.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME));
     let until = world.clock.now() + wait;
     let (mut roots, mut roots_generation) = (None, None);
     loop {
-        let generation = call.edge.backend.generation();
+        let generation = call.context.backend.generation();
         if roots_generation.replace(generation) != Some(generation) {
             roots = world.timeout(limits::LEAF_RETRY, active_root(&call, 0, Duration::ZERO)).await.flatten();
         }
@@ -109,7 +109,7 @@ async fn leaf(call: Call) -> Outcome {
         };
         tokio::select! {
             biased;
-            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = call.context.stopped() => return Err(Failure::internal("This agent is shutting down")),
             () = generation_ended(&call, generation) => {}
             changed = world.timeout(left, Box::pin(changed)) => roots = changed.or(roots),
         }
@@ -117,7 +117,7 @@ async fn leaf(call: Call) -> Outcome {
 }
 
 async fn generation_ended(call: &Call, generation: u64) {
-    match &call.edge.backend {
+    match &call.context.backend {
         Backend::Client(forwarder) => forwarder.generation_ended(generation).await,
         Backend::Server(_) => std::future::pending().await,
     }
@@ -148,14 +148,14 @@ impl Cached {
 
 /// A valid certificate. One that is due still serves while the servers cannot renew it.
 async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> Result<Cached, Failure> {
-    let world = &call.edge.world;
-    let slot = call.edge.leaves.slot(service.into());
+    let world = &call.context.world;
+    let slot = call.context.leaves.slot(service.into());
     let locked = world.timeout(limits::LEADER_WAIT * 2, slot.lock()).await;
     let mut slot = locked.ok_or_else(|| Failure::internal(crate::api::NO_LEADER))?;
     let (now, index) = (world.clock.now(), slot.as_ref().map_or(0, |cached| cached.leaf.modify_index));
     let renewed = match slot
         .as_mut()
-        .filter(|cached| now < cached.expires && cached.generation == call.edge.backend.generation())
+        .filter(|cached| now < cached.expires && cached.generation == call.context.backend.generation())
     {
         None => sign(call, service, index).await?,
         Some(valid) if now < valid.retry_at || !valid.is_due(now, roots) => return Ok(valid.clone()),
@@ -173,9 +173,9 @@ async fn current(call: &Call, service: &str, roots: Option<&(u64, String)>) -> R
 
 /// Makes a key, and has a server sign it. `index` is that of the certificate before it.
 async fn sign(call: &Call, service: &str, index: u64) -> Result<Cached, Failure> {
-    let (world, KeyPair { public, private }) = (&call.edge.world, KeyPair::new(&call.edge.world)?);
+    let (world, KeyPair { public, private }) = (&call.context.world, KeyPair::new(&call.context.world)?);
     let request = SignRequest { service: service.into(), public_key: STANDARD.encode(public) };
-    let (asked, generation) = (world.clock.now(), call.edge.backend.generation());
+    let (asked, generation) = (world.clock.now(), call.context.backend.generation());
     let (_, response) = call.subrequest(Method::POST, SIGN, json::to_vec(&request, json::Style::Compact)).await?;
     world.fault_point(FaultPoint::LeafCertificate).await?;
     let SignResponse { mut leaf, root_id, roots_index, lifetime } = response;

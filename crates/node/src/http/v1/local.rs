@@ -25,7 +25,7 @@ use crate::http::routes::{By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::body::{self, Limit};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Call, Edge, Outcome, extract};
+use crate::http::{Call, HttpContext, Outcome, extract};
 use crate::limits;
 use crate::state::catalog::Status;
 
@@ -195,12 +195,12 @@ const REASON: HeaderName = HeaderName::from_static("x-consul-reason");
 pub async fn services(call: Call) -> Outcome {
     let filter = call.filter::<AgentService>().await?;
     let authorizer = call.demand(&|_| Ok(())).await?;
-    let (edge, account) = (call.edge.clone(), call.account.clone());
-    let is_long = call.is_long(edge.node.agent.look(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
+    let (context, account) = (call.context.clone(), call.account.clone());
+    let is_long = call.is_long(context.node.agent.look(|local| local.services().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
-        let services = edge.node.agent.look(|local| {
+        let services = context.node.agent.look(|local| {
             let seen = local.services().filter(|own| authorizer.service(&own.service.name));
-            seen.map(|own| service_of(&edge, own)).collect()
+            seen.map(|own| service_of(&context, own)).collect()
         });
         let services = filter.of(services).into_iter().map(|service| (service.id.clone(), service));
         Document::built_map(&account, BTreeMap::from_iter(services))
@@ -212,19 +212,19 @@ pub async fn services(call: Call) -> Outcome {
 pub async fn checks(call: Call) -> Outcome {
     let (filter, counted) = (call.filter::<api::Check>().await?, call.query.has("changes"));
     let authorizer = call.demand(&|_| Ok(())).await?;
-    let (edge, account, now) = (call.edge.clone(), call.account.clone(), call.edge.world.clock.now());
-    let is_long = call.is_long(edge.node.agent.look(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
+    let (context, account, now) = (call.context.clone(), call.account.clone(), call.context.world.clock.now());
+    let is_long = call.is_long(context.node.agent.look(|local| local.checks().take(limits::INLINE_ROWS + 1).count()));
     let select = move || {
         let seen = |own: &&OwnCheck| match &own.check.service_name {
-            node if node.is_empty() => authorizer.node(&edge.identity.name),
+            node if node.is_empty() => authorizer.node(&context.identity.name),
             service => authorizer.service(service),
         };
         let to_body = |own: &OwnCheck| {
-            let check = to_api::check_on(&edge.identity.name, &own.check);
+            let check = to_api::check_on(&context.identity.name, &own.check);
             AgentCheck { check, changes: counted.then(|| Local::status_changes(own, now)) }
         };
         // A pattern can take long, and all checks of the agent would wait for its lock.
-        let all: Vec<AgentCheck> = edge.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());
+        let all: Vec<AgentCheck> = context.node.agent.look(|local| local.checks().filter(seen).map(to_body).collect());
         let wanted = all.into_iter().filter(|own| filter.wants(&own.check));
         Document::built_map(&account, BTreeMap::from_iter(wanted.map(|own| (own.check.check_id.clone(), own))))
     };
@@ -236,22 +236,22 @@ pub async fn service(call: Call) -> Outcome {
     let (query, id) = (&call.query, named(&call, "/v1/agent/service/", "service ID")?);
     let known = query.text("hash");
     let wait = query.read_options()?.wait.unwrap_or(limits::DEFAULT_QUERY_TIME).min(limits::MAX_QUERY_TIME);
-    let until = call.edge.world.clock.now() + wait;
+    let until = call.context.world.clock.now() + wait;
     loop {
-        let (value, seen) = look(&call, &id, |_, own| service_of(&call.edge, own)).await?;
+        let (value, seen) = look(&call, &id, |_, own| service_of(&call.context, own)).await?;
         let mut service =
             value.ok_or_else(|| Failure::new(StatusCode::NOT_FOUND, format!("unknown service ID: {id}")))?;
         let text = json::to_vec(&service, json::Style::Compact);
         let hash = format!("{:016x}", XxHash3_128::oneshot(&text) as u64);
-        let left = until.since(call.edge.world.clock.now());
+        let left = until.since(call.context.world.clock.now());
         if known.as_deref() != Some(&hash) || left.is_zero() {
             let headers = HeaderMap::from_iter([(CONTENT_HASH, HeaderValue::try_from(&hash).expect("hex digits"))]);
             service.content_hash = Some(hash);
             return Ok(reply::json(&call.head.headers, headers, json::to_vec(&service, call.style())));
         }
         tokio::select! {
-            () = call.edge.node.agent.service_changed(&id, seen, left) => {}
-            () = call.edge.stopped() => return Err(Failure::internal("This agent is shutting down")),
+            () = call.context.node.agent.service_changed(&id, seen, left) => {}
+            () = call.context.stopped() => return Err(Failure::internal("This agent is shutting down")),
         }
     }
 }
@@ -270,7 +270,7 @@ pub async fn register(call: Call, body: Body) -> Outcome {
         // The checks get the token of their service.
         definition.check.iter_mut().chain(&mut definition.checks).for_each(|check| check.token.clear());
     }
-    admit_work(&call.edge.budgets, "a registration")?;
+    admit_work(&call.context.budgets, "a registration")?;
     authorized.respond(authorized.agent.register_all(all, replace).await)
 }
 
@@ -309,7 +309,7 @@ pub async fn register_check(call: Call, body: Body) -> Outcome {
     let asked = definition.clone();
     let authorized = authorize(&call, move |authorizer| authorizer.check(&asked, None)).await?;
     definition.token = call.caller.token().into();
-    admit_work(&call.edge.budgets, "a registration")?;
+    admit_work(&call.context.budgets, "a registration")?;
     authorized.respond(authorized.agent.register_check(definition).await)
 }
 
@@ -371,7 +371,7 @@ pub async fn health_by_name(call: Call) -> Outcome {
     let name = named_or(&call, "/v1/agent/health/service/name/", || Failure::internal("Missing service name"))?;
     let authorizer =
         call.demand(&|authorizer| authorizer.demand(AclResource::Service, &name, AccessLevel::Read)).await?;
-    let all: Vec<ServiceHealth> = call.edge.node.agent.look(|local| {
+    let all: Vec<ServiceHealth> = call.context.node.agent.look(|local| {
         let of_it = local.services_named(&name);
         of_it.filter(|own| authorizer.service(&own.service.name)).map(|own| health(&call, local, own)).collect()
     });
@@ -394,7 +394,7 @@ fn rank(status: &str) -> Option<usize> {
 }
 
 fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
-    let (id, node) = (&own.service.id, &call.edge.identity.name);
+    let (id, node) = (&own.service.id, &call.context.identity.name);
     let maintained = |id: &str| id == NODE_MAINTENANCE || id.starts_with(SERVICE_MAINTENANCE);
     let status = match local.checks_of(id).map(|check| check.status).max() {
         _ if local.checks_of(id).any(|check| maintained(&check.id)) => "maintenance",
@@ -404,7 +404,7 @@ fn health(call: &Call, local: &Local, own: &OwnService) -> ServiceHealth {
     ServiceHealth {
         aggregated_status: status,
         checks: Some(checks.map(|check| to_api::check_on(node, check)).collect()),
-        service: Some(service_of(&call.edge, own)),
+        service: Some(service_of(&call.context, own)),
     }
 }
 
@@ -437,7 +437,7 @@ fn health_response(call: &Call, status: StatusCode, reason: String, body: &impl 
 }
 
 /// A service of this node as the API shows it.
-fn service_of(edge: &Edge, own: &OwnService) -> AgentService {
+fn service_of(context: &HttpContext, own: &OwnService) -> AgentService {
     let api::Service { kind, id, service, tags, address, tagged_addresses, meta, port, weights, socket_path, .. } =
         to_api::instance(&own.service);
     AgentService {
@@ -455,7 +455,7 @@ fn service_of(edge: &Edge, own: &OwnService) -> AgentService {
         proxy: own.definition.proxy.clone(),
         connect: own.definition.connect.shown(),
         locality: own.definition.locality.clone(),
-        datacenter: edge.identity.datacenter.clone(),
+        datacenter: context.identity.datacenter.clone(),
         content_hash: None,
     }
 }
@@ -471,17 +471,17 @@ async fn authorize(
     call: &Call,
     check: impl Fn(&LocalAuthorizer<'_>) -> Result<(), PermissionDenied> + Send + Sync + 'static,
 ) -> Result<AuthorizedAgent, Failure> {
-    let edge = call.edge.clone();
+    let context = call.context.clone();
     let check = move |authorizer: &Authorizer, local: &Local| {
-        check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &edge.identity, local })
+        check(&LocalAuthorizer { permissions: authorizer.permissions(), node: &context.identity, local })
     };
-    let authorizer = call.demand(&|authorizer| call.edge.node.agent.look(|local| check(authorizer, local))).await?;
+    let authorizer = call.demand(&|authorizer| call.context.node.agent.look(|local| check(authorizer, local))).await?;
     let denied = Arc::new(OnceLock::new());
     let noted = denied.clone();
     let precondition = move |local: &Local| {
         check(&authorizer, local).map_err(|denied| Refused::Denied(noted.get_or_init(|| denied).to_string()))
     };
-    Ok(AuthorizedAgent { agent: call.edge.node.agent.with_precondition(precondition), denied })
+    Ok(AuthorizedAgent { agent: call.context.node.agent.with_precondition(precondition), denied })
 }
 
 /// The agent, for one change of one client.
@@ -499,7 +499,7 @@ impl AuthorizedAgent {
 
 /// Reads a service of this node with the client's permission to it. Also returns the number of the agent's changes.
 async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T) -> Result<(Option<T>, u64), Failure> {
-    let (name, service, changes) = call.edge.node.agent.look(|local| {
+    let (name, service, changes) = call.context.node.agent.look(|local| {
         let own = local.service(id);
         (own.map(|own| own.service.name.clone()), own.map(|own| show(local, own)), local.changes())
     });
@@ -511,7 +511,7 @@ async fn look<T>(call: &Call, id: &str, show: impl Fn(&Local, &OwnService) -> T)
 }
 
 pub(super) async fn read<T: DeserializeOwned>(call: &Call, body: Body) -> Result<T, Failure> {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     body::json(call, &body, Unknown::Refused)
 }

@@ -15,7 +15,7 @@ use crate::http::parameters::{FILTER, flag};
 use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::document::Document;
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Ask, Call, Edge, Outcome, extract};
+use crate::http::{Ask, Call, HttpContext, Outcome, extract};
 use crate::store::Store;
 use crate::wan::Wan;
 
@@ -67,17 +67,17 @@ pub static ROUTES: &[Route] = &[
 
 /// `GET /v1/agent/members`
 pub async fn members(call: Call) -> Outcome {
-    let (query, edge) = (&call.query, &call.edge);
+    let (query, context) = (&call.query, &call.context);
     let wide = query.switch("wan").unwrap_or(true);
     let filter = call.filter::<Member>().await?;
-    if wide && !edge.identity.server {
+    if wide && !context.identity.server {
         // Client agents do not know other datacenters.
         return Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&(), call.style())));
     }
-    let pool = edge.node.wan.as_ref().filter(|_| wide).and_then(Wan::pool);
-    let mut members = match pool.as_ref().or(edge.node.gossip.as_ref()) {
+    let pool = context.node.wan.as_ref().filter(|_| wide).and_then(Wan::pool);
+    let mut members = match pool.as_ref().or(context.node.gossip.as_ref()) {
         Some(gossip) => gossip.members(),
-        None => Arc::new(without_gossip(edge)?.members().await),
+        None => Arc::new(without_gossip(context)?.members().await),
     };
     if wide && pool.is_none() {
         // No other datacenter has joined, so the WAN pool would have the servers of this one.
@@ -86,14 +86,14 @@ pub async fn members(call: Call) -> Outcome {
         members = Arc::new(servers);
     }
     let authorizer = call.demand(&|_| Ok(())).await?;
-    let (is_long, edge) = (call.is_long(members.len()), edge.clone());
+    let (is_long, context) = (call.is_long(members.len()), context.clone());
     let select = move || {
         let seen =
             current(&members).filter(|member| authorizer.node(if wide { node_name(member) } else { &member.name }));
-        let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&to_api(&edge, member)));
+        let wanted = seen.filter(|member| filter.wants_all() || filter.wants(&to_api(&context, member)));
         let positions = wanted.filter_map(|member| members.element_offset(member));
-        let (edge, members) = (edge.clone(), members.clone());
-        Ok(Document::list(positions, move |position| to_api(&edge, &members[*position])))
+        let (context, members) = (context.clone(), members.clone());
+        Ok(Document::list(positions, move |position| to_api(&context, &members[*position])))
     };
     call.respond(HeaderMap::new(), is_long, None, select).await
 }
@@ -104,18 +104,18 @@ pub fn node_name(member: &gossip::GossipMember) -> &str {
 }
 
 /// This node as a member.
-pub async fn own(edge: &Edge) -> Result<Member, Failure> {
-    let members = match &edge.node.gossip {
+pub async fn own(context: &HttpContext) -> Result<Member, Failure> {
+    let members = match &context.node.gossip {
         Some(gossip) => (*gossip.members()).clone(),
-        None => vec![without_gossip(edge)?.member()],
+        None => vec![without_gossip(context)?.member()],
     };
-    let own = members.iter().find(|member| member.id == edge.identity.id);
-    Ok(own.map(|member| to_api(edge, member)).expect("a node is a member"))
+    let own = members.iter().find(|member| member.id == context.identity.id);
+    Ok(own.map(|member| to_api(context, member)).expect("a node is a member"))
 }
 
 /// What knows the members if this node does not gossip. Only a server can do without.
-fn without_gossip(edge: &Edge) -> Result<&Store, Failure> {
-    match &edge.backend {
+fn without_gossip(context: &HttpContext) -> Result<&Store, Failure> {
+    match &context.backend {
         Backend::Server(store) => Ok(store.unchecked()),
         Backend::Client(_) => Err(Failure::internal("This agent does not gossip (ports.serf_lan is -1)")),
     }
@@ -132,7 +132,7 @@ fn current(members: &[gossip::GossipMember]) -> impl Iterator<Item = &gossip::Go
 }
 
 /// A member with Consul's names and tags.
-fn to_api(edge: &Edge, member: &gossip::GossipMember) -> Member {
+fn to_api(context: &HttpContext, member: &gossip::GossipMember) -> Member {
     // Consul's clients recognize a server by this role.
     let role = if member.server_port.is_some() { "consul" } else { "node" };
     let mut tags = BTreeMap::from([
@@ -149,12 +149,12 @@ fn to_api(edge: &Edge, member: &gossip::GossipMember) -> Member {
     if let Some(port) = member.server_port {
         // Gossip does not carry it, and a datacenter has access control on all agents or on none.
         let more = [
-            ("acls", u8::from(edge.access.is_on()).to_string()),
+            ("acls", u8::from(context.access.is_on()).to_string()),
             ("port", port.to_string()),
             ("raft_vsn", operator::PROTOCOL.to_string()),
         ];
         tags.extend(more);
-        tags.extend((edge.config.bootstrap && member.id == edge.identity.id).then(|| ("bootstrap", "1".into())));
+        tags.extend((context.config.bootstrap && member.id == context.identity.id).then(|| ("bootstrap", "1".into())));
     }
     Member {
         name: member.name.clone(),
@@ -174,11 +174,15 @@ fn to_api(edge: &Edge, member: &gossip::GossipMember) -> Member {
 /// The pool that a request is for.
 async fn gossip(call: &Call) -> Result<Gossip, Failure> {
     if call.query.switch("wan")? {
-        let wan = call.edge.node.wan.as_ref();
+        let wan = call.context.node.wan.as_ref();
         let wan = wan.ok_or_else(|| Failure::internal("Only servers are in the WAN pool: send this request to one"))?;
         return Ok(wan.open().await?);
     }
-    call.edge.node.gossip.clone().ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
+    call.context
+        .node
+        .gossip
+        .clone()
+        .ok_or_else(|| Failure::internal("This agent does not gossip (ports.serf_lan is -1)"))
 }
 
 fn done() -> Outcome {
@@ -189,7 +193,7 @@ fn done() -> Outcome {
 pub async fn join(call: Call) -> Outcome {
     let address = extract::rest(&call.head.uri, "/v1/agent/join/")?;
     gossip(&call).await?.join(&[address]).await.map_err(|error| Failure::internal(error.to_string()))?;
-    if let Some(store) = call.edge.context.backend.store()
+    if let Some(store) = call.context.common.backend.store()
         && !call.query.switch("wan")?
     {
         store.raft().allow_rejoin();
@@ -210,7 +214,7 @@ pub async fn force_leave(call: Call) -> Outcome {
 /// `PUT /v1/agent/leave`
 pub async fn leave(call: Call) -> Outcome {
     let (responder, left) = oneshot::channel();
-    let asked = call.edge.node.asks.send(Ask::Leave(responder)).await.is_ok();
+    let asked = call.context.node.asks.send(Ask::Leave(responder)).await.is_ok();
     match left.await {
         Ok(left) if asked => left.map_err(Failure::from).and_then(|()| done()),
         _ => Err(Failure::internal("This agent runs inside another program, which decides when it ends")),

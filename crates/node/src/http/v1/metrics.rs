@@ -18,7 +18,7 @@ use crate::gossip::{Gossip, MemberStatus};
 use crate::http::parameters::text;
 use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::reply;
-use crate::http::{Call, Edge, Outcome, extract};
+use crate::http::{Call, HttpContext, Outcome, extract};
 use crate::limits;
 use crate::meter::LatencyMeter;
 use crate::opaque::Opaque;
@@ -45,8 +45,8 @@ pub static ROUTES: &[Route] = &[Route {
 
 /// `GET /v1/agent/metrics`
 pub async fn get(call: Call) -> Outcome {
-    let (registry, settings) = (&call.edge.metrics, &call.edge.config.telemetry);
-    let renamed = renamed(&call.edge).await;
+    let (registry, settings) = (&call.context.metrics, &call.context.config.telemetry);
+    let renamed = renamed(&call.context).await;
     if call.query.text("format").as_deref() == Some("prometheus") || is_prometheus(&call.head.headers) {
         let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static(metrics::PROMETHEUS))]);
         return Ok(reply::whole(
@@ -56,7 +56,7 @@ pub async fn get(call: Call) -> Outcome {
         ));
     }
     // `2006-01-02 15:04:05 +0000 UTC`, as Go prints a time.
-    let now = log::timestamp(call.edge.world.clock.wall()).replace('T', " ");
+    let now = log::timestamp(call.context.world.clock.wall()).replace('T', " ");
     let now = format!("{} +0000 UTC", now.split('.').next().unwrap_or_default());
     let mut body = serde_json::to_value(Metrics::new(now, &registry.families())).unwrap_or_default();
     consul::extend_json(&mut body, &renamed, settings);
@@ -73,24 +73,24 @@ pub struct Autopilot {
 }
 
 /// The metrics with Consul's names. Asks autopilot first, because a collector must not wait.
-async fn renamed(edge: &Edge) -> Vec<Renamed> {
-    if let Some(store) = edge.backend.store() {
+async fn renamed(context: &HttpContext) -> Vec<Renamed> {
+    if let Some(store) = context.backend.store() {
         let asked = async { if store.figures().raft.leads { store.health().await.ok() } else { None } };
-        let conditions = edge.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
+        let conditions = context.world.timeout(limits::METRICS_WAIT, asked).await.flatten();
         for follower in conditions.iter().flatten().filter(|condition| !condition.server.leader) {
-            edge.autopilot.contacts.add(follower.last_contact);
+            context.autopilot.contacts.add(follower.last_contact);
         }
-        edge.autopilot.health.store(conditions.map(|all| Arc::new((all_healthy(&all), tolerance(&all)))));
+        context.autopilot.health.store(conditions.map(|all| Arc::new((all_healthy(&all), tolerance(&all)))));
     }
-    consul::renamed(&edge.metrics.collect(), &edge.config.telemetry)
+    consul::renamed(&context.metrics.collect(), &context.config.telemetry)
 }
 
 /// Sends the metrics until the server stops.
-async fn push(edge: Opaque<Edge>, mut sinks: Vec<Sink>) {
-    while edge.world.timeout(limits::STATSD_PERIOD, edge.stopped()).await.is_none() {
-        let renamed = renamed(&edge).await;
+async fn push(context: Opaque<HttpContext>, mut sinks: Vec<Sink>) {
+    while context.world.timeout(limits::STATSD_PERIOD, context.stopped()).await.is_none() {
+        let renamed = renamed(&context).await;
         for sink in &mut sinks {
-            sink.send(&edge.world, &renamed, &edge.config.telemetry).await;
+            sink.send(&context.world, &renamed, &context.config.telemetry).await;
         }
     }
 }
@@ -105,30 +105,30 @@ fn is_prometheus(headers: &HeaderMap) -> bool {
 }
 
 /// Registers the parts of the node that the API knows from its start.
-pub fn register(edge: &Opaque<Edge>) {
-    let sinks = Sink::all(&edge.config.telemetry, &edge.world.net.host_name());
+pub fn register(context: &Opaque<HttpContext>) {
+    let sinks = Sink::all(&context.config.telemetry, &context.world.net.host_name());
     if !sinks.is_empty() {
-        edge.world.spawn(push(edge.clone(), sinks));
+        context.world.spawn(push(context.clone(), sinks));
     }
-    let of_process = |edge: &Edge| process::collect(&edge.world);
+    let of_process = |context: &HttpContext| process::collect(&context.world);
     for collect in
         [of_data, of_autopilot, of_gossip, of_dns, of_agent, of_http, super::datacenters::metrics, of_process]
     {
-        // Weak, because the edge holds the registry.
-        let weak = Opaque::downgrade(edge);
-        edge.metrics.register(move || weak.upgrade().map(|edge| collect(&edge)).unwrap_or_default());
+        // Weak, because the context holds the registry.
+        let weak = Opaque::downgrade(context);
+        context.metrics.register(move || weak.upgrade().map(|context| collect(&context)).unwrap_or_default());
     }
 }
 
-fn of_data(edge: &Edge) -> Vec<Metric> {
-    match &edge.backend {
+fn of_data(context: &HttpContext) -> Vec<Metric> {
+    match &context.backend {
         Backend::Server(store) => {
             let store = store.unchecked();
             let mut metrics = server::collect(&store.figures());
-            metrics.extend(server::activity(store.activity()).into_iter().chain(edge.traffic.writes()));
+            metrics.extend(server::activity(store.activity()).into_iter().chain(context.traffic.writes()));
             metrics.extend(store.read_local(server::storage));
             metrics.extend(server::catch_up(store.raft()));
-            metrics.extend(server::fitness(store.raft(), edge.relay.as_ref().map_or(0, |relay| relay.requests())));
+            metrics.extend(server::fitness(store.raft(), context.relay.as_ref().map_or(0, |relay| relay.requests())));
             let (help, conflicts) =
                 ("Settings and clocks in which the servers differ.", store.setting_conflicts().len());
             metrics.push(Metric::one("quorate_setting_conflicts", help, Gauge(conflicts as u64)));
@@ -146,14 +146,14 @@ fn of_data(edge: &Edge) -> Vec<Metric> {
                 ),
                 Metric::one("quorate_forwarded_failures_total", "Forwarded requests that have failed.", failures),
             ];
-            metrics.extend(edge.views.metrics());
+            metrics.extend(context.views.metrics());
             metrics
         }
     }
 }
 
-fn of_autopilot(edge: &Edge) -> Vec<Metric> {
-    let Some((healthy, tolerance)) = edge.autopilot.health.load().as_deref().copied() else { return Vec::new() };
+fn of_autopilot(context: &HttpContext) -> Vec<Metric> {
+    let Some((healthy, tolerance)) = context.autopilot.health.load().as_deref().copied() else { return Vec::new() };
     let contact = "Time since the leader last heard from each follower, sampled at each scrape.";
     vec![
         Metric::one("quorate_autopilot_healthy", "1 if all servers are healthy, else 0.", Gauge(healthy.into())),
@@ -162,12 +162,12 @@ fn of_autopilot(edge: &Edge) -> Vec<Metric> {
             "Servers that can fail without an outage.",
             Gauge(tolerance as u64),
         ),
-        Metric::one("quorate_raft_follower_contact_seconds", contact, Value::times(&edge.autopilot.contacts)),
+        Metric::one("quorate_raft_follower_contact_seconds", contact, Value::times(&context.autopilot.contacts)),
     ]
 }
 
-fn of_gossip(edge: &Edge) -> Vec<Metric> {
-    let Some(members) = edge.node.gossip.as_ref().map(Gossip::members) else { return Vec::new() };
+fn of_gossip(context: &HttpContext) -> Vec<Metric> {
+    let Some(members) = context.node.gossip.as_ref().map(Gossip::members) else { return Vec::new() };
     let count = |wanted: fn(MemberStatus, bool) -> bool| {
         Gauge(members.iter().filter(|one| wanted(one.life, one.server_port.is_some())).count() as u64)
     };
@@ -190,14 +190,14 @@ fn of_gossip(edge: &Edge) -> Vec<Metric> {
     ]
 }
 
-fn of_dns(edge: &Edge) -> Vec<Metric> {
+fn of_dns(context: &HttpContext) -> Vec<Metric> {
     let help = "Latency of DNS queries.";
-    vec![Metric::one("quorate_dns_question_seconds", help, Value::times(&edge.node.dns))]
+    vec![Metric::one("quorate_dns_question_seconds", help, Value::times(&context.node.dns))]
 }
 
-fn of_agent(edge: &Edge) -> Vec<Metric> {
-    let now = edge.world.clock.now();
-    let (services, checks, flapping) = edge.node.agent.look(|local| {
+fn of_agent(context: &HttpContext) -> Vec<Metric> {
+    let now = context.world.clock.now();
+    let (services, checks, flapping) = context.node.agent.look(|local| {
         let mut checks = BTreeMap::from([(Status::Passing, 0), (Status::Warning, 0), (Status::Critical, 0)]);
         local.checks().for_each(|own| *checks.entry(own.check.status).or_default() += 1);
         (local.services().count(), checks, local.checks().filter(|own| Local::flaps(own, now)).count())
@@ -239,15 +239,15 @@ fn of_budgets(budgets: &budget::ClientBudgets, memory: budget::NodeMemory) -> [M
     ]
 }
 
-fn of_http(edge: &Edge) -> Vec<Metric> {
+fn of_http(context: &HttpContext) -> Vec<Metric> {
     let help = "Bytes of large responses that clients have not read yet.";
-    let shared = edge.shared_body_capacity - edge.shared_bodies.available_permits();
+    let shared = context.shared_body_capacity - context.shared_bodies.available_permits();
     let mut metrics = vec![Metric::one(
         "quorate_http_held_bytes",
         help,
-        Gauge((edge.budgets.usage(budget::BudgetResource::Responses).used + shared) as u64),
+        Gauge((context.budgets.usage(budget::BudgetResource::Responses).used + shared) as u64),
     )];
-    metrics.extend(of_budgets(&edge.budgets, budget::NodeMemory::of(&edge.world)));
-    metrics.extend(edge.traffic.metrics());
+    metrics.extend(of_budgets(&context.budgets, budget::NodeMemory::of(&context.world)));
+    metrics.extend(context.traffic.metrics());
     metrics
 }

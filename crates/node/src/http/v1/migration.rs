@@ -126,7 +126,7 @@ async fn read<T>(call: &ServerCall, protocol: Protocol, find: impl FnOnce(&State
 }
 
 async fn status(call: ServerCall, protocol: Protocol) -> Outcome {
-    let datacenter = call.edge.identity.datacenter.clone();
+    let datacenter = call.context.identity.datacenter.clone();
     let status = read(&call, protocol, |state| state.migration_status(protocol, datacenter)).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
 }

@@ -36,16 +36,16 @@ pub async fn get(call: Call) -> Outcome {
     let level =
         log::level_named(&name).map_err(|reason| Failure::bad_request(format!("Invalid loglevel: {reason}")))?;
     let (responder, logs) = oneshot::channel();
-    let asked = call.edge.node.asks.send(Ask::Logs(responder)).await;
+    let asked = call.context.node.asks.send(Ask::Logs(responder)).await;
     let (Ok(()), Ok(logs)) = (asked, logs.await) else {
         return Err(Failure::internal("This agent runs inside another program, which keeps the log to itself"));
     };
     let reader = logs.read(level, call.query.has("logjson"))?;
-    let world = call.edge.world.clone();
+    let world = call.context.world.clone();
     let stopped = Box::pin(async move {
         tokio::select! {
             biased;
-            () = call.edge.stopped() => {}
+            () = call.context.stopped() => {}
             () = revoked(&call) => {}
         }
     });
@@ -67,6 +67,6 @@ pub async fn get(call: Call) -> Outcome {
 /// needed.
 async fn revoked(call: &Call) {
     while !call.admit().await.is_err_and(|failure| failure.is_forbidden()) {
-        call.edge.world.sleep(limits::MONITOR_AUTHORIZATION).await;
+        call.context.world.sleep(limits::MONITOR_AUTHORIZATION).await;
     }
 }

@@ -149,7 +149,7 @@ pub async fn usage(call: ServerCall) -> Outcome {
     let (origin, headers) = (super::query::origin(&response), reply::discovered(&response));
     let catalog = response.value.ok_or_else(no_state)?;
     let counts = call.offload().run_if(call.is_long(catalog.counts().instances), move || counts(&catalog)).await?;
-    let usage = BTreeMap::from([(call.edge.identity.datacenter.clone(), counts)]);
+    let usage = BTreeMap::from([(call.context.identity.datacenter.clone(), counts)]);
     Ok(reply::json(&call.head.headers, headers, json::to_vec(&Usage { usage, origin }, call.style())))
 }
 

@@ -44,9 +44,9 @@ pub static ROUTES: &[Route] = &[
 
 /// `GET /v1/agent/problems`
 async fn of_node(call: Call) -> Outcome {
-    let name = &call.edge.identity.name;
-    let mut diagnosis = local_diagnosis(&call.edge.world, name);
-    let source = call.edge.node.details.as_deref().filter(|_| call.query.has("details"));
+    let name = &call.context.identity.name;
+    let mut diagnosis = local_diagnosis(&call.context.world, name);
+    let source = call.context.node.details.as_deref().filter(|_| call.query.has("details"));
     diagnosis.details.extend(source.map(|source| local_details(source, name)));
     respond(&call, &diagnosis)
 }
@@ -54,7 +54,7 @@ async fn of_node(call: Call) -> Outcome {
 /// `GET /v1/operator/problems`
 async fn of_members(call: Call) -> Outcome {
     let only_servers = call.query.has("servers");
-    match &call.edge.node.gossip {
+    match &call.context.node.gossip {
         Some(gossip) if call.query.has("details") => respond(&call, &gossip.diagnose_in_detail(only_servers).await),
         Some(gossip) => respond(&call, &gossip.diagnose(only_servers).await),
         None => of_node(call).await,

@@ -128,7 +128,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
     if !query.id.is_empty() {
         return Err(Failure::internal("A new query gets its ID from the cluster: leave it out"));
     }
-    let id = store(&call, call.edge.world.entropy.uuid(), true, query).await?;
+    let id = store(&call, call.context.world.entropy.uuid(), true, query).await?;
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&Created { id }, call.style())))
 }
 
@@ -173,11 +173,11 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let limit = call.query.number("limit")?.filter(|limit| *limit > 0);
     let limit = limit.map_or(usize::MAX, |limit| usize::try_from(limit).unwrap_or(usize::MAX));
     let asked_near = call.query.text("near").filter(|near| !near.is_empty()).map(|near| near.into_owned());
-    let (identity, seed) = (&call.edge.identity, call.edge.world.entropy.u64());
+    let (identity, seed) = (&call.context.identity, call.context.world.entropy.u64());
     let in_mesh = call.query.switch("connect")?;
     let name = extract::rest(&call.head.uri, QUERY)?;
     let token = |state: &State| Some(prepared_query::resolve(state, name.strip_suffix("/execute")?).ok()??.token);
-    resolve_token((call.store.unchecked(), &call.edge.access), &token).await?;
+    resolve_token((call.store.unchecked(), &call.context.access), &token).await?;
     let result = resolved(&call, "/execute", |state, authorizer, mut query| {
         query.service.connect |= in_mesh;
         query.service.near = asked_near.clone().unwrap_or(query.service.near);
@@ -188,17 +188,17 @@ pub async fn execute(call: ServerCall) -> Outcome {
     let service = &query.service.service;
     let listing = if query.service.connect { catalog::in_mesh(service) } else { service.clone() };
     let is_long = call.is_long(seen.0.catalog().instance_count(&listing));
-    let (edge, caller, client) = (call.edge.clone(), call.caller.clone(), call.asking().client);
+    let (context, caller, client) = (call.context.clone(), call.caller.clone(), call.asking().client);
     let agent = call.asking().agent.to_owned();
     let select = move || {
         let ((state, authorizer), order) = (&*seen, (Asking { agent: &agent, client }, seed, limit));
-        let rows = find_instances((state, &edge.access), (&caller, authorizer), &query, order)?;
+        let rows = find_instances((state, &context.access), (&caller, authorizer), &query, order)?;
         Ok::<_, Failure>(((!rows.is_empty()).then(|| service_entries(state.catalog(), rows)), query))
     };
     let (nodes, query) = call.offload().run_if(is_long, select).await??;
     let (service, dns, datacenter) = (query.service.service.clone(), query.dns.clone(), identity.datacenter.clone());
     let mut execution = Execution { service, dns, datacenter, ..Execution::default() };
-    if let Some(wan) = call.edge.node.wan.as_ref().filter(|_| nodes.is_none()) {
+    if let Some(wan) = call.context.node.wan.as_ref().filter(|_| nodes.is_none()) {
         fail_over(wan, &call.store, &call.caller, query, limit, &call.query.freshness()?, &mut execution).await;
     }
     execution.origin = Origin { results_filtered_by_acls: call.left_out()(), ..origin };
@@ -294,7 +294,7 @@ fn id(call: &Call) -> Result<Uuid, Failure> {
 }
 
 async fn read(call: &Call, body: Body) -> Result<Query, Failure> {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     body::json(call, &body, Unknown::Refused)
 }

@@ -96,7 +96,7 @@ const NODE: &str = "/v1/session/node/";
 pub async fn create(call: ServerCall, body: Body) -> Outcome {
     let query = &call.query;
     let style = call.style();
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     // An empty body means all defaults.
     let new = if body.is_empty() { NewSession::default() } else { body::json(&call, &body, Unknown::Ignored)? };
@@ -107,7 +107,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
         if !matches!(new.parsed_ttl(), Ok(Some(_)) | Err(_)) {
             return Err(Failure::internal("A session in another datacenter needs a TTL, or a Node of that datacenter"));
         }
-        new.node = call.edge.identity.name.clone();
+        new.node = call.context.identity.name.clone();
         new.node_checks.get_or_insert_default();
         quota = Some(Quota::remote(call.caller.datacenter(), quota));
     }
@@ -123,7 +123,7 @@ pub async fn create(call: ServerCall, body: Body) -> Outcome {
 /// The client's limit, if the operator has set one. Every host has the loopback addresses, so the programs that use
 /// them count under the name of their agent.
 fn quota(call: &Call) -> Option<Quota> {
-    let sessions = call.edge.config.sessions_per_client?;
+    let sessions = call.context.config.sessions_per_client?;
     let address = call.caller.address().filter(|address| !address.is_loopback());
     Some(Quota { client: address.map_or_else(|| call.caller.agent().into(), |address| address.to_string()), sessions })
 }

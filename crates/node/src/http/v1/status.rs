@@ -58,7 +58,7 @@ pub async fn peers(call: ServerCall) -> Outcome {
 
 /// `GET /v1/status/ready`
 async fn ready(call: Call) -> Outcome {
-    let obstacle = match call.edge.backend.store() {
+    let obstacle = match call.context.backend.store() {
         Some(store) => store.require_ready().await.err().map(Failure::from),
         None => {
             let read = call.subrequest::<IgnoredAny>(Method::GET, "/v1/catalog/service/consul?consistent", Vec::new());

@@ -19,7 +19,7 @@ use crate::http::parameters::{FRESH, duration, flag, number, text};
 use crate::http::routes::{AccessLevel, By, Content, Handler, Permission, Route, boxed};
 use crate::http::server::offload::Offload;
 use crate::http::server::reply::{self, Failure};
-use crate::http::{Edge, Outcome, ServerCall};
+use crate::http::{HttpContext, Outcome, ServerCall};
 use crate::limits;
 use crate::opaque::Opaque;
 use crate::state::{Change, Key, KvRow};
@@ -68,14 +68,14 @@ pub async fn get(call: ServerCall) -> Outcome {
     let text = Text {
         stream,
         shape,
-        budget: ScanBudget::new(call.edge.world.entropy.portion(limits::STREAM_SCAN)),
+        budget: ScanBudget::new(call.context.world.entropy.portion(limits::STREAM_SCAN)),
         offload: call.offload(),
         record: None,
         permit: BudgetPermit::default(),
         retained: None,
         writer: Writer::new(Style::Compact),
-        stopped: Box::pin(call.edge.stopped()),
-        edge: call.edge.clone(),
+        stopped: Box::pin(call.context.stopped()),
+        context: call.context.clone(),
         account: call.account.clone(),
     };
     let chunks = futures_util::stream::unfold(text, |mut text| async {
@@ -130,7 +130,7 @@ struct Text {
     retained: Option<RetainedView>,
     writer: Writer,
     stopped: Pin<Box<dyn Future<Output = ()> + Send>>,
-    edge: Opaque<Edge>,
+    context: Opaque<HttpContext>,
     account: BudgetAccount,
 }
 
@@ -141,7 +141,7 @@ impl Text {
         loop {
             // One change wakes all streams of a client at once.
             self.account.wait_for_capacity(BudgetResource::Responses).await;
-            let size = self.edge.world.entropy.portion(limits::LIST_CHUNK);
+            let size = self.context.world.entropy.portion(limits::LIST_CHUNK);
             while self.writer.len() < size {
                 if self.write_change() {
                     continue;

@@ -54,9 +54,9 @@ pub static ROUTES: &[Route] = &[
 async fn describe(call: &ServerCall) -> Result<SuccessorStatus, Failure> {
     let snapshot = call.read_once(&ReadOptions::default(), |state: &State, _: &Authorizer| Ok(state.clone())).await?;
     let state = snapshot.value.ok_or_else(no_state)?;
-    let members = call.edge.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
+    let members = call.context.node.gossip.as_ref().map(|gossip| gossip.members()).unwrap_or_default();
     let dissenters = call.store.unchecked().dissenters();
-    let serving_original = match &call.edge.node.original {
+    let serving_original = match &call.context.node.original {
         Some(original) => original.serving_original().await.map(|server| server.to_string()),
         None => None,
     };
@@ -103,7 +103,7 @@ async fn declare(call: ServerCall) -> Outcome {
         return Err(Failure::new(StatusCode::CONFLICT, reason));
     }
     // This write checks the token, and changes nothing in a cluster that is no fork.
-    call.write(ForkChange::Declare { now: call.edge.access.time() }.into()).await?;
+    call.write(ForkChange::Declare { now: call.context.access.time() }.into()).await?;
     if needs_acceptance {
         Box::pin(call.store.unchecked().accept_history()).await?;
     }

@@ -312,7 +312,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
         return Err(Failure::bad_request("Missing key name"));
     }
     let scope = WatchScope::Key(Subject::Kv, key.clone());
-    let (edge, now) = (call.edge.clone(), call.edge.world.clock.wall().0);
+    let (context, now) = (call.context.clone(), call.context.world.clock.wall().0);
     let versions = move |state: &State, authorizer: &Authorizer| {
         if !authorizer.key(key.as_bytes()) {
             return part.list(std::iter::empty(), |&()| ());
@@ -322,7 +322,7 @@ pub async fn versions(call: ServerCall) -> Outcome {
             let stamp = stamp.and_then(|it| state.versions().stamp(it.revision)).cloned().unwrap_or_default();
             let estimated = stamp.time == 0;
             let time =
-                folder::date(if estimated { edge.activity.time_of(version.modify_index, now) } else { stamp.time });
+                folder::date(if estimated { context.activity.time_of(version.modify_index, now) } else { stamp.time });
             let accessor = stamp.accessor.map_or(String::new(), |accessor| accessor.to_string());
             KeyVersion { version, time, estimated, author: stamp.author, accessor, message: stamp.message, erased }
         };
@@ -391,7 +391,7 @@ async fn wait(call: &ServerCall, scopes: &[WatchScope]) -> Result<(ReadResponse<
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
         if let [WatchScope::Prefix(Subject::Kv, prefix)] = scopes {
-            call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
+            call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
         }
         let index = scopes.iter().map(|scope| index(state, scope)).fold(0, u64::max);
         Ok(ReadResult { value: Some(seen(state, authorizer)), index })
@@ -412,7 +412,7 @@ struct KeyListing {
 
 impl KeyListing {
     fn new(call: &Call, prefix: Key) -> KeyListing {
-        KeyListing { needs_list: call.edge.access.key_lists && call.edge.access.is_on(), prefix }
+        KeyListing { needs_list: call.context.access.key_lists && call.context.access.is_on(), prefix }
     }
 
     fn shows(&self, authorizer: &Authorizer, key: &Key) -> bool {

@@ -49,7 +49,7 @@ pub static ROUTES: &[Route] = &[Route {
 /// `PUT /v1/txn`
 pub async fn put(call: ServerCall, body: Body) -> Outcome {
     // Base64 makes a value larger by a third. The size of each value is checked later.
-    let bytes = call.edge.config.max_body.max(call.edge.config.max_value);
+    let bytes = call.context.config.max_body.max(call.context.config.max_value);
     let limit = Limit::new("Request body", bytes, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let asked: Vec<api::Operation> = body::json(&call, &body, Unknown::Refused)?;
@@ -83,7 +83,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         headers.remove(reply::INDEX);
         let (seen, plan) = read.value.ok_or_else(no_state)?;
         let plan = measure(&call, Some(seen.clone()), plan).await?;
-        let (filtered, is_on) = (call.caller.filtered().clone(), call.edge.access.is_on());
+        let (filtered, is_on) = (call.caller.filtered().clone(), call.context.access.is_on());
         let is_long = plan.is_long();
         let has_failed = Arc::new(AtomicBool::new(false));
         let failed = has_failed.clone();
@@ -142,7 +142,7 @@ fn report_denial(call: &ServerCall, operations: Vec<Operation>) {
     let Ok(authorizer) = call.store.local_authorizer(&call.caller) else { return };
     let permit = |state: &State| acl::permit(state, authorizer.permissions(), &Command::Txn(operations));
     if let Err(denied) = call.store.unchecked().read_local(permit) {
-        DenialReporter::new(&call.caller).missing_permission(&call.edge.world, "PUT /v1/txn", &denied);
+        DenialReporter::new(&call.caller).missing_permission(&call.context.world, "PUT /v1/txn", &denied);
     }
 }
 
@@ -307,9 +307,9 @@ fn translated(call: &Call, asked: Vec<api::Operation>) -> Result<Result<Vec<Oper
     let (mut operations, mut failures) = (Vec::new(), Vec::new());
     for (operation, number) in asked.into_iter().zip(0..) {
         if let api::Operation::Kv(KvOperation { key, value, .. }) = &operation {
-            check_size(key, value.len(), call.edge.config.max_value)?;
+            check_size(key, value.len(), call.context.config.max_value)?;
         }
-        match meant(operation, &call.edge.identity.datacenter) {
+        match meant(operation, &call.context.identity.datacenter) {
             Ok(operation) => operations.push(operation),
             Err(reason) => failures.push(txn::Failure { operation: number, reason }),
         }

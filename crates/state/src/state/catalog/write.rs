@@ -293,7 +293,7 @@ fn touch_instance(row: &ServiceRow, step: &mut Step<'_>) {
     }
 }
 
-// The edges check the rest and give better messages. This check covers everything that gets into the log.
+// The protocols check the rest and give better messages. This check covers everything that gets into the log.
 
 fn check_node(node: &Node) -> Result<()> {
     check_name(Entity::Node, &node.name)?;

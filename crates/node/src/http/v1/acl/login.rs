@@ -124,7 +124,7 @@ async fn login(call: ServerCall, body: Body) -> Outcome {
 pub(super) fn attempt(call: &ServerCall) -> LoginAttempt<'_> {
     let agent = call.caller.agent();
     let sender = call.caller.address().map_or_else(|| format!("agent {agent}"), |ip| format!("{ip} at agent {agent}"));
-    LoginAttempt::new(&call.edge.verifiers, &call.edge.world, sender)
+    LoginAttempt::new(&call.context.verifiers, &call.context.world, sender)
 }
 
 /// Logs why a login has failed. The verifiers log their own refusals, because they know more than the response says.
@@ -178,9 +178,9 @@ async fn try_issue_token(
     Verified { claims, identity, .. }: Verified,
     meta: &BTreeMap<String, String>,
 ) -> Result<Issued, Failure> {
-    let world = &call.edge.world;
+    let world = &call.context.world;
     let method = &row.value;
-    let datacenter = &call.edge.identity.datacenter;
+    let datacenter = &call.context.identity.datacenter;
     // The verification can take seconds.
     let is_current = |acl: &Acl| {
         acl.auth_method(&method.name).is_some_and(|now| (now.create_index, &now.value) == (row.create_index, method))
@@ -201,7 +201,7 @@ async fn try_issue_token(
     if let Some(reason) = unbound {
         return Ok(Issued::Unbound(reason));
     }
-    let (id, created) = (world.entropy.uuid(), call.edge.access.time());
+    let (id, created) = (world.entropy.uuid(), call.context.access.time());
     let life = crate::login::token_life(method);
     let meta = if meta.is_empty() { String::new() } else { format!(": {}", super::json_of(meta)) };
     let token = Token {
@@ -240,7 +240,7 @@ async fn write_unchecked(call: &ServerCall, change: Change) -> Outcome {
 /// Refuses a method whose tokens this datacenter could not store.
 fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure> {
     let is_hashed = |state: &State| state.replicas().acl().is_some_and(|row| row.source.hashed);
-    let reason = match (&*method.token_locality, &call.edge.access.primary) {
+    let reason = match (&*method.token_locality, &call.context.access.primary) {
         ("global", Some(primary)) => format!("only the primary datacenter {primary} has methods with global tokens"),
         ("" | "local", Some(_)) if call.store.unchecked().read_local(is_hashed) => {
             "local tokens are disabled: set acl.enable_token_replication on the servers of this datacenter".into()
@@ -254,7 +254,7 @@ fn check_locality(call: &ServerCall, method: &AuthMethod) -> Result<(), Failure>
 /// Refuses a login in a secondary datacenter that waits for its first copy. With a token of its own, it would take none.
 fn check_copy(call: &ServerCall) -> Result<(), Failure> {
     let awaits_copy = |state: &State| state.replicas().acl().is_none() && !state.has_own(&Dataset::Acl);
-    match &call.edge.access.primary {
+    match &call.context.access.primary {
         Some(primary) if call.store.unchecked().read_local(awaits_copy) => Err(Failure::internal(format!(
             "Local tokens are disabled until this datacenter has a copy of the tokens of {primary}: set \
              acl.enable_token_replication and acl.tokens.replication on its servers"
@@ -305,7 +305,7 @@ async fn set_method(call: ServerCall, body: Body) -> Outcome {
     }
     check_locality(&call, &method)?;
     // A local method could not tell these tokens from those of a method of the primary datacenter.
-    if call.edge.access.primary.is_some()
+    if call.context.access.primary.is_some()
         && resolve(&call, |acl| !stranded_tokens(&call, acl, &method.name).is_empty()).await?
     {
         return Err(invalid_method(
@@ -353,7 +353,7 @@ async fn delete_method(call: ServerCall) -> Outcome {
 /// The global tokens of an auth method that a promotion has parted from them. The method stays in the former primary
 /// datacenter, or is lost with it, and the tokens belong to the new one.
 fn stranded_tokens(call: &ServerCall, acl: &Acl, name: &str) -> Vec<Uuid> {
-    let is_stranded = match (acl.auth_method(name), &call.edge.access.primary) {
+    let is_stranded = match (acl.auth_method(name), &call.context.access.primary) {
         (Some(method), Some(_)) => method.value.token_locality == "global",
         (None, None) => true,
         _ => false,

@@ -33,7 +33,7 @@ pub(in crate::http) fn token_read(request: &InSecondary<'_>) -> Result<Owner, Fa
 /// The primary datacenter shows a token that it resolves for this one.
 pub(in crate::http) fn own_token(request: &InSecondary<'_>) -> Result<Owner, Failure> {
     let is_resolved = |state: &State| {
-        state.replicas().acl().is_none() && request.edge.access.resolver_for(state, &request.token()).is_some()
+        state.replicas().acl().is_none() && request.context.access.resolver_for(state, &request.token()).is_some()
     };
     Ok(if request.store.read_local(is_resolved) { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
@@ -47,10 +47,10 @@ fn decide(
     request: &InSecondary<'_>,
     is_for_primary: impl Fn(&State, bool) -> Result<bool, Failure>,
 ) -> Result<Owner, Failure> {
-    let Some(primary) = &request.edge.access.primary else { return Ok(Owner::Local) };
+    let Some(primary) = &request.context.access.primary else { return Ok(Owner::Local) };
     let writes = request.incoming.route.method != Method::GET;
     let is_joined =
-        request.edge.node.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
+        request.context.node.wan.as_ref().is_some_and(|wan| wan.is_joining() || wan.known_link(primary).is_some());
     let leaves = request.store.read_local(|state| match state.replicas().acl() {
         Some(replica) => is_for_primary(state, replica.source.hashed),
         // It has its own tokens until replication begins. That would undo a change made here shortly before.

@@ -91,7 +91,7 @@ fn conflict(text: impl Into<String>) -> Failure {
 }
 
 async fn change(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let request: EnrollmentRequest =
         if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
@@ -127,8 +127,8 @@ async fn disable(call: ServerCall) -> Outcome {
 
 /// The other datacenters know this one by the protection that the move ends.
 fn require_one_datacenter(call: &ServerCall, state: &State) -> Result<(), Failure> {
-    let has_others = call.edge.node.wan.as_ref().is_some_and(Wan::has_others);
-    match has_others || call.edge.access.is_secondary() || state.replicas().iter().next().is_some() {
+    let has_others = call.context.node.wan.as_ref().is_some_and(Wan::has_others);
+    match has_others || call.context.access.is_secondary() || state.replicas().iter().next().is_some() {
         true => Err(conflict("A cluster that is joined with other datacenters cannot move to join tokens in place")),
         false => Ok(()),
     }
@@ -139,7 +139,7 @@ async fn enable(call: &ServerCall, state: &State) -> Result<RollChange, Failure>
     if state.acl_mode() == AclMode::Off {
         return Err(conflict("Join tokens need ACLs: first set acl.enabled on all agents"));
     }
-    let keys = match &call.edge.node.gossip {
+    let keys = match &call.context.node.gossip {
         Some(gossip) => gossip.keys().await,
         None => Vec::new(),
     };
@@ -161,6 +161,6 @@ async fn enforce(call: &ServerCall, state: &State) -> Result<RollChange, Failure
             status.missing.join(", ")
         )));
     }
-    let key = HostKey::generate(&call.edge.world);
+    let key = HostKey::generate(&call.context.world);
     Ok(RollChange::Start(RebuildKey { public: key.public(), private: Secret(key.pem()) }))
 }

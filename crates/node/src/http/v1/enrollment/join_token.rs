@@ -112,14 +112,14 @@ pub static ROUTES: &[Route] = &[
 /// Only the primary datacenter admits others.
 fn issuing_datacenter(request: &InSecondary<'_>) -> Result<Owner, Failure> {
     let named = request.incoming.query.text(FOR_DATACENTER);
-    let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.edge.identity.datacenter));
+    let is_other = named.is_some_and(|name| !name.eq_ignore_ascii_case(&request.context.identity.datacenter));
     Ok(if is_other { Owner::Primary { awaits_copy: false } } else { Owner::Local })
 }
 
 /// The datacenter that a join token is for, unless it is this one.
 fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, Failure> {
     let name = call.query.text(FOR_DATACENTER).map(|name| datacenter_name(&name)).transpose();
-    match name.map_err(Failure::bad_request)?.filter(|name| *name != call.edge.identity.datacenter) {
+    match name.map_err(Failure::bad_request)?.filter(|name| *name != call.context.identity.datacenter) {
         Some(_) if !server => Err(Failure::bad_request("for-datacenter needs Server. For client agents, use dc")),
         Some(_) if call.store.unchecked().read_local(|state| EnrollmentView::of(state).roll().is_none()) => {
             let cure = "start all servers, and finish a move to join tokens";
@@ -130,7 +130,7 @@ fn other_datacenter(call: &ServerCall, server: bool) -> Result<Option<String>, F
 }
 
 async fn create(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let CreateJoinTokenRequest { server, ttl, uses, addresses } =
         if body.is_empty() { Default::default() } else { body::json(&call, &body, Unknown::Refused)? };
@@ -165,7 +165,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
         server,
         datacenter: store.identity().datacenter.clone(),
         fingerprint: cluster_ca::fingerprint(&ca)?,
-        secret: Secret(call.edge.world.entropy.uuid().simple().to_string()),
+        secret: Secret(call.context.world.entropy.uuid().simple().to_string()),
         addresses: if addresses.is_empty() { advertised } else { addresses },
     };
     let token = match datacenter.clone() {
@@ -174,7 +174,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
     };
     let text =
         token.encode().ok_or_else(|| Failure::bad_request("The join token is too long: name fewer addresses"))?;
-    let now = call.edge.access.time();
+    let now = call.context.access.time();
     let hash = SecretHash::of(&token.secret);
     let row = JoinTokenRow { hash, server, expires: now + ttl.as_millis() as u64, uses_left: uses };
     let created = JoinTokenInfo { token: Some(text), ..describe(&row) };
@@ -192,7 +192,7 @@ async fn create(call: ServerCall, body: Body) -> Outcome {
 
 /// The server ports as other datacenters reach them, for the servers that advertise another address to those.
 fn wan_addresses(call: &ServerCall, servers: &[RaftServerInfo]) -> Vec<String> {
-    let pool = call.edge.node.wan.as_ref().and_then(|wan| wan.pool());
+    let pool = call.context.node.wan.as_ref().and_then(|wan| wan.pool());
     let members = pool.map(|pool| pool.members()).unwrap_or_default();
     let address = |server: &RaftServerInfo| {
         let lan: SocketAddr = server.member.address.parse().ok()?;
@@ -205,10 +205,12 @@ fn wan_addresses(call: &ServerCall, servers: &[RaftServerInfo]) -> Vec<String> {
 /// Refuses to name this server's address if the server does not listen there. An address that the machine lacks can
 /// still lead to the server, by NAT.
 fn require_listener(call: &ServerCall) -> Result<(), Failure> {
-    let (Some(bind), advertised) = (call.edge.config.bind_addr, call.edge.identity.advertise) else { return Ok(()) };
+    let (Some(bind), advertised) = (call.context.config.bind_addr, call.context.identity.advertise) else {
+        return Ok(());
+    };
     // `::` takes the addresses of IPv4, too.
     let listens = bind == advertised || (bind.is_unspecified() && (bind.is_ipv6() || advertised.is_ipv4()));
-    if listens || !call.edge.world.net.interfaces().unwrap_or_default().iter().any(|one| one.addr == advertised) {
+    if listens || !call.context.world.net.interfaces().unwrap_or_default().iter().any(|one| one.addr == advertised) {
         return Ok(());
     }
     Err(Failure::bad_request(format!(
@@ -230,7 +232,7 @@ fn describe(row: &JoinTokenRow) -> JoinTokenInfo {
 }
 
 async fn list_tokens(call: ServerCall) -> Outcome {
-    let now = call.edge.access.time();
+    let now = call.context.access.time();
     list(&call, move |state, account| {
         let listed = |row: &JoinTokenRow| JoinTokenInfo {
             datacenter: datacenter_of_token(state, &row.hash.id()).map(String::from),

@@ -87,8 +87,8 @@ async fn snapshot(call: &ServerCall, options: &ReadOptions) -> Result<State, Fai
 }
 
 async fn show(call: &ServerCall, options: &ReadOptions) -> Outcome {
-    let mut status = describe(&snapshot(call, options).await?, call.edge.access.time());
-    status.primary = call.edge.config.primary.clone().unwrap_or_default();
+    let mut status = describe(&snapshot(call, options).await?, call.context.access.time());
+    status.primary = call.context.config.primary.clone().unwrap_or_default();
     Ok(reply::json(&call.head.headers, HeaderMap::new(), json::to_vec(&status, call.style())))
 }
 
@@ -210,7 +210,7 @@ async fn create_admin(call: ServerCall) -> Outcome {
     let state = snapshot(&call, &ReadOptions::default()).await?;
     require_roll(&state)?;
     require_no_leaving_server(&state)?;
-    let (entropy, mut created) = (&call.edge.world.entropy, AdminToken::default());
+    let (entropy, mut created) = (&call.context.world.entropy, AdminToken::default());
     (created.accessor_id, created.secret_id) = (entropy.uuid(), entropy.uuid().to_string());
     let is_admin = |state: &State, authorizer: &Authorizer| {
         Ok(EnrollmentView::of(state)
@@ -219,7 +219,7 @@ async fn create_admin(call: ServerCall) -> Outcome {
             .is_some_and(|(row, own)| row.admins.contains(&own)))
     };
     created.replaces_caller = call.read_once(&ReadOptions::default(), is_admin).await?.value == Some(true);
-    let token = acl::manager(Secret(created.secret_id.clone()), "Administrator", call.edge.access.time());
+    let token = acl::manager(Secret(created.secret_id.clone()), "Administrator", call.context.access.time());
     // Without the request id: no server could repeat the first secret, so a retry creates another token.
     let command = Command::from(RotationAction::AddAdmin { accessor: created.accessor_id, token });
     let written = call.store.writer(&call.caller).write(command).await;
@@ -239,7 +239,7 @@ async fn delete_former_admins(call: ServerCall) -> Outcome {
 }
 
 async fn begin(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let mut request: RotationRequest = body::json(&call, &call.read_body(body, &limit).await?, Unknown::Refused)?;
     request.secrets.sort_unstable();
     request.secrets.dedup();
@@ -252,7 +252,7 @@ async fn begin(call: ServerCall, body: Body) -> Outcome {
     let present = require_roll(&state)?;
     // Two datacenters would remove each other's new key.
     if let Some(primary) =
-        call.edge.config.primary.as_ref().filter(|_| request.secrets.contains(&RotatedSecret::Gossip))
+        call.context.config.primary.as_ref().filter(|_| request.secrets.contains(&RotatedSecret::Gossip))
     {
         return Err(Failure::bad_request(format!(
             "All datacenters share the gossip key, and only the primary one replaces it: ask for that with dc={primary}"
@@ -315,7 +315,7 @@ fn is_under_way(row: &RotationRow, present: &CaRow, request: &RotationRequest) -
 
 /// What an operator's CA must be able to sign.
 async fn needed_names(call: &ServerCall) -> Result<Wanted, Failure> {
-    let (datacenter, domain) = (&call.edge.identity.datacenter, call.edge.domain.load_full());
+    let (datacenter, domain) = (&call.context.identity.datacenter, call.context.domain.load_full());
     let domain = domain.trim_end_matches('.');
     let servers = call.store.unchecked().servers(true).await?;
     let servers = servers.iter().filter_map(|server| server.member.address.parse::<SocketAddr>().ok());

@@ -41,7 +41,7 @@ async fn merge(
     draft: Draft,
     skips: fn(&State, &Edit) -> bool,
 ) -> Result<Merges, Failure> {
-    let mut merger = Merger::new(call.edge.config.max_value);
+    let mut merger = Merger::new(call.context.config.max_value);
     let merge_all = move || {
         let (state, authorizer) = &*seen;
         let diverged = readable(state, authorizer, &draft).filter(|edit| state.has_diverged(&draft, edit));
@@ -95,7 +95,7 @@ pub async fn preview(call: ServerCall) -> Outcome {
     let name = required(&call, "name")?;
     let seen = snapshot(&call, &ReadOptions::default()).await?;
     let (state, authorizer) = &*seen;
-    call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
+    call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
     if !authorizer.permissions().allows_some(AclResource::Key, prefix.as_bytes(), AccessLevel::Read) {
         authorizer.demand(AclResource::Key, prefix.as_bytes(), AccessLevel::Read)?;
     }

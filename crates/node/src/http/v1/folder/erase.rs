@@ -28,7 +28,7 @@ pub async fn put(call: ServerCall, body: Body) -> Outcome {
         return Err(Failure::bad_request("Missing key name"));
     }
     let leaked =
-        call.read_body(body, &Limit::new("Value", call.edge.config.max_value, "limits.kv_max_value_size")).await?;
+        call.read_body(body, &Limit::new("Value", call.context.config.max_value, "limits.kv_max_value_size")).await?;
     if leaked.is_empty() != call.query.has("all") {
         return Err(Failure::bad_request(
             "Nothing was erased: send either the leaked bytes, or ?all for all old values",

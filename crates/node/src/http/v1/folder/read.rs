@@ -47,7 +47,7 @@ async fn wait(call: &ServerCall, (prefix, also): (&Key, Also)) -> Result<(ReadRe
         Also::Rollouts => WatchScope::Prefix(Subject::Report, prefix.clone()),
     };
     let evaluate = |state: &State, authorizer: &Authorizer| {
-        call.edge.access.authorize_listing(authorizer, prefix.as_bytes())?;
+        call.context.access.authorize_listing(authorizer, prefix.as_bytes())?;
         // With the revocations, because a change of permissions changes what the client sees.
         let others = [other.subject(), Subject::Folder, Subject::Revoked].map(|subject| state.index_of(subject));
         let index = others.into_iter().fold(state.folder_index(prefix.as_bytes()), u64::max);
@@ -183,7 +183,7 @@ pub async fn content(call: ServerCall) -> Outcome {
         draft: filled("draft"),
         host: filled("host").map(|host| api::Host { host, meta }),
         contains: None,
-        canaries: call.edge.canaries.clone(),
+        canaries: call.context.canaries.clone(),
     };
     // Without this, a server that lags would call a new revision unknown.
     let store = call.store.unchecked();
@@ -199,7 +199,7 @@ pub async fn content(call: ServerCall) -> Outcome {
     }
     // A change wakes all hosts at once. The other threads have a low priority, and few permits.
     let (state, authorizer) = response.value.as_deref().ok_or_else(no_state)?;
-    let most = call.edge.world.entropy.portion(limits::INLINE_ROWS);
+    let most = call.context.world.entropy.portion(limits::INLINE_ROWS);
     let short = || selection.is_short(state, authorizer, most).then(|| selection.content(state, authorizer));
     if let Some(content) = steps::within(limits::INLINE_STEPS, short).flatten() {
         return call.send(headers, content?).await;

@@ -21,7 +21,7 @@ pub async fn get(call: ServerCall) -> Outcome {
     let folder = prefix.clone();
     let revision = call.query.index("revision")?;
     let draft = call.query.text("draft").filter(|name| !name.is_empty()).map(String::from);
-    let (canaries, account) = (call.edge.canaries.clone(), call.account.clone());
+    let (canaries, account) = (call.context.canaries.clone(), call.account.clone());
     let rollout = move |state: &State, authorizer: &Authorizer| {
         authorizer.demand(AclResource::Key, folder.as_bytes(), AccessLevel::Read)?;
         let newest = state.revision().max(1);

@@ -108,7 +108,7 @@ fn check_whole<'a>(call: &ServerCall, state: &State, mut edits: impl Iterator<It
 
 /// [`read_push`] for the body of a request.
 pub(super) async fn read_change(call: &ServerCall, body: Body) -> Result<(Commit, String, bool), Failure> {
-    let (prefix, cas, max_value) = (prefix(call)?, call.query.precondition("cas")?, call.edge.config.max_value);
+    let (prefix, cas, max_value) = (prefix(call)?, call.query.precondition("cas")?, call.context.config.max_value);
     let body = call.read_body(body, &Limit::new("Push", limits::MAX_PUSH, "push it in parts")).await?;
     let is_small = body.len() <= limits::SMALL_REQUEST;
     let read = move || read_push(prefix.clone(), cas, &body, max_value);
@@ -236,7 +236,7 @@ pub async fn discard(call: ServerCall) -> Outcome {
 
 /// `PUT /v1/folder/report/:prefix`
 pub async fn report(call: ServerCall, body: Body) -> Outcome {
-    let limit = Limit::new("Request body", call.edge.config.max_body, "limits.txn_max_req_len");
+    let limit = Limit::new("Request body", call.context.config.max_body, "limits.txn_max_req_len");
     let body = call.read_body(body, &limit).await?;
     let api::Report { host, revision, draft, mut error } = body::json(&call, &body, Unknown::Refused)?;
     // A refusal would hide that the host has failed.

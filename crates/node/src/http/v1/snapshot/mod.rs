@@ -69,7 +69,7 @@ impl Default for SnapshotPermits {
 /// `GET /v1/snapshot`
 pub async fn save(call: ServerCall) -> Outcome {
     let options = call.query.freshness()?;
-    let (store, permits) = (call.store.unchecked(), &call.edge.backups.save);
+    let (store, permits) = (call.store.unchecked(), &call.context.backups.save);
     // The state is read after the wait, so it is not older than needed.
     let permit = permits.acquire(store.world()).await?;
     let response = store.backup(&options).await?;
@@ -80,7 +80,7 @@ pub async fn save(call: ServerCall) -> Outcome {
     let encoder = AsyncBackupEncoder::new(store.world(), backup, || {}).await?;
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-gzip"));
     headers.insert(CONTENT_LENGTH, encoder.size.into());
-    if call.edge.config.encrypts_backups {
+    if call.context.config.encrypts_backups {
         headers.insert(ENCRYPTS_BACKUPS, HeaderValue::from_static("true"));
     }
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -97,7 +97,7 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
     let restorer = RestoreCaller { accessor, keep_token, overwrite, undo_revocations };
     let declared = body.size_hint().lower();
     let admitted = async {
-        let permit = call.edge.backups.restore.acquire(world).await?;
+        let permit = call.context.backups.restore.acquire(world).await?;
         let capacity = store.restore_capacity().await?;
         capacity.check_file(declared).inspect_err(log_failure).map(|()| (permit, capacity))
     };
@@ -108,7 +108,7 @@ pub async fn restore(call: ServerCall, mut body: Body) -> Outcome {
             return Err(refusal.into());
         }
     };
-    let running = RunningRestore::new(&call.edge.budgets);
+    let running = RunningRestore::new(&call.context.budgets);
     let mut decoder = AsyncBackupDecoder::new(world, BackupReadPurpose::Restore(capacity));
     if let Err(refusal) = transfer::receive(world, &mut body, &mut decoder, &running).await {
         log_failure(&refusal);

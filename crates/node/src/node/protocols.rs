@@ -11,7 +11,7 @@ use super::certificate_files::CertificateFiles;
 use super::monitor::Monitor;
 use super::protection::Protection;
 use super::server::{self, Server};
-use super::service::Edges;
+use super::service::Handlers;
 use super::unsafe_settings::ExposedPort;
 use super::{Node, Stopping, access_control, defined, details, mesh, pool, settings, worker_threads};
 use crate::agent::watches::{self, Watches};
@@ -136,7 +136,7 @@ pub(super) async fn start(world: World, config: Config, joined: Joined, opened: 
         http::start(ports, parts, http::Settings { ui, secure, dns_addrs, bind_addr, ..http::Settings::of(config) })
             .await?;
     if let Some((server, (store, sync))) = server.as_ref().zip(sync) {
-        server.service.open(Edges { context: context.clone(), store, http: http.forwarded(), sync });
+        server.service.open(Handlers { context: context.clone(), store, http: http.forwarded(), sync });
         server.admit_by_memory(&context.budgets);
     }
     if let Some(host) = &mut host {
